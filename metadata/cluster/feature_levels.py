@@ -3,12 +3,12 @@
 A cluster has one level. It rises by request, when all brokers support the new one, and never falls.
 Until then, brokers only write what the release of the present level reads.
 
-| Level | Since | What may be used from this level on |
-|---|---|---|
-| 1 | 2026-12-23 | |
-| 2 | 2026-12-24 | `PartitionHistory` (reassignments), `VotersSet`, compacted files in snapshots |
-| 3 | 2026-12-24 | `AclSet`, `ScramCredentialSet`, `QuotaSet`, groups of the new protocols |
-| 4 | 2026-12-24 | streams groups, dead letters of share groups |
+| Level | What may be used from this level on |
+|---|---|
+| 1 | |
+| 2 | `PartitionHistory` (reassignments), `VotersSet`, compacted files in snapshots |
+| 3 | `AclSet`, `ScramCredentialSet`, `QuotaSet`, groups of the new protocols |
+| 4 | streams groups, dead letters of share groups |
 
 A new format belongs to a new level, unless the newest level was never in use.
 """
