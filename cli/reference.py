@@ -1,4 +1,4 @@
-"""Writes docs/cli.md from the commands themselves: `python -m cli.reference > docs/cli.md`."""
+"""`python -m cli.reference` prints docs/reference/cli.md, from the commands themselves."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from cli.main import COMMANDS, cli
 WIDTH = 100
 _HEAD = """# The command line
 
-Generated from the commands by `python -m cli.reference > docs/cli.md`; a test keeps it current.
-`quorate COMMAND --help` shows the same texts.
+Generated from the commands by `python -m cli.reference > docs/reference/cli.md`; a test keeps it
+current. `quorate COMMAND --help` shows the same texts.
 
 Every command that prints results supports `--output json`; stdout is JSON or empty then, and errors
 are on stderr. `--bootstrap` (or `QUORATE_BOOTSTRAP`) has the addresses of the cluster. `quorate
-jepsen` has [exit codes of its own](jepsen.md).
+jepsen` has [exit codes of its own](../jepsen/jepsen.md).
 """
 
 _ENDS = {

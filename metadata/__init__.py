@@ -1,7 +1,7 @@
 """Replicated metadata in a Raft group.
 
 For other programs: a small, replicated, linearizable key-value store, embedded in their process.
-`docs/store.md` is the guide.
+`docs/embed/store.md` is the guide.
 
     async with metadata.open("data", "10.0.0.1:7001", ["10.0.0.2:7001", "10.0.0.3:7001"]) as store:
         await store.put("greeting", "hello")

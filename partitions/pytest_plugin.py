@@ -1,4 +1,4 @@
-"""The pytest fixtures `kafka` and `kafka_broker`, for tests of any project (docs/testing.md).
+"""The pytest fixtures `kafka` and `kafka_broker`, for tests of any project (docs/start/testing.md).
 
 pytest imports this in every project of an environment with quorate: keep the imports minimal.
 """

@@ -6,7 +6,7 @@ control. It gets elections, replication, durable votes, linearizable reads, snap
 changes and leadership transfer.
 
 The public API is `__all__` here and in `raftlog.host`, `raftlog.disk`, `raftlog.wal` and
-`raftlog.testing`. Everything else may change without notice. `docs/embedding-raftlog.md` is the
+`raftlog.testing`. Everything else may change without notice. `docs/embed/raftlog.md` is the
 guide, `docs/examples/counter.py` a minimal service.
 
 - A service: `StateMachine`, given to `raftlog.host.RaftHost` (trio, real sockets and files).

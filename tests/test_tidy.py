@@ -178,7 +178,7 @@ def test_the_wheel_ships_the_packages_and_nothing_else() -> None:
     assert shipped == set(PACKAGES)
 
 
-@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "docs/contributing.md"])
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "docs/internals/contributing.md"])
 def test_files_named_in_pages_about_the_code_exist(page: str) -> None:
     text = (ROOT / page).read_text(encoding="utf-8")
     packages = "|".join(PACKAGES)

@@ -34,8 +34,8 @@ def config() -> None:
 
     The value in force is the first of these: the topic's, the broker's (--broker), that of all
     brokers (--cluster), the broker's file, the default. Settings that need a restart can only be in
-    the broker's file. Groups have a few settings of their own (--group). docs/configuration.md
-    describes them all.
+    the broker's file. Groups have a few settings of their own (--group).
+    docs/reference/configuration.md describes them all.
     """
 
 

@@ -62,8 +62,8 @@ def about_lost(plan: Plan, refused: Collection[int]) -> list[str]:
     fate = (
         "the other voters are a majority, and hold what their topics' copies acknowledged"
         if left >= plan.majority
-        else "data that only the lost directories had is gone, and docs/recovery.md explains how "
-        "to recover from a remaining copy (`quorate cluster recover`)"
+        else "data that only the lost directories had is gone, and docs/operate/recovery.md "
+        "explains how to recover from a remaining copy (`quorate cluster recover`)"
     )
     return [
         "a lost data directory is not created again: its broker would vote as if it still had "

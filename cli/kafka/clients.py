@@ -233,8 +233,8 @@ def fail(error: KafkaError, target: Target, doing: str, *, changes: bool = False
 
 
 def told(error: KafkaError) -> str:
-    """A Kafka error's text and its name in Kafka, as listed in docs/apis.md. librdkafka has
-    different names for some. Its internal errors only have those.
+    """A Kafka error's text and its name in Kafka, as listed in docs/reference/apis.md. librdkafka
+    has different names for some. Its internal errors only have those.
     """
     code = error.code()
     of_broker = code >= ErrorCode.UNKNOWN_SERVER_ERROR

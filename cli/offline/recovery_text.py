@@ -63,7 +63,7 @@ start them: it goes on by itself. If it is lost for good:
   2. On one, name what is lost (--metadata, --partition TOPIC:N, --all-partitions-of TOPIC), with
      --compare for each of the others' files: it says whose copy has the highest (term, index).
   3. On the broker with the best copy: the same with --force-unclean-recovery.
-docs/recovery.md describes all steps."""
+docs/operate/recovery.md describes all steps."""
 
 
 def _show_directory(data: Path, here: Directory) -> None:

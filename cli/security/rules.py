@@ -214,7 +214,7 @@ def _certificates(broker: Broker, now: datetime) -> Open:
         if certificate.self_signed:
             yield (
                 f"the certificate of listener {name} is self-signed",
-                "use one that a CA has signed: docs/tls.md",
+                "use one that a CA has signed: docs/operate/tls.md",
             )
 
 

@@ -1,4 +1,4 @@
-"""`python -m metadata.settings.document`: docs/configuration.md, from the table."""
+"""`python -m metadata.settings.document`: docs/reference/configuration.md, from the table."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _INTRODUCTION = """\
 # Configuration
 
 Every setting, generated from `metadata/settings` by
-`python -m metadata.settings.document > docs/configuration.md`.
+`python -m metadata.settings.document > docs/reference/configuration.md`.
 
 A broker reads a TOML file, then the environment, then flags; the later one wins. A setting's
 variable is `QUORATE_` and its name in capitals with `_` for `.`: `log.dirs` is `QUORATE_LOG_DIRS`.
@@ -71,7 +71,7 @@ _PLURALS = (
 
 
 def document() -> str:
-    """Render docs/configuration.md."""
+    """Render docs/reference/configuration.md."""
     topics = [d for d in CONFIGS if d.scope is not Scope.BROKER]
     brokers = [d for d in CONFIGS if d.scope is Scope.BROKER]
     parts = [_INTRODUCTION, "## Topics\n", *_topic_table(topics), ""]

@@ -195,7 +195,7 @@ SASL: Final = (
         "Users of PLAIN, as `org.apache.kafka.common.security.plain.PlainLoginModule required "
         'user_alice="..." user_bob="...";`. With the prefix '
         "`listener.name.NAME.plain.`. For GSSAPI, the broker's keytab: see "
-        "[logins](logins.md#kerberos).",
+        "[logins](../operate/logins.md#kerberos).",
     ),
     _setting(
         "connections.max.reauth.ms",

@@ -251,7 +251,8 @@ TOPICS: tuple[ConfigDef, ...] = (
         Scope.BOTH,
         Never(
             "a replica that lacks committed records never becomes leader; when a majority is "
-            "lost for good, `quorate cluster recover` recovers from one copy (docs/recovery.md)"
+            "lost for good, `quorate cluster recover` recovers from one copy "
+            "(docs/operate/recovery.md)"
         ),
         "Whether a replica that lacks acknowledged records may become leader. It never may.",
         dynamic=True,

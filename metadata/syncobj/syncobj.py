@@ -145,7 +145,7 @@ class SyncObj(metaclass=_StartAfterInit):
         """Create a member with its address, and those of the others, as `host:port`.
 
         The first start waits until all of them have started. Node classes and transports are
-        accepted but not used: see docs/pysyncobj.md.
+        accepted but not used: see docs/embed/pysyncobj.md.
         """
         if selfNode is None:
             raise SyncObjException("a program without an address cannot be a member: see connect()")

@@ -1,4 +1,4 @@
-"""Writes docs/apis.md from the registry: `python -m partitions.api.document > docs/apis.md`."""
+"""`python -m partitions.api.document` prints docs/reference/apis.md, from the registry."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _INTRODUCTION = """\
 
 The Kafka APIs that a broker serves, generated from `partitions/api/registry.py`,
 `partitions/wire/schemas` and `partitions/errors.py` by
-`python -m partitions.api.document > docs/apis.md`.
+`python -m partitions.api.document > docs/reference/apis.md`.
 
 A client learns the versions from ApiVersions and uses the highest one that both sides support.
 A request with an unsupported API or version closes the connection with a line in the broker's

@@ -1,5 +1,5 @@
 """The meaning of each error code that this broker returns, and what to do about it, for
-docs/apis.md.
+docs/reference/apis.md.
 
 A test checks that these are exactly the codes that the broker can return.
 """
@@ -322,7 +322,7 @@ MEANINGS: dict[E, Meaning] = {
     ),
     E.ELIGIBLE_LEADERS_NOT_AVAILABLE: Meaning(
         "An unclean election is requested: requests cannot cause one.",
-        "Restart a majority of the replicas, or read [recovery.md](recovery.md).",
+        "Restart a majority of the replicas, or read [recovery.md](../operate/recovery.md).",
     ),
     E.ELECTION_NOT_NEEDED: Meaning("The preferred replica leads already.", "Nothing."),
     E.DUPLICATE_VOTER: Meaning("The broker already votes in the metadata quorum.", "Nothing."),

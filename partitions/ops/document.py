@@ -1,4 +1,4 @@
-"""Writes docs/metrics.md from the table: `python -m partitions.ops.document > docs/metrics.md`."""
+"""`python -m partitions.ops.document` prints docs/reference/metrics.md, from the table."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ them. Every sample has the additional label `broker`, with the broker's id, and 
 reasons of all. A broker that does not answer within 5 s is left out.
 
 Generated from `partitions/ops/exported_metrics.py` by
-`python -m partitions.ops.document > docs/metrics.md`.
+`python -m partitions.ops.document > docs/reference/metrics.md`.
 """
 
 

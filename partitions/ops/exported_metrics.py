@@ -1,8 +1,8 @@
 """Every metric that a broker exports, with its name, labels and meaning.
 
-A scrape writes these metrics and no others, and docs/metrics.md is generated from this table. Names
-are quorate's own. Where the usual Kafka exporters have a name for the same metric, it is exported
-as an alias with the same rows, so that existing dashboards work.
+A scrape writes these metrics and no others, and docs/reference/metrics.md is generated from this
+table. Names are quorate's own. Where the usual Kafka exporters have a name for the same metric, it
+is exported as an alias with the same rows, so that existing dashboards work.
 """
 
 from __future__ import annotations

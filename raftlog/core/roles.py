@@ -1,8 +1,8 @@
 """The roles of a replica: the state of each one, and every legal change between them.
 
 TRANSITIONS has all role changes (Raft paper, figure 4, plus pre-vote), and `diagram` draws the
-picture in docs/raft-roles.md from it. Every other pair of role and event is in IMPOSSIBLE, with the
-reason why it cannot happen.
+picture in docs/internals/raft-roles.md from it. Every other pair of role and event is in
+IMPOSSIBLE, with the reason why it cannot happen.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ Start with `reactor.TrioReactor`, then `stream.Stream` (a framed, buffered socke
 (two connections per pair of brokers, each begun by an `authentication`); `peer_listener` makes both
 from a formatted directory. `tls_socket` encrypts any of these connections, below the stream.
 `service.RaftHost` combines them for applications that embed raftlog and replicate a state machine
-(docs/embedding-raftlog.md).
+(docs/embed/raftlog.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""docs/cli.md says what the commands say."""
+"""docs/reference/cli.md says what the commands say."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from cli.commands.broker import COMMAND_LINE_VARIABLES
 from cli.reference import reference
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/cli.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/cli.md"
 
 
 def test_the_page_is_what_the_commands_say(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -18,7 +18,7 @@ def test_the_page_is_what_the_commands_say(monkeypatch: pytest.MonkeyPatch) -> N
         monkeypatch.setenv(name, "json" if name.endswith("T") else "elsewhere:1")
     monkeypatch.setenv("COLUMNS", "40")
     written = PAGE.read_text(encoding="utf-8")
-    assert reference() == written, "run: python -m cli.reference > docs/cli.md"
+    assert reference() == written, "run: python -m cli.reference > docs/reference/cli.md"
     for command in ("log dump", "group reset-offsets", "cluster health", "completion"):
         assert f"quorate {command}\n" in written
 

@@ -22,7 +22,7 @@ from tests.node_certificates import issue
 
 pytestmark = pytest.mark.live
 
-PAGE: Final = ROOT / "docs" / "closing-a-cluster.md"
+PAGE: Final = ROOT / "docs/operate/closing-a-cluster.md"
 PATIENCE_S: Final = 30.0
 TOPIC: Final = "orders"
 

@@ -19,7 +19,7 @@ from tests.live.waiting import wait_for
 pytestmark = pytest.mark.live
 
 PATIENCE_S = 60.0
-GUIDE = ROOT / "docs" / "testing.md"
+GUIDE = ROOT / "docs/start/testing.md"
 EXAMPLE = re.compile(r"`(\w+\.py)`.*:\n\n((?: {4}.*\n|\n)+)")
 """A file's name at the end of a paragraph, then its text."""
 PROJECT = {

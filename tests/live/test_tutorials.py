@@ -1,4 +1,4 @@
-"""Runs the examples of docs/tutorials."""
+"""Runs the examples of docs/jepsen."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.live.test_testbroker import examples, project, run
 pytestmark = pytest.mark.soak
 __all__ = ["project"]
 
-PAGES = ROOT / "docs" / "tutorials"
+PAGES = ROOT / "docs/jepsen"
 RUN_S = 120.0
 KILLED_S = 30.0
 """Less than the session of a killed consumer."""
@@ -58,7 +58,7 @@ def test_lost_orders(project: Path) -> None:
 
 
 def test_a_copier_that_is_killed_continues_at_once(kafka: Kafka, tmp_path: Path) -> None:
-    (text,) = examples(ROOT / "docs" / "transactions.md").values()
+    (text,) = examples(ROOT / "docs/use/transactions.md").values()
     program = tmp_path / "copier.py"
     program.write_text(text.replace("127.0.0.1:9092", kafka.bootstrap), encoding="utf-8")
     settings = {"bootstrap.servers": kafka.bootstrap}

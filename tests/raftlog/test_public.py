@@ -16,7 +16,7 @@ import raftlog
 from raftlog.errors import RaftError
 
 ROOT = Path(__file__).resolve().parents[2]
-GUIDE = ROOT / "docs" / "embedding-raftlog.md"
+GUIDE = ROOT / "docs/embed/raftlog.md"
 EXAMPLE = ROOT / "docs" / "examples" / "counter.py"
 PUBLIC = (
     "raftlog",

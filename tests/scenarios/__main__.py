@@ -1,4 +1,4 @@
-"""Writes docs/scenarios.md."""
+"""Writes docs/internals/scenarios.md."""
 
 from __future__ import annotations
 

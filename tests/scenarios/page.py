@@ -1,4 +1,4 @@
-"""docs/scenarios.md, from the table."""
+"""docs/internals/scenarios.md, from the table."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.scenarios.case import Case
 from tests.scenarios.running import ROOT
 from tests.scenarios.table import CASES
 
-PAGE = ROOT / "docs" / "scenarios.md"
+PAGE = ROOT / "docs/internals/scenarios.md"
 
 _HEAD = """\
 # Known bugs of other Raft implementations

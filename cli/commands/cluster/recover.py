@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 EPILOG = """Example: quorate cluster recover --config broker3.toml --metadata --partition orders:0
 --compare 4.json
 
-Add --force-unclean-recovery once the copy is chosen. docs/recovery.md is the runbook."""
+Add --force-unclean-recovery once the copy is chosen. docs/operate/recovery.md is the runbook."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -259,7 +259,7 @@ def remove_offline(
         if led.get((topic, number), -1) < 0:
             raise CommandFailed(
                 f"{topic}-{number} has no leader, so there is nothing to replicate: see "
-                "docs/recovery.md"
+                "docs/operate/recovery.md"
             )
     note(f"quorate: offline replicas to remove from broker {broker}: {len(damaged)}")
     reassign(

@@ -239,7 +239,7 @@ def test_one_word_for_a_refused_connection(quorate: Runner) -> None:
 
 
 def test_errors_have_kafkas_names() -> None:
-    """What is shown is found in docs/apis.md; librdkafka shortens some."""
+    """What is shown is found in docs/reference/apis.md; librdkafka shortens some."""
     for code in map(ErrorCode, LIBRDKAFKAS_OWN):
         assert KafkaError(code).name() != code.name
         assert told(KafkaError(code)).endswith(f"[{code.name}]")

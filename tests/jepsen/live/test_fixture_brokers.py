@@ -7,7 +7,7 @@ from jepsen.faults import FAULTS
 from jepsen.links.proxies import open_proxies
 from jepsen.live.fixture_brokers import Brokers
 
-GUIDE = Path(__file__).resolve().parents[3] / "docs/testing.md"
+GUIDE = Path(__file__).resolve().parents[3] / "docs/start/testing.md"
 
 
 def test_the_guide_names_the_faults_that_a_test_can_have(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""docs/apis.md says what the registry, the schemas and the code say."""
+"""docs/reference/apis.md says what the registry, the schemas and the code say."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ NOT_ANSWERING = ("partitions/errors.py", "partitions/api/error_meanings.py", "pa
 
 
 def test_the_page_is_up_to_date() -> None:
-    page = (ROOT / "docs" / "apis.md").read_text(encoding="utf-8")
-    assert page == document(), "run: python -m partitions.api.document > docs/apis.md"
+    page = (ROOT / "docs/reference/apis.md").read_text(encoding="utf-8")
+    assert page == document(), "run: python -m partitions.api.document > docs/reference/apis.md"
 
 
 def test_every_api_of_the_protocol_is_either_served_or_missed() -> None:

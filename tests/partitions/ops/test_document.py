@@ -1,4 +1,4 @@
-"""docs/metrics.md is the table."""
+"""docs/reference/metrics.md is the table."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from pathlib import Path
 from partitions.ops.document import document
 from partitions.ops.exported_metrics import METRICS, SECTIONS
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "metrics.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/reference/metrics.md"
 
 
 def test_the_page_is_what_the_table_makes() -> None:
-    again = "python -m partitions.ops.document > docs/metrics.md"
+    again = "python -m partitions.ops.document > docs/reference/metrics.md"
     assert PAGE.read_text(encoding="utf-8") == document(), f"run {again}"
 
 

@@ -17,7 +17,7 @@ from raftlog.types import Role
 from .script import run_file
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = ROOT / "docs" / "raft-roles.md"
+PAGE = ROOT / "docs/internals/raft-roles.md"
 TRANSCRIPTS = Path(__file__).parent / "transcripts"
 SEEDS_MAX = 60
 
