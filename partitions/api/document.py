@@ -40,7 +40,6 @@ BEYOND: dict[ApiKey, dict[int, str]] = {
 
 WITHIN: dict[ApiKey, str] = {
     ApiKey.PRODUCE: "0 to 2 are advertised for clients that check for them, but not served",
-    ApiKey.SASL_HANDSHAKE: "0 is advertised for clients that check for it, but not served",
     ApiKey.SHARE_FETCH: "answered as soon as there are records: `min_bytes` has no effect",
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: "the lag is unknown if the broker has no replica of the "
     "partition",

@@ -191,7 +191,7 @@ _HANDLERS: tuple[Api, ...] = (
         credentials.refuse_describe,
     ),
     Api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
-    Api(ApiKey.SASL_HANDSHAKE, 1, 1, logins.handshake, logins.refuse_handshake, advertised_first=0),
+    Api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake, logins.refuse_handshake),
     Api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
     Api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
     Api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle, describe_cluster.refuse),

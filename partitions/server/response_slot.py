@@ -7,6 +7,7 @@ from typing import Any
 
 from partitions import wire
 from partitions.api import Api, EncodedBody
+from partitions.api.security.logins import BareToken
 from partitions.ops.requests import ApiCounters
 from partitions.pending import Pending
 from partitions.security.quotas import ClientLimits
@@ -62,6 +63,10 @@ def encoded(slot: Slot, body: Any, counters: ApiCounters) -> list[Buffer]:
     if type(body) is EncodedBody:
         counters.note_codes(body.errors)
         return [_PREFIX(SIZE_BYTES + len(body.tail), slot.correlation_id), body.tail]
+    if type(body) is BareToken:
+        counters.note_codes([body.error_code] if body.error_code else [])
+        token = body.auth_bytes
+        return [] if token is None else [len(token).to_bytes(SIZE_BYTES, "big") + token]
     buffers = wire.encode_response(slot.api.key, slot.version, slot.correlation_id, body)
     counters.note_codes(counters.find(body))
     return buffers

@@ -21,7 +21,8 @@ the host writes the result of `take_output` and reports it with `sent`. Rules:
 - An invalid frame closes the connection with one log line; so does an unsupported API or version,
   except for ApiVersions, whose response tells clients the supported versions.
 - On listeners with SASL, a client must log in first (`partitions.security.sasl`): until then, and
-  when its session has ended, other requests close the connection.
+  when its session has ended, other requests close the connection. After version 0 of
+  SaslHandshake, the frames of the login have no header.
 - An unexpected exception in a handler causes an error response, and the connection stays open.
 - `consume` is never re-entered. `on_output` runs when an answer arrives outside of it: there is
   output, and `consume` may be able to handle frames left in the buffer.
@@ -45,6 +46,7 @@ from partitions.api import (
     RequestContext,
     Services,
 )
+from partitions.api.security.logins import BARE, BareToken
 from partitions.errors import ErrorCode, KafkaError
 from partitions.ops.requests import RequestCounters
 from partitions.pending import Pending
@@ -67,9 +69,8 @@ from raftlog.types import Buffer
 _PRODUCE = int(wire.ApiKey.PRODUCE)
 _FETCHES = (wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH)
 _API_VERSIONS = int(wire.ApiKey.API_VERSIONS)
-LOGIN_APIS = frozenset(
-    {_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), int(wire.ApiKey.SASL_AUTHENTICATE)}
-)
+_AUTHENTICATE = int(wire.ApiKey.SASL_AUTHENTICATE)
+LOGIN_APIS = frozenset({_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), _AUTHENTICATE})
 """The requests of clients that are not logged in."""
 
 _SIZE = struct.Struct(">i").unpack_from
@@ -84,6 +85,7 @@ class Session:
         "_all_apis",
         "_all_limits",
         "_apis",
+        "_bare",
         "_requested",
         "_consuming",
         "_counters",
@@ -142,6 +144,8 @@ class Session:
         self._log = log
         self._on_output = on_output
         self._apis = self._all_apis = apis
+        self._bare = False
+        """The next frame is a bare token of a login."""
         self._slots: deque[Slot] = deque()
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
@@ -230,11 +234,14 @@ class Session:
         """The end of the frame at `at` if it is complete and may be handled, else 0; bytes
         needed."""
         have = len(data) - at
+        if self._bare and self._slots and have:
+            self._delayed = True  # the pending answer decides whether a token or a request follows
+            return 0, 0
         head = SIZE_BYTES + HEADER_BYTES_MIN if self._slots else SIZE_BYTES
         if have < head:
             return 0, head
         (size,) = _SIZE(data, at)
-        if not HEADER_BYTES_MIN <= size <= self._limits.request_bytes_max:
+        if not (0 if self._bare else HEADER_BYTES_MIN) <= size <= self._limits.request_bytes_max:
             self._fail(size_error(data[at:], size, self._limits))
             return 0, 0
         if self._slots and not self._may_overlap(data, at):
@@ -293,9 +300,16 @@ class Session:
         """Accept nothing but the requests of a login, until `logged_in`."""
         self._apis = {key: api for key, api in self._all_apis.items() if key in LOGIN_APIS}
 
+    def expect_bare_tokens(self) -> None:
+        """Frames are messages of the mechanism, without a request header, until `logged_in`."""
+        assert self._login_rules is not None
+        self._bare = True
+        self._limits = login_limits(self._all_limits, self._login_rules.request_bytes_max)
+
     def logged_in(self, principal: Principal) -> None:
         """The client is `principal`, and may use all requests."""
         self.principal = principal
+        self._bare = False
         self._apis, self._limits = self._all_apis, self._all_limits
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
@@ -351,6 +365,10 @@ class Session:
         )
 
     def _handle(self, frame: memoryview) -> None:
+        if self._bare:
+            token = BareToken(bytes(frame))
+            self._serve(self._apis[_AUTHENTICATE], BARE, 0, None, token, len(frame))
+            return
         key, version, correlation_id = wire.peek_header(frame)
         api = self._apis.get(key)
         if api is None or not api.first <= version <= api.last:
@@ -364,12 +382,23 @@ class Session:
         except (wire.MalformedFrame, wire.UnsupportedApi) as error:
             self._fail(str(error))
             return
+        self._serve(api, version, correlation_id, header.client_id, body, len(frame))
+
+    def _serve(
+        self,
+        api: Api,
+        version: int,
+        correlation_id: int,
+        client_id: str | None,
+        body: Any,
+        size: int,
+    ) -> None:
         context = RequestContext(
             self.principal,
             self.listener,
             self.peer,
-            header.client_id,
-            key,
+            client_id,
+            api.key,
             version,
             self.connection_id,
             self._requests,
@@ -378,13 +407,13 @@ class Session:
         self._requests += 1
         counters = self._counters.of(api.key)
         counters.requests += 1
-        counters.bytes_in += len(frame)
+        counters.bytes_in += size
         answer = self._answer(api, context, body)
         slot = Slot(api, version, correlation_id, context.received_us)
         if self._services.quotas.active and self._apis is self._all_apis:  # not before the login
-            self._count(slot, header.client_id, len(frame))
+            self._count(slot, client_id, size)
         if answer is not None:
-            self._accept(slot, answer, SIZE_BYTES + len(frame))
+            self._accept(slot, answer, SIZE_BYTES + size)
         elif slot.limits is not None:
             self._throttle(slot, None)
 

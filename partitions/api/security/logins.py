@@ -1,12 +1,13 @@
 """SaslHandshake (17) and SaslAuthenticate (36): the messages of a login.
 
-Version 0 of SaslHandshake is advertised, because some clients look for it, but not served: messages
-without a header would follow it, as in releases of Kafka before 1.0.
+After version 0 of SaslHandshake, both sides send bare tokens: frames with a message of the
+mechanism, and no header. They are handled as SaslAuthenticate of the version `BARE`. A bare token
+cannot carry an error, so the client of a failed login only sees its connection closed.
 """
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from partitions import wire
 from partitions.api.framework.context import (
@@ -30,6 +31,17 @@ REFUSED: Final = "authentication failed: the credentials are not accepted"
 """The same text for all clients: it must not tell which users exist."""
 LINGER_US: Final = 50_000
 """Time for the client to read the error: some lose it if the connection is closed at once."""
+BARE: Final = -1
+"""The version in the context of a bare token."""
+
+
+class BareToken(NamedTuple):
+    """A message of a login, in either direction."""
+
+    auth_bytes: bytes | None
+    """None: no frame is sent."""
+    error_code: int = 0
+    """For the metrics."""
 
 
 class _Refusal(CancellablePending):
@@ -80,7 +92,7 @@ class _Check(CancellablePending):
         if self.done:
             return
         if isinstance(outcome, Step):
-            self.resolve(_success(outcome))
+            self.resolve(_success(self._context, outcome))
         elif isinstance(outcome, NotReady):
             number = self._context.connection_id
             self._services.logins.refuse(number, str(outcome), quietly=False)
@@ -101,6 +113,8 @@ def handshake(services: Services, context: RequestContext, request: Any) -> Answ
     mechanisms = list(login.rules.mechanisms)
     try:
         if login.choose(request.mechanism):
+            if context.api_version == 0:
+                services.logins.expect_bare_tokens(context.connection_id)
             return _H.SaslHandshakeResponse(mechanisms=mechanisms)
     except LoginFailed as error:
         code, reason = ErrorCode.ILLEGAL_SASL_STATE, str(error)
@@ -120,19 +134,22 @@ def authenticate(services: Services, context: RequestContext, request: Any) -> A
         raise CloseConnection(str(error)) from error
     except LoginFailed as error:
         return _refuse(services, context, error)
-    return _success(step) if isinstance(step, Step) else _Check(services, context, step)
+    return _success(context, step) if isinstance(step, Step) else _Check(services, context, step)
 
 
 def _refuse(services: Services, context: RequestContext, error: LoginFailed) -> _Refusal:
     login = _login(services, context)
     _record(services, context, login.mechanism, error.user, str(error))
-    body = _failure(ErrorCode.SASL_AUTHENTICATION_FAILED, REFUSED)
+    code = ErrorCode.SASL_AUTHENTICATION_FAILED
+    body = BareToken(None, code.value) if context.api_version == BARE else _failure(code, REFUSED)
     return _Refusal(services, context, login, body, str(error))
 
 
-def _success(step: Step) -> Body:
+def _success(context: RequestContext, step: Step) -> Body:
+    if context.api_version == BARE:
+        return BareToken(step.answer)
     return _A.SaslAuthenticateResponse(
-        auth_bytes=step.answer, session_lifetime=step.lifetime_ms or 0
+        auth_bytes=step.answer or b"", session_lifetime=step.lifetime_ms or 0
     )
 
 
@@ -164,4 +181,6 @@ def refuse_handshake(context: RequestContext, request: Any, error: KafkaError) -
 
 def refuse_authenticate(context: RequestContext, request: Any, error: KafkaError) -> Body:
     """The error."""
+    if context.api_version == BARE:
+        raise CloseConnection(error.message)
     return _failure(error.code, error.message)

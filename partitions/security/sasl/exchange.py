@@ -33,8 +33,8 @@ class Accepted(NamedTuple):
     """The client has proved who it is."""
 
     user: str
-    answer: bytes = b""
-    """The last message to the client."""
+    answer: bytes | None = b""
+    """The last message to the client; None if the mechanism ends with the client's message."""
     expires_ms: int | None = None
     """The wall-clock time at which its credentials expire."""
     is_valid: Callable[[], bool] = always

@@ -68,4 +68,4 @@ class GssapiExchange:
         user = self._user(principal)
         if user is None:
             raise LoginFailed("no rule of sasl.kerberos.principal.to.local.rules fits", principal)
-        return Accepted(user)
+        return Accepted(user, answer=None)

@@ -39,7 +39,7 @@ class LoginRules:
 class Step(NamedTuple):
     """The answer to one message."""
 
-    answer: bytes
+    answer: bytes | None
     done: bool = False
     """The client is logged in."""
     lifetime_ms: int | None = None

@@ -41,6 +41,9 @@ class Connection(Protocol):
     def require_login(self) -> None:
         """Accept nothing but the requests of a login, until `logged_in`."""
 
+    def expect_bare_tokens(self) -> None:
+        """Frames are messages of the mechanism, without a request header, until `logged_in`."""
+
     def logged_in(self, principal: Principal) -> None:
         """The client is `principal`, and may use all requests."""
 
@@ -99,6 +102,10 @@ class Logins:
         """The login of a connection; None if its listener has no logins."""
         opened = self._open.get(connection_id)
         return None if opened is None else opened.login
+
+    def expect_bare_tokens(self, connection_id: int) -> None:
+        """The messages of the login that has just begun have no request header."""
+        self._open[connection_id].connection.expect_bare_tokens()
 
     def respond(self, connection_id: int, message: bytes) -> Step | Pending[Outcome]:
         """The answer to the next message of a login; raises LoginFailed, NotReady."""

@@ -100,7 +100,8 @@ def test_what_is_advertised() -> None:
     body = Client(services).ask(18, 0, wire.messages(18).ApiVersionsRequest())
     listed = {k.api_key: (k.min_version, k.max_version) for k in body.api_keys}
     assert listed == ADVERTISED
-    assert set(BY_KEY) == set(ADVERTISED)
+    served = {key: (api.first, api.last) for key, api in BY_KEY.items()}
+    assert served == ADVERTISED | {0: (3, 13)}  # as in Kafka, which has no Produce below 3 either
 
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)

@@ -228,3 +228,69 @@ def test_listeners_without_logins_refuse_them(services: Broker) -> None:
     assert answer.error_code == ErrorCode.ILLEGAL_SASL_STATE
     answer = client.ask(ApiKey.SASL_AUTHENTICATE, 0, AUTHENTICATE(auth_bytes=b""))
     assert answer.error_code == ErrorCode.ILLEGAL_SASL_STATE
+
+
+# --- version 0 of SaslHandshake
+
+
+def framed(token: bytes) -> bytes:
+    return len(token).to_bytes(4, "big") + token
+
+
+def bare_client(services: Broker) -> Client:
+    client = services.client()
+    assert client.ask(ApiKey.SASL_HANDSHAKE, 0, HANDSHAKE(mechanism="PLAIN")).error_code == 0
+    return client
+
+
+def output(client: Client) -> bytes:
+    return b"".join(client.session.take_output())
+
+
+def test_a_login_with_a_bare_token(services: Broker) -> None:
+    client = bare_client(services)
+    client.feed(framed(b"\0alice\0secret"))
+    assert output(client) == framed(b"")
+    assert str(client.session.principal) == "User:alice"
+    assert client.ask(ApiKey.DESCRIBE_CLUSTER, 0, DESCRIBE).error_code == 0
+
+
+@pytest.mark.parametrize("token", [b"\0alice\0guess", b"", b"\0\x3c\0\0\0\0\0\1\xff\xff\0\0\0"])
+def test_a_wrong_bare_token_ends_the_connection_late_and_silently(
+    services: Broker, token: bytes
+) -> None:
+    client = bare_client(services)
+    second = framed(b"\0alice\0secret")
+    assert client.feed(framed(token) + second)[0] == len(framed(token))
+    services.reactor.advance(DELAY_US - 1)
+    assert client.session.close_reason is None
+    services.reactor.advance(SLICE_US)
+    client.feed(second)
+    services.reactor.advance(LINGER_US + SLICE_US)
+    assert client.session.close_reason is not None
+    assert (output(client), client.session.principal) == (b"", ANONYMOUS)
+
+
+@pytest.mark.parametrize("again", [False, True])
+@pytest.mark.parametrize("size", [1_001, -1])
+def test_the_size_of_bare_tokens_is_limited(services: Broker, size: int, again: bool) -> None:
+    client = services.client()
+    if again:
+        log_in(client)
+    client.ask(ApiKey.SASL_HANDSHAKE, 0, HANDSHAKE(mechanism="PLAIN"))
+    client.feed(size.to_bytes(4, "big", signed=True))
+    assert f"a frame of {size} bytes" in str(client.session.close_reason)
+
+
+def test_a_request_may_follow_a_bare_token_that_has_no_answer() -> None:
+    """As the last one of GSSAPI, which is checked in a thread."""
+    services = SlowBroker()
+    client = bare_client(services)
+    token = framed(b"\0alice\0secret")
+    large = (2_000).to_bytes(4, "big") + bytes(20)
+    assert client.feed(token + large)[0] == len(token)
+    ((_, done),) = services.checks
+    done(Accepted("alice", answer=None))
+    assert output(client) == b""
+    assert client.feed(large) == (0, 2_004)
+    assert client.session.close_reason is None

@@ -50,7 +50,7 @@ def run(kerberos: Kerberos, *messages: bytes, user: str | None = "alice") -> lis
 )
 def test_a_login(answers: list[bytes], messages: list[bytes]) -> None:
     choice = b"*" + NO_PROTECTION + b"kafka@localhost"
-    expected = [*filter(None, answers), b"*" + NO_PROTECTION, Accepted("alice")]
+    expected = [*filter(None, answers), b"*" + NO_PROTECTION, Accepted("alice", None)]
     assert run(Kerberos(*answers), *messages, choice) == expected
 
 
