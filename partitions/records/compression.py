@@ -25,6 +25,10 @@ _GUESS_BYTES_MIN = 16 * 1024
 _SNAPPY_RATIO_MAX = 32
 """A snappy copy element of three bytes yields at most 64 (format description, section 2.2)."""
 
+_LZ4_MAGIC = b"\x04\x22\x4d\x18"
+_LZ4_INDEPENDENT_BLOCKS = 0x20
+"""A bit of the byte after the magic (LZ4 frame format, FLG)."""
+
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEAD = struct.Struct(">8sii")
 _XERIAL_BLOCK_BYTES = 32 * 1024
@@ -64,6 +68,16 @@ def decompress(codec: int, data: Buffer, max_bytes: int = DECOMPRESSED_BYTES_MAX
             ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"compression codec {codec} is unknown"
         )
     return _DECOMPRESSORS[codec](data, max_bytes)
+
+
+def has_linked_blocks(codec: int, data: Buffer) -> bool:
+    """Is `data` an LZ4 frame whose blocks refer to earlier ones? Java's client refuses those."""
+    return (
+        codec == Codec.LZ4
+        and len(data) > len(_LZ4_MAGIC)
+        and bytes(data[: len(_LZ4_MAGIC)]) == _LZ4_MAGIC
+        and not data[len(_LZ4_MAGIC)] & _LZ4_INDEPENDENT_BLOCKS
+    )
 
 
 def _corrupt(codec: str, reason: object) -> KafkaError:
@@ -170,6 +184,7 @@ def _lz4_compress(data: Buffer, level: int) -> Buffer:
         data,
         compression_level=0 if fast else max(level, lz4.frame.COMPRESSIONLEVEL_MINHC),
         block_size=lz4.frame.BLOCKSIZE_MAX64KB,
+        block_linked=False,
         store_size=False,
     )
     return compressed

@@ -27,7 +27,7 @@ RETRY_US = 600_000_000
 LOOK_AT = 50
 """Partitions to look at before clients are served; each takes about 20 us."""
 PAUSE_US = 1_000
-_ANY_TIME = 1 << 62
+_ANY_TIME = 2**63 - 1
 
 
 class Compactor(Protocol):
@@ -79,6 +79,8 @@ class CompactedPartition:
         compaction."""
         self._wanted_ms = self.completed_ms
         self._wanted_end = 0
+        self._is_rewritten = False
+        """Whether a compaction has ended since the last request."""
 
     @property
     def dirty_ratio(self) -> float:
@@ -90,7 +92,7 @@ class CompactedPartition:
         replica, config = self.replica, self.replica.config
         if self._wanted_ms < config.compaction_requested_ms <= now_ms:
             self._wanted_ms = config.compaction_requested_ms
-            self.failure, self.retry_us = "", 0
+            self.failure, self.retry_us, self._is_rewritten = "", 0, False
             replica.log.roll()
             self._wanted_end = replica.log.end
         replica.log.roll_after(replica.log.config.segment_ms, now_ms)
@@ -101,17 +103,19 @@ class CompactedPartition:
             self._carry_out()
 
     def _carry_out(self) -> None:
-        """Compact what was requested, except records that must wait."""
+        """Compact what was requested, except records that must wait. Files that are compacted
+        already are written again, which repairs their batches (`filtering`)."""
         log, found = self.replica.log, self.found
         is_complete = bool(found.sources) and found.sources[-1].end >= self._wanted_end
-        if self._wanted_end <= log.log_start_offset or (found.is_blocked and not found.dirty_bytes):
+        has_work = found.dirty_bytes or (found.clean_bytes and not self._is_rewritten)
+        if self._wanted_end <= log.log_start_offset or (found.is_blocked and not has_work):
             self.completed_ms = self._wanted_ms
         elif is_complete or found.is_blocked:
             self.is_due = True
 
     def done(self, job: CompactionJob) -> None:
         """Its new files are in use."""
-        self.failure = ""
+        self.failure, self._is_rewritten = "", True
         self.found = self.replica.compactable(_ANY_TIME)
         if job.sources[-1].end >= self._wanted_end:
             self.completed_ms = self._wanted_ms

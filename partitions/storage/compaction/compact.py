@@ -11,7 +11,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from partitions.records import BatchHeader, parse_header
-from partitions.storage.compaction.filtering import Filter, Horizon, without_records
+from partitions.storage.compaction.filtering import (
+    RETENTION_MS_MAX,
+    Filter,
+    Horizon,
+    without_records,
+)
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure, Source
 from partitions.storage.compaction.latest_places import LatestPlaces
 from partitions.storage.compaction.pace import Pace
@@ -107,7 +112,7 @@ class _Rounds:
         """Write what remains; returns the records read, the records kept, and the unreadable
         batches."""
         now_ms = self._job.now_ms
-        horizon = Horizon(now_ms, now_ms + self._job.delete_retention_ms)
+        horizon = Horizon(now_ms, now_ms + min(self._job.delete_retention_ms, RETENTION_MS_MAX))
         rules = Filter(latest, self._aborted, horizon)
         read = kept = 0
         writer.start(self._sources[0].base)

@@ -4,6 +4,9 @@ A record stays if no later one has its key. Records of aborted transactions go. 
 transaction's marker get a delete horizon when they are compacted for the first time, and go after
 it: until then consumers can see that a key was deleted. As in Kafka, the horizon replaces the
 batch's base timestamp, and is marked in its attributes.
+
+A batch that loses nothing is copied, unless it has linked LZ4 blocks, which earlier releases wrote
+and Java's client cannot read: it is compressed again.
 """
 
 from __future__ import annotations
@@ -12,11 +15,16 @@ from typing import NamedTuple
 
 from partitions.errors import KafkaError
 from partitions.records import BatchHeader, Columns, encode_batch, read_columns
-from partitions.records.header import CODEC_MASK, DELETE_HORIZON, NO_TIMESTAMP
+from partitions.records.compression import decompress, has_linked_blocks
+from partitions.records.header import CODEC_MASK, DELETE_HORIZON, HEADER_BYTES, NO_TIMESTAMP
 from partitions.records.record import read_varint, write_varint
 from partitions.storage.compaction.latest_places import LatestPlaces
 from partitions.storage.compaction.transactions import AbortedTransactions, OpenTransactions
 from raftlog.types import Buffer
+
+RETENTION_MS_MAX = 100 * 365 * 86_400_000
+"""A longer delete.retention.ms counts as this. Timestamps are stored as distances from the horizon,
+and Sarama holds these in 64 bits of nanoseconds, which is 292 years."""
 
 
 class Horizon(NamedTuple):
@@ -41,7 +49,7 @@ class Filter:
         self._horizon = horizon
 
     def remains(self, header: BatchHeader, batch: Buffer) -> Buffer | None:
-        """The batch itself, a smaller one with the same offsets, or None."""
+        """The batch itself, another one with the same offsets, or None."""
         if header.control:
             return self._marker(header, batch)
         if (
@@ -58,7 +66,7 @@ class Filter:
                 self.unreadable += 1
         if remains is not None:
             self._open.kept(header)
-        return remains
+        return _with_independent_blocks(header, batch) if remains is batch else remains
 
     def _marker(self, header: BatchHeader, batch: Buffer) -> Buffer | None:
         if self._open.end(header):
@@ -97,6 +105,16 @@ def without_records(header: BatchHeader) -> Buffer:
         ),
         b"",
     )
+
+
+def _with_independent_blocks(header: BatchHeader, batch: Buffer) -> Buffer:
+    data = memoryview(batch)[HEADER_BYTES:]
+    if not has_linked_blocks(header.codec, data):
+        return batch
+    try:
+        return encode_batch(header, decompress(header.codec, data))
+    except KafkaError:
+        return batch
 
 
 def _with_records(header: BatchHeader, columns: Columns, kept: list[int]) -> Buffer:

@@ -214,6 +214,26 @@ def test_a_request_does_not_wait_for_records_that_are_young_or_in_open_transacti
     assert (state.completed_ms, rig.at_work) == (now_ms, [])
 
 
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_a_request_rewrites_compacted_files_once_if_there_is_nothing_new(is_blocked: bool) -> None:
+    rig = Rig(0)
+    replica, now_ms = rig.replicas[0], rig.reactor.wall_ms()
+    replica.log.roll, replica.log.end = lambda: None, 120 if is_blocked else 100
+    clean = Compactable((Source("clean", 0, 100, 70),), 100, 70, 0, -1, is_blocked)
+    replica.found, replica.config = clean, config(compaction_requested_ms=str(now_ms))
+    rig.compactions.check()
+    (state,) = rig.compactions.partitions.values()
+    assert (state.completed_ms, rig.at_work) == (0, ["p/0"])
+    rig.end()
+    replica.found = clean
+    rig.compactions.check()
+    assert (state.completed_ms, rig.at_work) == (now_ms, [])
+
+
+def test_without_a_lag_no_timestamp_is_too_young() -> None:
+    assert Rig(10).replicas[0].newest_ms[-1] == 2**63 - 1
+
+
 def test_corrupt_files_take_the_replica_offline() -> None:
     rig = Rig(900)
     rig.end(Failure("a bit has flipped", True))

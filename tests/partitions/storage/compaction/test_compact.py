@@ -5,17 +5,23 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import patch
 
+import lz4.frame
 import pytest
 
 from partitions.records import (
     HEADER_BYTES,
     BatchHeader,
+    Codec,
     ControlType,
     Record,
+    build_batch,
     encode_batch,
+    iter_records,
     parse_header,
 )
+from partitions.records.compression import has_linked_blocks
 from partitions.records.header import NO_TIMESTAMP
 from partitions.records.record import encode_record
 from partitions.storage.compaction import filtering
@@ -30,6 +36,7 @@ from raftlog.testing.disk import PowerCut
 from tests.partitions.storage.compaction.world import DIRECTORY, RETENTION_MS, Violation, World
 
 TINY_MAP = 3_000
+_lz4_linked = lz4.frame.compress
 
 
 def play(seed: int) -> None:
@@ -106,6 +113,58 @@ def test_unchanged_batches_are_copied_byte_for_byte() -> None:
     (segment,) = world.compact().segments
     file = world.disk.open(f"{DIRECTORY}/{segment.name}")
     assert file.pread(1 << 20, 0) == b"".join(batches)
+
+
+def with_linked_blocks(world: World, records: list[Record]) -> bytes:
+    """The next batch, with the LZ4 frame of earlier releases."""
+    with patch.object(lz4.frame, "compress", lambda data, **_: _lz4_linked(data)):
+        batch = build_batch(records, base_timestamp=5_000, codec=Codec.LZ4)
+    assert has_linked_blocks(Codec.LZ4, batch[HEADER_BYTES:])
+    return world.append(batch)
+
+
+@pytest.mark.parametrize("dirty_from", [0, 2, 6], ids=["new", "partly new", "nothing new"])
+@pytest.mark.parametrize("key_map_bytes", [1, 1 << 20])
+def test_linked_lz4_blocks_are_made_independent(dirty_from: int, key_map_bytes: int) -> None:
+    world = World(1, segment_bytes=1 << 20, key_map_bytes=key_map_bytes)
+    pairs = [[record(b"%d" % n, bytes(70_000)), record(b"x%d" % n)] for n in range(3)]
+    before = [with_linked_blocks(world, pair) for pair in pairs]
+    world.seal(before)
+    world.dirty_from = dirty_from
+    after = world.batches_of(compact(world.disk, world.job(), lambda seconds: None))
+    for old, new in zip(before, after, strict=True):
+        assert not has_linked_blocks(Codec.LZ4, new[HEADER_BYTES:])
+        assert list(iter_records(new)) == list(iter_records(old))
+        assert parse_header(new)._replace(length=0, crc=0) == parse_header(old)._replace(
+            length=0, crc=0
+        )
+
+
+def test_linked_lz4_blocks_that_are_broken_stay() -> None:
+    world = World(1, segment_bytes=1 << 20)
+    header = parse_header(with_linked_blocks(world, [record(b"a", bytes(70_000))]))
+    world.end = 0
+    with patch.object(lz4.frame, "compress", lambda data, **_: _lz4_linked(data)[:-9]):
+        broken = world.append(encode_batch(header, bytes(70_000)))
+    world.seal([broken])
+    result = compact(world.disk, world.job(), lambda seconds: None)
+    file = world.disk.open(f"{DIRECTORY}/{result.segments[0].name}")
+    assert (result.unreadable_batches, file.pread(1 << 20, 0)) == (1, broken)
+
+
+def test_the_longest_retention_keeps_tombstones_and_markers_with_their_times() -> None:
+    world = World(1, segment_bytes=1 << 20)
+    aborted = [world.produce([record(b"a")], 1), world.end_transaction(1, ControlType.ABORT)]
+    world.seal([*aborted, world.produce([record(b"b", None)])])
+    for _ in range(2):
+        job = world.job()._replace(delete_retention_ms=2**63 - 1)
+        result = compact(world.disk, job, lambda seconds: None)
+        marker, tombstone = world.batches_of(result)
+        assert list(iter_records(tombstone)) == [world.records[2].record]
+        for batch in (marker, tombstone):
+            assert parse_header(batch).base_timestamp * 1_000_000 < 2**63, "Sarama's nanoseconds"
+        world.adopt(result)
+        world.now_ms += 50 * 365 * 86_400_000
 
 
 def test_a_key_is_never_taken_for_a_markers() -> None:
