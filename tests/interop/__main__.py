@@ -1,6 +1,6 @@
 """Run the calls, tests and programs against quorate and Apache Kafka, and print both columns.
 
-Exit code 1 when something that used to pass on quorate does not.
+Exit code 1 when something that used to pass on quorate does not, or when `comparison` fails.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
 from tests.interop import franz
+from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
 from tests.interop.programs import PROGRAMS, survival
@@ -177,7 +178,8 @@ def main() -> int:
     before = [each for each in listed if not each.startswith(tuple(left_out))]
     complaints = verdict(passed, before)
     print("\n".join(complaints) or "as before")
-    return int(any(line.startswith("does not") for line in complaints))
+    differs = java and comparison.main([])
+    return int(differs or any(line.startswith("does not") for line in complaints))
 
 
 if __name__ == "__main__":

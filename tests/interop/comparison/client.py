@@ -1,0 +1,252 @@
+"""What a sequence talks to: it sends requests to one system, and keeps the responses."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from random import Random
+from threading import Event
+from typing import Any, NamedTuple
+
+from partitions import wire
+from partitions.errors import ErrorCode
+from partitions.wire import ApiKey
+from partitions.wire.schema import Schema, load_index, load_schema
+from tests.interop.comparison.normalization import Normalizer
+
+RESPONSE_S = 60.0
+SETTLE_S = 20.0
+"""A state that lasts longer is not transient: its response is compared."""
+TRANSIENT = frozenset(
+    {
+        ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        ErrorCode.NOT_COORDINATOR,
+        ErrorCode.CONCURRENT_TRANSACTIONS,
+        ErrorCode.LEADER_NOT_AVAILABLE,
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    }
+)
+_INDEX = load_index()
+_never = Event()
+
+
+class System(NamedTuple):
+    """A running broker."""
+
+    name: str
+    address: tuple[str, int]
+    versions: dict[ApiKey, range]
+    """Those that both systems serve."""
+    first_epoch: int = 0
+    """The leader epoch of a new partition."""
+
+
+class Step(NamedTuple):
+    """A request, and its normalized response."""
+
+    api: ApiKey
+    version: int
+    situations: tuple[str, ...]
+    request: dict[str, Any]
+    response: dict[str, Any]
+
+
+class Topic(NamedTuple):
+    name: str
+    id: bytes
+    partitions: int
+
+
+class ClosedError(Exception):
+    """The broker closed the connection instead of responding. That is compared too."""
+
+
+@dataclass
+class Transcript:
+    """What the connections of one sequence share."""
+
+    system: System
+    prefix: str
+    past_ms: int
+    versions: Random
+    normalizer: Normalizer
+    steps: list[Step] = field(default_factory=list)
+    clients: list[Client] = field(default_factory=list)
+    topics: list[str] = field(default_factory=list)
+
+
+class Client:
+    """One connection. Requests are given by their fields, with dicts for structs.
+
+    Fields that the version lacks are left out, so one call serves all versions.
+    """
+
+    def __init__(self, transcript: Transcript, client_id: str = "comparison") -> None:
+        self._transcript = transcript
+        self._client_id = client_id
+        self._open: tuple[socket.socket, wire.Client] | None = None
+        self.first_epoch = transcript.system.first_epoch
+        self.past_ms = transcript.past_ms
+        """Ten minutes before the run began: the same for both systems, unlike their clocks."""
+        transcript.clients.append(self)
+
+    def another(self, client_id: str = "comparison") -> Client:
+        """A further connection of the same sequence."""
+        return Client(self._transcript, client_id)
+
+    def name(self, suffix: str) -> str:
+        """A name that no other sequence uses."""
+        return self._transcript.prefix + suffix
+
+    def version(self, api: ApiKey, low: int = 0, high: int = 99) -> int:
+        """A random version that both serve."""
+        served = self._transcript.system.versions[api]
+        return self._transcript.versions.choice([each for each in served if low <= each <= high])
+
+    def call(
+        self,
+        api: ApiKey,
+        version: int | None = None,
+        /,
+        *,
+        when: str | tuple[str, ...] = (),
+        until: Callable[[Any], object] | None = None,
+        only: Callable[[Any], object] | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Send a request, by default in a random version, and have its response compared.
+
+        It is repeated while the response has a `TRANSIENT` error or, with `until`, until that is
+        true of the response. `when` names the situation, for the list of differences. `only`
+        removes from the response what belongs to other sequences. Raises ClosedError.
+        """
+        version = self.version(api) if version is None else version
+        return self._keep(
+            api, version, when, fields, lambda: self.ask(api, version, until=until, **fields), only
+        )
+
+    def start(
+        self,
+        api: ApiKey,
+        version: int | None = None,
+        /,
+        *,
+        when: str | tuple[str, ...] = (),
+        **fields: Any,
+    ) -> Callable[[], Any]:
+        """Send a request once. The result waits for its response, and has that compared."""
+        version = self.version(api) if version is None else version
+        self.send(api, version, **fields)
+        return lambda: self._keep(api, version, when, fields, self._receive)
+
+    def ask(
+        self,
+        api: ApiKey,
+        version: int | None = None,
+        /,
+        *,
+        until: Callable[[Any], object] | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Like `call`, but not compared, and by default in the last version."""
+        version = self._transcript.system.versions[api][-1] if version is None else version
+        deadline, pause_s = time.monotonic() + SETTLE_S, 0.005
+        while True:
+            self.send(api, version, **fields)
+            response = self._receive()
+            settled = until(response) if until else TRANSIENT.isdisjoint(errors(response))
+            if settled or time.monotonic() > deadline:
+                return response
+            _never.wait(pause_s)
+            pause_s = min(2 * pause_s, 0.2)
+
+    def send(self, api: ApiKey, version: int, /, **fields: Any) -> None:
+        """Only send a request."""
+        if self._open is None:
+            opened = socket.create_connection(self._transcript.system.address, RESPONSE_S)
+            opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._open = opened, wire.Client(self._client_id)
+            self._responses: list[tuple[int, Any]] = []
+        schema = schema_of(api)
+        opened, client = self._open
+        opened.sendall(client.ask(api, version, _build(schema, schema.request, fields)))
+
+    def topic(self, suffix: str = "t", partitions: int = 1, configs: Any = None) -> Topic:
+        """A new topic whose partitions serve. It is deleted after the sequence."""
+        name = self.name(suffix)
+        settings = [{"name": key, "value": str(value)} for key, value in (configs or {}).items()]
+        wanted = {"name": name, "num_partitions": partitions, "replication_factor": 1}
+        (created,) = self.ask(ApiKey.CREATE_TOPICS, topics=[{**wanted, "configs": settings}]).topics
+        assert not created.error_code, created
+        self._transcript.topics.append(name)
+        self._transcript.normalizer.number("uuid", created.topic_id)
+        ends = [{"partition_index": each, "timestamp": -1} for each in range(partitions)]
+        self.ask(
+            ApiKey.LIST_OFFSETS,
+            until=lambda response: not errors(response),
+            replica_id=-1,
+            topics=[{"name": name, "partitions": ends}],
+        )
+        return Topic(name, created.topic_id, partitions)
+
+    def close(self) -> None:
+        """The next request opens a new connection."""
+        if self._open is not None:
+            self._open[0].close()
+            self._open = None
+
+    def _receive(self) -> Any:
+        assert self._open is not None
+        opened, client = self._open
+        while not self._responses:
+            try:
+                data = opened.recv(1 << 18)
+            except ConnectionResetError:
+                data = b""
+            if not data:
+                self.close()
+                raise ClosedError
+            self._responses += client.receive(data)
+        return self._responses.pop(0)[1]
+
+    def _keep(self, api, version, when, fields, receive, only=None) -> Any:
+        situations = tuple(filter(None, (when,) if isinstance(when, str) else when))
+        step = Step(api, version, situations, fields, {"connection": "closed"})
+        try:
+            response = receive()
+        except ClosedError:
+            self._transcript.steps.append(step)
+            raise
+        if only:
+            only(response)
+        normalized = self._transcript.normalizer.response(schema_of(api), version, response)
+        self._transcript.steps.append(step._replace(response={"connection": "open", **normalized}))
+        return response
+
+
+def schema_of(api: ApiKey) -> Schema:
+    return load_schema(_INDEX[api].name)
+
+
+def errors(value: Any) -> list[int]:
+    """All error codes in a response, or in a part of one, except NONE."""
+    if isinstance(value, list | tuple):
+        return [code for each in value for code in errors(each)]
+    found = []
+    for name in value.__slots__ if isinstance(value, wire.Message) else ():
+        inner = getattr(value, name)
+        found += [inner] if name.endswith("error_code") and inner else errors(inner)
+    return found
+
+
+def _build(schema: Schema, kind: str, value: Any) -> Any:
+    if value is None or kind.removeprefix("[]") not in schema.structs:
+        return value
+    if kind.startswith("[]"):
+        return [_build(schema, kind[2:], each) for each in value]
+    kinds = {each.name: each.type for each in schema.structs[kind]}
+    fields = {name: _build(schema, kinds[name], each) for name, each in value.items()}
+    return getattr(wire.messages(schema.key), kind)(**fields)

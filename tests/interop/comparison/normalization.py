@@ -1,0 +1,135 @@
+"""All that is not compared as it is: ids, clocks, addresses, free text, and the order of sets.
+
+A name in these tables is that of a field in every API, or `api.field` for one API.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from partitions.errors import ErrorCode
+from partitions.records import HEADER_BYTES, iter_records, parse_header
+from partitions.wire.schema import Field, Schema
+
+FREE_TEXT = {"error_message", "batch_index_error_message"}
+"""Not compared."""
+IDS = {
+    "producer_id": "producer",
+    "fetch.session_id": "session",
+    "member_id": "member",
+    "join_group.leader": "member",
+    "cluster_id": "cluster",
+}
+"""Chosen by the broker, like all UUIDs: numbered by kind, in the order of their appearance."""
+NO_ID = (None, "", -1, bytes(16))
+CLOCKS = {
+    "log_append_time",
+    "timestamp",
+    "base_timestamp",
+    "max_timestamp",
+    "last_timestamp",
+    "transaction_start_time",
+}
+"""`now` if the time lies within the sequence's run."""
+ADDRESSES = {"host", "port", "client_host"}
+"""Only whether there is one."""
+LEADER_EPOCHS = {"leader_epoch", "fetch.epoch"}
+"""Counted from the epoch of a new partition, which is 0 in Kafka and a Raft term here."""
+KEYS = (
+    *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index"),
+    *("group_id", "member_id", "transactional_id", "producer_id", "first_offset", "key"),
+    *("resource_type", "resource_name", "batch_index", "api_key"),
+)
+"""Structs of an array are matched by these fields. Without any, they are matched by position."""
+ORDERED = {"replica_nodes", "replicas"}
+"""The arrays of plain values that are not sets."""
+
+
+class Normalizer:
+    """Turns the responses of one sequence on one system into dicts that can be compared."""
+
+    def __init__(self, first_epoch: int) -> None:
+        self._first_epoch = first_epoch
+        self._began_ms = _now_ms()
+        self._numbers: dict[str, dict[Any, int]] = {}
+
+    def response(self, schema: Schema, version: int, response: Any) -> dict[str, Any]:
+        return self._struct(schema, version, schema.response, response)
+
+    def number(self, kind: str, value: Any) -> Any:
+        """The same text for the same id."""
+        if value in NO_ID or (kind, value) == ("session", 0):
+            return "zero" if isinstance(value, bytes) else value
+        numbers = self._numbers.setdefault(kind, {})
+        return f"{kind} {numbers.setdefault(value, len(numbers) + 1)}"
+
+    def _struct(self, schema: Schema, version: int, kind: str, value: Any) -> dict[str, Any]:
+        return {
+            each.name: self._field(schema, version, each, getattr(value, each.name))
+            for each in schema.fields(kind, version)
+            if not _names(schema.name, each.name) & FREE_TEXT
+        }
+
+    def _field(self, schema: Schema, version: int, field: Field, value: Any) -> Any:
+        if value is None:
+            return None
+        if field.element in schema.structs:
+            if not field.is_array:
+                return self._struct(schema, version, field.type, value)
+            return _by_key([self._struct(schema, version, field.element, each) for each in value])
+        if field.type == "records":
+            return self._batches(bytes(value))
+        names = _names(schema.name, field.name)
+        if not field.is_array:
+            return self._plain(names, field.type, value)
+        values = [self._plain(names, field.element, each) for each in value]
+        return values if names & ORDERED else sorted(values)
+
+    def _plain(self, names: set[str], kind: str, value: Any) -> Any:
+        if kind == "uuid":
+            return self.number("uuid", bytes(value))
+        if any(name.endswith("error_code") for name in names):
+            return ErrorCode(value).name if value in set(ErrorCode) else value
+        for name in names & IDS.keys():
+            return self.number(IDS[name], value)
+        if names & CLOCKS and self._began_ms - 1000 <= value <= _now_ms() + 1000:
+            return "now"
+        if names & ADDRESSES and value not in NO_ID:
+            return "address"
+        if names & LEADER_EPOCHS and value >= 0:
+            return f"first{value - self._first_epoch:+}"
+        return bytes(value) if kind == "bytes" else value
+
+    def _batches(self, data: bytes) -> dict[str, Any]:
+        """Whole batches only: clients drop the part of one with which Kafka fills a response."""
+        batches = {}
+        while len(data) >= HEADER_BYTES and (header := parse_header(data)).size <= len(data):
+            fields = header._asdict()
+            del fields["crc"], fields["length"]  # they follow from the rest and the compressor
+            batch = {name: self._plain({name}, "", value) for name, value in fields.items()}
+            batch["records"] = [
+                tuple(each._replace(timestamp=self._plain({"timestamp"}, "", each.timestamp)))
+                for each in iter_records(data[: header.size])
+            ]
+            batches[f"[{len(batches)}]"] = batch
+            data = data[header.size :]
+        return batches
+
+
+def _names(api: str, field: str) -> set[str]:
+    return {field, f"{api}.{field}"}
+
+
+def _by_key(structs: list[dict[str, Any]]) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for position, each in enumerate(structs):
+        key = " ".join(str(each[name]) for name in KEYS if name in each) or str(position)
+        while f"[{key}]" in found:
+            key += " again"
+        found[f"[{key}]"] = each
+    return found
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
