@@ -44,7 +44,7 @@ COMMANDS = {
     "quota": Entry("cli.commands.quota", "quota", "Limit what clients may send and receive."),
     "acl": Entry("cli.commands.acl", "acl", "Access rules: who may do what."),
     "user": Entry("cli.commands.user", "user", "Users who log in, and their passwords."),
-    "security": Entry("cli.commands.security", "security", "See what stands open in a cluster."),
+    "security": Entry("cli.commands.security", "security", "Find security problems."),
     "cluster": Entry(
         "cli.commands.cluster", "cluster", "Cluster status; recovery from a lost majority."
     ),
@@ -118,7 +118,7 @@ class LazyGroup(click.Group):
     cls=LazyGroup,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 cluster unreachable, "
-    "4 no answer in time, 5 precondition on this machine not met (port taken, wrong directory), "
+    "4 no response in time, 5 precondition on this machine not met (port taken, wrong directory), "
     "6 a part of the cluster is unavailable (cluster health).",
 )
 @click.option(

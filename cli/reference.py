@@ -26,11 +26,11 @@ _ENDS = {
     "failed; a broker cannot start because its disk is full",
     ExitCode.USAGE: "the arguments are invalid; nothing was done",
     ExitCode.UNREACHABLE: "no address of the cluster could be connected to",
-    ExitCode.TIMED_OUT: "connected, but no answer in time: the request may or may not have been "
+    ExitCode.TIMED_OUT: "connected, but no response in time: the request may or may not have been "
     "applied",
     ExitCode.PRECONDITION: "a precondition on this machine is not met: a port is taken, or a "
     "directory is lost, damaged or formatted differently; a restart does not help",
-    ExitCode.UNAVAILABLE: "`cluster health` only: brokers answer, but a part of the cluster is "
+    ExitCode.UNAVAILABLE: "`cluster health` only: brokers respond, but a part of the cluster is "
     "unavailable",
     ExitCode.INTERRUPTED: "Ctrl-C. `quorate dev` and `quorate broker start`, which run until "
     "then, exit with 0 instead",

@@ -240,7 +240,7 @@ def _address_option() -> Callable[[Any], Any]:
         default=[DEFAULT_META],
         show_default=True,
         envvar="QUORATE_META",
-        help="Addresses of the store's members; one that answers is enough. May be repeated. "
+        help="Addresses of the store's members; one that responds is enough. May be repeated. "
         "[env: QUORATE_META]",
     )
 
@@ -253,7 +253,7 @@ def _timeout_option() -> Callable[[Any], Any]:
         default=DEFAULT_TIMEOUT_S,
         show_default=True,
         metavar="SECONDS",
-        help="Time limit for an answer.",
+        help="Time limit for a response.",
     )
 
 
@@ -266,7 +266,7 @@ def _target_options() -> list[Callable[[Any], Any]]:
             default=DEFAULT_BOOTSTRAP,
             show_default=True,
             envvar="QUORATE_BOOTSTRAP",
-            help="Addresses of the cluster; one that answers is enough. [env: QUORATE_BOOTSTRAP]",
+            help="Addresses of the cluster; one that responds is enough. [env: QUORATE_BOOTSTRAP]",
         ),
         _timeout_option(),
         click.option(

@@ -133,7 +133,7 @@ class Rpc:
     def _expire(self, number: int) -> None:
         call = self._open.pop(number, None)
         if call is not None:
-            message = f"node {call.node} did not answer in time"
+            message = f"node {call.node} did not respond in time"
             call.on_answer(Answer(error=UNREACHABLE, message=message))
 
     def disconnected(self, node: int) -> None:
@@ -212,8 +212,8 @@ class Rpc:
         try:
             return Answer(kind.unpack(answer.value))
         except SchemaError as error:
-            self._complain("unreadable answer", node, operation, error)
-            message = f"the answer of node {node} is unreadable: does it run another release?"
+            self._complain("unreadable response", node, operation, error)
+            message = f"the response of node {node} is unreadable: does it run another release?"
             return Answer(error=UNREADABLE, message=message)
 
 

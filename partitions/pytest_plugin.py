@@ -123,5 +123,5 @@ def pytest_runtest_makereport(
             from shlex import quote
 
             story += ["", f"again: pytest {quote(item.nodeid)} --nemesis-seed={item.stash[SEED]}"]
-        report.sections.append(("Kafka's bad day", "\n".join(story)))
+        report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
     return report

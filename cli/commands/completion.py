@@ -16,7 +16,7 @@ def completion(ctx: click.Context, shell: str) -> None:
     """Print the completion script for a shell.
 
     It completes commands, options, their values and settings; topics, groups and broker ids too, if
-    the cluster of --bootstrap or QUORATE_BOOTSTRAP answers within a second.
+    the cluster of --bootstrap or QUORATE_BOOTSTRAP responds within a second.
     """
     from cli.main import VARIABLE
     from cli.terminal.shells import Bash, Fish, Zsh

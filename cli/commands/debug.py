@@ -115,7 +115,7 @@ def bundle(
     Names of topics, groups, clients and hosts are: review the archive before you share it.
 
     If something cannot be collected, manifest.json lists it, and the exit code is 1. If no broker
-    answers at all it is 3 or 4.
+    responds at all it is 3 or 4.
     """
     from cli.debug_bundle.collector import BundleRequest, collect
     from cli.debug_bundle.contents import Contents

@@ -56,7 +56,7 @@ def dirs(
     """Show every broker's data directory: replicas, their size, and the free space.
 
     OFFLINE counts replicas that are out of service; their files are kept, so the size includes
-    them. JSON always lists every replica. Exits with 1 unless all brokers answer and no replica is
+    them. JSON always lists every replica. Exits with 1 unless all brokers respond and no replica is
     offline.
     """
     from cli.kafka.cluster_description import brokers

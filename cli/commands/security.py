@@ -1,4 +1,4 @@
-"""`quorate security`: what stands open in a cluster."""
+"""`quorate security`: what is unprotected in a cluster."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cli.terminal.output import emit_json, emit_rows
 
 @click.group()
 def security() -> None:
-    """See what stands open in a cluster."""
+    """Find security problems."""
 
 
 @security.command(epilog="Example: quorate security check --output json")
@@ -19,11 +19,11 @@ def security() -> None:
 @target_options
 @click.pass_context
 def check(ctx: click.Context, output: str, target: Target) -> None:
-    """List what stands open in a running cluster, the most dangerous first, with what to do.
+    """List the security problems of a running cluster, the most dangerous first, with what to do.
 
     Looks at the settings of every broker, the certificates of its ports, the access rules and the
-    users. Ports on loopback addresses count as closed. Exits with 1 if anything stands open or
-    cannot be checked.
+    users. Ports on loopback addresses count as protected. Exits with 1 if it finds a problem, or if
+    something cannot be checked.
 
     With access rules, it needs the rights to describe the cluster and its settings. To see the
     brokers' certificates, it connects without one of its own, which their logs report as refused.
@@ -36,9 +36,9 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
     if output == "json":
         emit_json(rows)
     elif found:
-        columns = {"problem": "OPEN", "brokers": "BROKERS", "advice": "WHAT TO DO"}
+        columns = {"problem": "PROBLEM", "brokers": "BROKERS", "advice": "WHAT TO DO"}
         emit_rows(output, [{**row, "brokers": row["brokers"] or "all"} for row in rows], columns)
     else:
-        click.echo("nothing stands open")
+        click.echo("no problems found")
     if found:
         ctx.exit(ExitCode.FAILED)

@@ -84,7 +84,7 @@ def list_transactions(
 
     Each broker lists the ids that it coordinates. OPEN S is the age of an open transaction in
     seconds. PrepareCommit and PrepareAbort mean that the transaction is decided, but some of its
-    partitions do not know it yet. Exits with 1 when a broker did not answer.
+    partitions do not know it yet. Exits with 1 when a broker did not respond.
     """
     if hanging:
         if states:
@@ -152,7 +152,7 @@ def describe(ctx: click.Context, names: tuple[str, ...], output: str, target: Ta
     START OFFSET is the first record of the open transaction in a partition: consumers with
     isolation.level=read_committed do not get past it until the transaction has ended there. `-`
     means that nothing waits: there is no record yet, or the partition already knows the end. Exits
-    with 1 when an id does not exist, or when a partition's leader does not answer.
+    with 1 when an id does not exist, or when a partition's leader does not respond.
     """
     from cli.kafka.transactions.coordinators import describe as described
 
@@ -186,7 +186,7 @@ def _emit(document: dict[str, Any]) -> None:
 def _with_offsets(
     found: list[Transaction], target: Target
 ) -> tuple[list[dict[str, Any]], list[str]]:
-    """A document for each id, and the partitions whose leader does not answer."""
+    """A document for each id, and the partitions whose leader does not respond."""
     from cli.kafka.transactions.partitions import collect
 
     places = {place for each in found for place in each.partitions}

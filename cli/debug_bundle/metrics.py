@@ -44,7 +44,7 @@ def _page(address: Address, path: str, deadline: float, limit_s: float) -> Page:
     try:
         return Page(address, path, get(address, path, deadline), None)
     except TimeoutError:
-        return Page(address, path, b"", f"no answer within {limit_s:g} s")
+        return Page(address, path, b"", f"no response within {limit_s:g} s")
     except OSError as error:
         return Page(address, path, b"", reason_of(error))
 
@@ -82,6 +82,6 @@ def _get(address: Address, path: str, deadline: float, tls: ssl.SSLContext | Non
     head, _, body = bytes(received).partition(b"\r\n\r\n")
     status = head.partition(b"\r\n")[0]
     if not status.startswith(b"HTTP/"):
-        raise ConnectionError("the port does not answer in HTTP")
+        raise ConnectionError("the port does not respond in HTTP")
     text = status + b"\n\n" + body
     return redaction.log_text(text.decode(errors="replace")).encode()

@@ -35,7 +35,7 @@ SUSPICIOUS_S = 1.0
 
 WHY_SILENT = (
     "that has just started waits for a majority of the voters: its log says so. Peer and admin "
-    "listeners never answer clients"
+    "listeners never respond to clients"
 )
 """Possible reasons why an address accepts connections but does not answer."""
 
@@ -169,7 +169,7 @@ def metadata(
             check_security(target, target.bootstrap[0], SUSPICIOUS_S)
 
     try:
-        with waiting(f"connected, waiting for an answer from {target.servers}"):
+        with waiting(f"connected, waiting for a response from {target.servers}"):
             found: ClusterMetadata = run_in_background(
                 lambda: client.list_topics(timeout=target.timeout_s), look
             )
@@ -177,7 +177,7 @@ def metadata(
         if error.args[0].code() not in (Codes._TRANSPORT, Codes._TIMED_OUT):
             fail(error.args[0], target, "asking for metadata")
         raise CommandFailed(
-            f"connected, but no broker answers within {target.timeout_s:g} s ({target.servers}); "
+            f"connected, but no broker responds within {target.timeout_s:g} s ({target.servers}); "
             f"one {WHY_SILENT}",
             ExitCode.TIMED_OUT,
         ) from error
@@ -202,13 +202,13 @@ def result_of(
 
     try:
         # librdkafka's own time-out comes first; this one is for a lost callback.
-        with waiting(f"{doing}: waiting for the answer; it takes {takes}"):
+        with waiting(f"{doing}: waiting for the response; it takes {takes}"):
             return future.result(target.timeout_s + 5)
     except KafkaException as error:
         fail(error.args[0], target, doing, changes=changes)
     except FutureTimeout:
         raise CommandFailed(
-            f"{doing}: no answer from {target.servers} in {target.timeout_s:g} s",
+            f"{doing}: no response from {target.servers} in {target.timeout_s:g} s",
             ExitCode.TIMED_OUT,
         ) from None
 

@@ -84,7 +84,7 @@ class Watch:
         try:
             found = samples(port, self._limit_s)
         except OSError as error:
-            return f"unknown: {port} does not answer: {str(error) or 'time-out'}"
+            return f"unknown: {port} does not respond: {str(error) or 'timeout'}"
         for metric, labels, value in found:
             state = states.get(labels.get("partition", ""))
             if metric.startswith(PREFIX) and state and labels["topic"] == self._topic:

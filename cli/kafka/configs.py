@@ -195,7 +195,7 @@ def _ask(
         # Once connected, the broker has the whole time limit to answer.
         share_s = target.timeout_s / len(places)
         limit_s = target.timeout_s if accepts(address, share_s) else share_s
-        with waiting(f"waiting for an answer from {address}"):
+        with waiting(f"waiting for a response from {address}"):
             found = attempt(address, limit_s, work)
         if not isinstance(found, NoAnswer):
             return found
@@ -210,7 +210,7 @@ def _ask(
 
 def _broken(address: Address, silence: NoAnswer, *, changes: bool) -> CommandFailed:
     """The error for a broker that accepted the connection: another one would answer the same."""
-    if silence.reason.startswith("no answer"):
+    if silence.reason.startswith("no response"):
         why = (
             "the change may still be applied. It needs a majority of the voters: see `quorate "
             "cluster status`"

@@ -79,12 +79,12 @@ def attempt(address: Address, limit_s: float, work: Callable[[Connection], T]) -
                 connection = Connection(opened, "quorate-cli", left_s(deadline))
                 return _work(connection, security, work)
     except TimeoutError:
-        doing = "no answer" if connected else "no connection"
+        doing = "no response" if connected else "no connection"
         reason = f"{doing} within {limit_s:g} s"
     except Refused as error:
         return NoAnswer(str(error), connected, refused=True)
     except (wire.MalformedFrame, ValueError) as error:
-        reason = f"its answer cannot be read: {error}"
+        reason = f"its response cannot be read: {error}"
     except OSError as error:
         reason = reason_of(error)
     return NoAnswer(reason, connected)
@@ -156,7 +156,7 @@ def nobody_answers(silences: Mapping[Address, Any]) -> CommandFailed:
         return CommandFailed(f"no broker can be queried: {reasons}")
     if any(each.connected for each in silences.values()):
         return CommandFailed(
-            f"connected, but no broker answers: {reasons}; one {WHY_SILENT}",
+            f"connected, but no broker responds: {reasons}; one {WHY_SILENT}",
             ExitCode.TIMED_OUT,
         )
     return CommandFailed(

@@ -177,7 +177,7 @@ def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[st
     if not any(isinstance(found.get(address), NoAnswer) for address in listed):
         return []
     return [
-        f"{address} answers, but no broker advertises it: are the advertised.listeners of the "
+        f"{address} responds, but no broker advertises it: are the advertised.listeners of the "
         "unreachable ones right?"
         for address, answer in found.items()
         if isinstance(answer, View) and address not in listed

@@ -111,7 +111,7 @@ def positions(client: AdminClient, specs: Mapping[Place, OffsetSpec], target: Ta
 def _not_asked(place: Place, target: Target) -> CommandFailed:
     """The error for partitions for which librdkafka returns neither an offset nor an error."""
     return CommandFailed(
-        f"{place[0]} {place[1]}: its leader does not answer ({target.servers}); see "
+        f"{place[0]} {place[1]}: its leader does not respond ({target.servers}); see "
         "`quorate cluster status`",
         ExitCode.TIMED_OUT,
     )

@@ -129,11 +129,11 @@ def _show_copies(plan: Forced, me: ReplicaId, *, done: bool) -> None:
         _show_copy(copy, term, me, done=done)
     became = "became" if done else "would become"
     click.echo(
-        "\nMAY BE LOST: whatever the other voters acknowledged beyond what is kept. How much that"
+        "\nMAY BE LOST: whatever the other voters acknowledged beyond what is kept. This copy"
     )
-    click.echo("  is, nothing here can tell; producers and operators were told that it was safe.")
+    click.echo("  cannot tell how much; producers and operators were told that it was safe.")
     click.echo(
-        "MAY COME TRUE: the last entries kept, of which nobody knows how many were committed. They"
+        "FAILED WRITES MAY APPEAR: the last entries that are kept may not have been committed. They"
     )
     click.echo(f"  {became} committed, also those whose producers were told that they failed.")
 
@@ -149,7 +149,7 @@ def _show_copy(copy: Copy, term: int, me: ReplicaId, *, done: bool) -> None:
         f"{last.index + 1} in term {term}."
     )
     if not copy.votes(me):
-        click.echo("  THIS COPY IS NO VOTER: no commit waited for it, it may lack much.")
+        click.echo("  THIS COPY IS NO VOTER: no commit waited for it, so it may be far behind.")
 
 
 def _show_left_out(here: Directory, plan: Forced) -> None:
@@ -177,7 +177,7 @@ def _show_split(me: ReplicaId, plan: Forced) -> None:
     nodes = _nodes(plan.properties.abandoned)
     if not plan.properties.abandoned:
         return
-    click.echo(f"\nLeft for lost: the present directories of {nodes}. This broker refuses them.")
+    click.echo(f"\nAbandoned: the present directories of {nodes}. This broker refuses them.")
     click.echo(
         "NEVER START A BROKER ON ONE OF THOSE DIRECTORIES AGAIN. TWO OF THEM CAN STILL ELECT A"
     )

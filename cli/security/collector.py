@@ -151,7 +151,7 @@ def _look(port: _Port, limit_s: float) -> Certificate | str:
         ):
             return parse_certificate(secure.getpeercert(binary_form=True) or b"")
     except TimeoutError:
-        return f"no answer within {limit_s:g} s"
+        return f"no response within {limit_s:g} s"
     except OSError as error:
         return reason_of(error)
     except ValueError as error:

@@ -61,7 +61,7 @@ class MachineEndpoints:
             if worker.given_up:
                 found = [f"it is not restarted: {worker.given_up}"]
             elif worker.node not in pages:
-                found = ["it does not answer"]
+                found = ["it does not respond"]
             else:
                 found = json.loads(pages[worker.node])["reasons"]
             reasons += [f"broker {worker.node}: {reason}" for reason in found]

@@ -169,7 +169,7 @@ class RemoteStore(Store):
             if status.leader is None and len(self._addresses) > 1:
                 return "knows no leader: is a majority of the members running?"
             return ""
-        return "does not answer any more"
+        return "does not respond any more"
 
     def _connected(self, number: int) -> None:
         self.connection = number
@@ -257,7 +257,7 @@ class RemoteStore(Store):
         return self._session.give_up(call)
 
     def _late(self, what: str) -> str:
-        return f"no answer within {self._timeout_s:g} s: {what}; {self.problem}"
+        return f"no response within {self._timeout_s:g} s: {what}; {self.problem}"
 
     async def status(self) -> Status:
         return Status(*await self.ask("status", None))

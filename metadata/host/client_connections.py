@@ -61,7 +61,7 @@ def decode_hello(body: bytes, secret: bytes) -> dict[str, Any]:
     """The fields of a first frame. PeerFault if it is malformed, of a newer version, or if only one
     of the two sides has a secret."""
     if not body.startswith(MAGIC):
-        raise PeerFault("no store answers there")
+        raise PeerFault("no store responds there")
     try:
         fields = decode_plain(body[len(MAGIC) :], items_max=64, depth_max=4)
     except InvalidCbor as error:
@@ -86,7 +86,7 @@ async def greet(sock: socket.socket, secret: bytes) -> dict[str, Any]:
             await prove(sock, secret, hello, heard)
             return fields
     except trio.TooSlowError:
-        raise PeerFault("no answer") from None
+        raise PeerFault("no response") from None
 
 
 class Connections:
@@ -113,7 +113,7 @@ class Connections:
         stream.write([PREFIX.pack(sum(map(len, buffers))), *buffers])
         share = ALL_PENDING_BYTES_MAX // len(self._streams)
         if stream.pending_bytes > share and self._pending_bytes() > ALL_PENDING_BYTES_MAX:
-            log.warning("a connection reads its answers too slowly", bytes=stream.pending_bytes)
+            log.warning("a connection reads its responses too slowly", bytes=stream.pending_bytes)
             stream.close()
 
     def _pending_bytes(self) -> int:
@@ -155,7 +155,7 @@ async def ask_once(
 ) -> Answer:
     """Connect to a member for a single request. UNREACHABLE has the reason as its message."""
     answers = list[Answer]()
-    problem = f"{address} does not answer"
+    problem = f"{address} does not respond"
     with trio.move_on_after(ANSWER_S) as scope:
         sock = await Connector().connect(*split(address))
         if sock is None:
@@ -163,7 +163,7 @@ async def ask_once(
         with sock:
             try:
                 if (await greet(sock, connections.secret)).get("cluster"):
-                    problem = f"{address} has a store, but no majority of its members answers"
+                    problem = f"{address} has a store, but no majority of its members responds"
             except (PeerFault, OSError) as error:
                 return Answer(error=UNREACHABLE, message=f"{address}: {error}")
 

@@ -51,7 +51,8 @@ class LocalStore(Store):
             from metadata.host.etcd import start
         except ModuleNotFoundError as error:
             raise Misconfigured(
-                f"etcd's API needs the package {error.name}: pip install 'quorate[etcd]'"
+                f"etcd's API needs the package {error.name}: install the extra `etcd` "
+                "(docs/start/install.md)"
             ) from error
         assert self._host is not None
         return await start(self.nursery, self.member, self._host, address)
@@ -88,8 +89,8 @@ class LocalStore(Store):
         leader = self.member.replica.state.leader
         why = "there is no leader: is a majority of the members running and connected?"
         if leader is not None:
-            why = f"member {leader.node} is the leader, but did not answer"
-        return f"no answer within {self._timeout_s:g} s: {what}; {why}"
+            why = f"member {leader.node} is the leader, but did not respond"
+        return f"no response within {self._timeout_s:g} s: {what}; {why}"
 
     async def status(self) -> Status:
         await trio.lowlevel.checkpoint()

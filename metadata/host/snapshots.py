@@ -98,6 +98,7 @@ def _read_etcd(file: bytes) -> StoreMachine:
         from metadata.etcd.snapshots import read
     except ModuleNotFoundError as error:
         raise ValueError(
-            "it is a snapshot of etcd, and reading it needs protobuf: pip install 'quorate[etcd]'"
+            "it is a snapshot of etcd, and reading it needs protobuf: install the extra `etcd` "
+            "(docs/start/install.md)"
         ) from error
     return read(file)

@@ -224,7 +224,7 @@ class Store(ABC):
 
         `address` is host:port, or a port on this machine's loopback interface. There is no
         authentication and no encryption. Only members can do this (`metadata.open`), and it needs
-        `pip install 'quorate[etcd]'`.
+        the extra `etcd` (docs/start/install.md).
         """
         raise TypeError("only a member serves etcd's API: call this on a store of `metadata.open`")
 

@@ -106,7 +106,7 @@ IDENTITY: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Parsed(_bootstrap, "a list of host:port"),
         "Peer listeners of brokers in an existing cluster. A new broker joins it through the first "
-        "that answers, and learns the addresses of all others.",
+        "that responds, and learns the addresses of all others.",
         kafka_note="The brokers' peer listeners. Only used until the broker has joined.",
     ),
     ConfigDef(
@@ -236,9 +236,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
         None,
         Scope.BROKER,
         Parsed(_optional_address, "host:port, or empty for none"),
-        "Address of the HTTP endpoints: /metrics for Prometheus, /livez and /readyz. They have "
-        "no authentication, so they are off unless this is set, for example to "
-        "`127.0.0.1:9644`.",
+        "Address of the HTTP endpoints: /metrics for Prometheus, /livez and /readyz. They are off "
+        "unless this is set, for example to `127.0.0.1:9644`, and open to every client unless the "
+        "listener ADMIN requires client certificates.",
         kafka=False,
     ),
     ConfigDef(
@@ -261,7 +261,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "Address where this broker serves the same store with etcd's API, for etcdctl, Patroni and "
         "other clients of etcd. Its TLS settings have the prefix `listener.name.etcd.`. With "
         "`store.secret`, it must be a loopback address or require certificates. It needs "
-        "`pip install 'quorate[etcd]'`.",
+        "the extra `etcd` (docs/start/install.md).",
         kafka=False,
     ),
     ConfigDef(

@@ -24,7 +24,7 @@ In TOML `log.dirs = "/var/lib/quorate"` may also be written as `dirs` in a table
 that another name begins with needs quotes (`"max.connections" = 100`). Unknown names are refused.
 
 Every setting of Apache Kafka 4.4 is known, except those for Kafka's own tests. Some are [accepted
-without effect](#accepted-without-effect). Others belong to features that are not implemented yet,
+without effect](#accepted-without-effect). Others belong to features that are not implemented,
 and [only their defaults are accepted](#not-available).
 
 `quorate config lint FILE` checks a file without a broker.

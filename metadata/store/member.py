@@ -116,7 +116,7 @@ class Member:
             )
         most = ANSWER_BYTES_MAX
         if read_bytes(self.machine.keys, operation, most) > most:
-            raise TooLarge(f"the answer would have more than {most} bytes: split the reads", most)
+            raise TooLarge(f"the response would have more than {most} bytes: split the reads", most)
 
     def status(self) -> Status:
         """The store's status from this member's view."""

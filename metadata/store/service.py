@@ -112,7 +112,7 @@ class StoreService:
     def _wait(
         self, client: int, give_up: Callable[[], object], on_answer: OnAnswer, size: int = 0
     ) -> int:
-        late = Answer(error=UNAVAILABLE, message="no majority of the members answered")
+        late = Answer(error=UNAVAILABLE, message="no majority of the members responded")
         return self._member.pending.add(client, WAIT_US, give_up, lambda: on_answer(late), size)
 
     def _write(self, sender: ReplicaId, write: Any, on_answer: OnAnswer) -> None:

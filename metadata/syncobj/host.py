@@ -83,7 +83,7 @@ class Batch:
     def __call__(self, value: Any, error: StoreError | None) -> None:
         self._host.answered()
         if error is not None:
-            log.warning("calls of replicated methods have no answer", reason=str(error))
+            log.warning("calls of replicated methods have no response", reason=str(error))
             self.fail(FAIL_REASON.UNKNOWN_OUTCOME)
             return
         for asked, result in zip(self.calls, results_of(value[1]), strict=True):

@@ -14,17 +14,18 @@ _INTRODUCTION = f"""\
 # Metrics and health
 
 A broker with `admin.listener` set (for example to `127.0.0.1:9644`; `quorate dev` sets it for every
-broker) answers GET requests there:
+broker) serves GET requests there:
 
 - `/metrics`: Prometheus' text format 0.0.4; OpenMetrics 1.0 if the Accept header names it.
-- `/livez`: 200 while the broker's event loop and its engine run, 503 or no answer otherwise.
+- `/livez`: 200 while the broker's event loop and its engine run, 503 or no response otherwise.
 - `/readyz`: 200 when the broker is ready for clients, else 503 with the reasons; as JSON if the
   Accept header names `application/json`. A broker is ready if it is registered, not fenced and not
   draining, is connected to the controller, and has enough disk space and no offline or postponed
   replicas.
 
-The port has neither TLS nor passwords, and shows topic names and metrics to every client: bind it
-to an address that only your monitoring can reach.
+By default the port shows topic names and metrics to every client, so bind it to an address that
+only your monitoring can reach. It has no passwords, but it can [use TLS and require client
+certificates](../operate/tls.md), unless `broker.workers` is above 1.
 
 Counters start at 0 with the process. Histograms have a bucket for every power of two
 microseconds from {1 << FIRST_BUCKET} us to {(1 << LAST_BUCKET) / 1e6:.1f} s.
@@ -41,7 +42,7 @@ meaning of the metric requires.
 
 With several brokers on one machine (`broker.workers`), `admin.listener` serves one page for all of
 them. Every sample has the additional label `broker`, with the broker's id, and `/readyz` has the
-reasons of all. A broker that does not answer within 5 s is left out.
+reasons of all. A broker that does not respond within 5 s is left out.
 
 Generated from `partitions/ops/exported_metrics.py` by
 `python -m partitions.ops.document > docs/reference/metrics.md`.

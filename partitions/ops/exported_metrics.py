@@ -499,7 +499,7 @@ CLUSTER = Section(
         Metric("quorate_metadata_last_index", _G, (), "Last entry of this broker's metadata log."),
         Metric("quorate_metadata_term", _G, (), "The metadata quorum's term."),
         Metric("quorate_metadata_controller", _G, (), "The controller's node id; -1 if unknown."),
-        Metric("quorate_ready", _G, (), "1 while /readyz answers 200."),
+        Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),
         Metric(
             "quorate_disk_nearly_full",
             _G,

@@ -133,5 +133,5 @@ def _unreachable(leader: int) -> Refusal:
 
 
 def _unreadable(leader: int) -> Refusal:
-    text = f"the answer of the leader, node {leader}, is unreadable: does it run another release?"
+    text = f"the response of the leader, node {leader}, is unreadable: does it run another release?"
     return Refusal(ErrorCode.UNKNOWN_SERVER_ERROR, text)

@@ -19,7 +19,7 @@ class Event(Enum):
 
     ELECTION_DUE = "no leader heard in time, or asked to campaign"
     PRE_VOTE_WON = "a quorum would vote for us"
-    TIMEOUT_NOW = "the leader hands over"
+    TIMEOUT_NOW = "the leader transfers its leadership"
     VOTE_WON = "a quorum voted for us"
     VOTE_LOST = "a quorum refused"
     LEADER_SEEN = "another leads our term"
@@ -47,8 +47,8 @@ TRANSITIONS: dict[tuple[Role, Event], Role] = {
     (Role.LEADER, Event.REMOVED): Role.FOLLOWER,
 }
 
-_ASKS_NOBODY = "it has asked for no votes: late answers to an earlier campaign are ignored"
-_NOT_LEADING = "only a leader checks whether a quorum answers"
+_ASKS_NOBODY = "it has asked for no votes: late responses to an earlier campaign are ignored"
+_NOT_LEADING = "only a leader checks whether a quorum responds"
 _FIRST_FOLLOWS = "the sender leads: its first message was LEADER_SEEN or HIGHER_TERM"
 _STAYS = "only a leader steps down for this: the others learn of it and stop campaigning"
 
@@ -63,7 +63,7 @@ IMPOSSIBLE: dict[tuple[Role, Event], str] = {
     (Role.PRE_CANDIDATE, Event.VOTE_WON): "it has asked for pre-votes only",
     (Role.PRE_CANDIDATE, Event.QUORUM_LOST): _NOT_LEADING,
     (Role.PRE_CANDIDATE, Event.REMOVED): _STAYS,
-    (Role.CANDIDATE, Event.PRE_VOTE_WON): "it counts votes: late answers to a pre-vote are ignored",
+    (Role.CANDIDATE, Event.PRE_VOTE_WON): "it counts votes: late pre-votes are ignored",
     (Role.CANDIDATE, Event.TIMEOUT_NOW): _FIRST_FOLLOWS,
     (Role.CANDIDATE, Event.QUORUM_LOST): _NOT_LEADING,
     (Role.CANDIDATE, Event.REMOVED): _STAYS,

@@ -273,7 +273,7 @@ def read_properties(fs: FileSystem) -> Properties:
         raise Misconfigured(
             f"there is no {FILE_NAME}: the directory is not formatted, or not the one you mean. "
             "Format it with `quorate storage format`; if it was in use before and its files are "
-            "gone, under a new id (`--directory-id new`): the one it had stands for lost promises"
+            "gone, under a new id (`--directory-id new`): the votes of the old id are lost"
         ) from None
     try:
         return decode_properties(file.pread(FILE_BYTES_MAX, 0))

@@ -205,8 +205,8 @@ class RaftHost:
         if not Path(directory, FILE_NAME).exists():  # before a mistyped path is created
             raise Misconfigured(
                 f"{directory} is not formatted (it has no {FILE_NAME}): see `format_quorum` and "
-                "`format_directory`. If its files are gone, draw it another directory id: the one "
-                "it had stands for lost promises"
+                "`format_directory`. If its files are gone, give it a new directory id: the "
+                "votes of the old one are lost"
             )
         self._fs = OsFileSystem(directory, sync=sync)
         self.properties = read_properties(self._fs)

@@ -157,14 +157,20 @@ def test_nobody_there(quorate: Runner) -> None:
 
 def test_no_answer_in_time(quorate: Runner, silent: str) -> None:
     result = quorate("config", "list", "--topic", "t", "-b", silent, "--timeout", "0.2")
-    assert (result.code, "gives no answer within 0.2 s" in result.err) == (ExitCode.TIMED_OUT, True)
+    assert (result.code, "gives no response within 0.2 s" in result.err) == (
+        ExitCode.TIMED_OUT,
+        True,
+    )
 
 
 def test_a_change_without_an_answer_may_still_happen(quorate: Runner, silent: str) -> None:
     """And one address that is connected to has all the time there is."""
     twice = ("-b", f"{silent},{silent}", "--timeout", "0.2")
     change = quorate("config", "set", "--topic", "t", "retention.ms=5", *twice)
-    assert (change.code, "gives no answer within 0.2 s" in change.err) == (ExitCode.TIMED_OUT, True)
+    assert (change.code, "gives no response within 0.2 s" in change.err) == (
+        ExitCode.TIMED_OUT,
+        True,
+    )
     assert "the change may still be applied" in change.err
     assert "may still be applied" not in quorate("config", "list", "--topic", "t", *twice).err
 

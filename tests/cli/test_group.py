@@ -199,7 +199,7 @@ def test_an_end_that_librdkafka_does_not_know_is_no_offset(
     fake.logs["t", 0] = (-1001, -1001)
     described = quorate("group", "describe", "idle", "-o", "json")
     assert described.code == ExitCode.FAILED
-    assert "t 0: its leader does not answer" in described.err
+    assert "t 0: its leader does not respond" in described.err
     (found,) = json.loads(described.out)
     assert [row["end"] for row in found["offsets"]] == [None, 50]
     assert found["lag"] is None, "a part of it is not known"

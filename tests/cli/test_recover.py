@@ -68,7 +68,7 @@ def test_a_dry_run_says_what_may_be_lost_and_changes_nothing(quorate: Runner, da
         "words:1: this copy would become",
         "offsets below 5",
         "MAY BE LOST",
-        "MAY COME TRUE",
+        "FAILED WRITES MAY APPEAR",
         "without a majority when these are lost: words:0.",
         "NEVER START A BROKER ON ONE OF THOSE DIRECTORIES AGAIN",
         "Nothing was changed",

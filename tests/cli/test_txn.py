@@ -140,7 +140,7 @@ def test_a_transaction_that_nobody_will_end_is_found_and_aborted(
 
 def test_nothing_is_said_to_hang_while_a_coordinator_is_away() -> None:
     leaders = Leaders({1: Address("a", 1)}, {(TRANSACTION_STATE, 0): -1})
-    with pytest.raises(CommandFailed, match="unknown which ones hang"):
+    with pytest.raises(CommandFailed, match="unknown what hangs"):
         ask_coordinators(leaders, {LOST}, 1)
 
 

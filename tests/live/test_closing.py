@@ -137,5 +137,5 @@ def test_clients_write_while_the_cluster_is_closed(tmp_path: Path) -> None:
             closing.use_secure_listener(admin)
         with producing(closing.bootstrap, shop) as after:
             closing.change(without_open_one)
-            assert closing.quorate("security", "check") == Result(0, "nothing stands open\n", "")
+            assert closing.quorate("security", "check") == Result(0, "no problems found\n", "")
         assert set(before) == set(after) == {None}

@@ -123,6 +123,6 @@ def refuse(cluster: Cluster, former: Path) -> None:
     """A lost directory that is found again is no peer of anybody."""
     shutil.move(former, data_of(cluster, 1))
     cluster.start(1)
-    wait_for(lambda: "left for lost" in log_of(cluster, 3), LOOK_S, "a refusal")
+    wait_for(lambda: "abandoned" in log_of(cluster, 3), LOOK_S, "a refusal")
     wait_for(lambda: "STOP THIS BROKER" in log_of(cluster, 1), LOOK_S, "the same over there")
     cluster.kill(1)

@@ -149,7 +149,7 @@ def test_clients_use_all_workers_and_one_that_is_killed_returns(machine: Machine
         exchange(client, RECORDS)
 
         os.kill(pids[1001], signal.SIGSTOP)
-        assert "broker 1001: it does not answer" in (machine.readiness() or [])
+        assert "broker 1001: it does not respond" in (machine.readiness() or [])
         wait_for(lambda: machine.starts() == [1, 2, 2], PATIENCE_S, "the end of one that hangs")
         machine.wait_until_ready()
         exchange(client, 2 * RECORDS)

@@ -40,7 +40,7 @@ def status(ctx: click.Context, output: str, target: Target) -> None:
     """Show brokers, the controller and missing replicas, as every broker sees them.
 
     Every broker that a bootstrap address knows is queried directly, for at most 3 seconds, or
-    --timeout if that is less. Exits with 1 and the reasons unless all of them answer and agree on a
+    --timeout if that is less. Exits with 1 and the reasons unless all respond and agree on a
     controller, and every partition has a leader and all its replicas. The column DRAINING appears
     while a broker is drained (`broker drain`), which is not a failure.
     """
@@ -67,9 +67,9 @@ def status(ctx: click.Context, output: str, target: Target) -> None:
 def health(ctx: click.Context, output: str, target: Target) -> None:
     """Show the cluster's health in one word, with the reasons.
 
-    ok (exit code 0): all brokers answer and agree, nothing is missing. degraded (1): everything
+    ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
     works, but a broker or a replica is missing. unavailable (6): there is no controller, or a
-    partition has no leader; 3 or 4 when no broker answers at all. `cluster status` shows details.
+    partition has no leader; 3 or 4 when no broker responds at all. `cluster status` shows details.
     """
     from cli.kafka.connection import nobody_answers
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, summarize, verdict

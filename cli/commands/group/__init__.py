@@ -101,7 +101,7 @@ def list_groups(
 ) -> None:
     """List groups with their state and type: the protocol of their members.
 
-    Each broker lists the groups that it coordinates. Exits with 1 when one did not answer.
+    Each broker lists the groups that it coordinates. Exits with 1 when one did not respond.
     """
     from cli.kafka.groups import listing
 

@@ -54,7 +54,7 @@ async def connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> 
             return await work(store)
         problem = store.problem
     raise CommandFailed(
-        f"no store answers: {problem}; is it running, and is --address right?",
+        f"no store responds: {problem}; is it running, and is --address right?",
         ExitCode.UNREACHABLE,
     )
 

@@ -192,5 +192,5 @@ async def _give_notice(process: trio.Process, held: Held) -> None:
             break
         await trio.sleep(left_s)
     if process.returncode is None:
-        note(f"quorate: {held.name} cannot be renewed, no majority of the store answers: SIGTERM")
+        note(f"quorate: {held.name} cannot be renewed, no majority of the store responds: SIGTERM")
         process.terminate()

@@ -29,7 +29,7 @@ max_age_option = click.option(
     type=Number(min=0),
     default=0.0,
     metavar="SECONDS",
-    help="Accept an answer that is stale by this much; inf: any member answers, without a "
+    help="Accept a response that is stale by this much; inf: any member responds, without a "
     "majority.",
 )
 

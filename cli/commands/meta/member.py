@@ -27,7 +27,7 @@ def member() -> None:
 @output_option
 @members_options
 def list_(output: str, members: Members) -> None:
-    """List the members, as the one that answers sees them."""
+    """List the members, as the one that responds sees them."""
     found = ask(members, lambda store: store.members())
     rows = [{"member": each.node, **each._asdict()} for each in found]
     for row in rows:

@@ -132,7 +132,7 @@ def describe(
 ) -> None:
     """Show the leader, replicas and in-sync replicas of every partition.
 
-    Exits with 1 when a leader does not answer with its offsets, which are `-` then.
+    Exits with 1 when a leader does not respond with its offsets, which are `-` then.
     """
     client = clients.admin(target)
     failures: list[str] = []
@@ -178,7 +178,7 @@ def partition_rows(
 
 
 def _add_offsets(client: AdminClient, rows: list[dict[str, Any]], target: Target) -> list[str]:
-    """Add offsets, None where a leader does not answer; returns the reasons. Silent leaders are
+    """Add offsets, None where a leader does not respond; returns the reasons. Silent leaders are
     asked only once."""
     from confluent_kafka.admin import OffsetSpec
 

@@ -247,9 +247,9 @@ def remove_offline(
 ) -> None:
     """Remove the offline replicas of a broker from their partitions, and begin to add new ones.
 
-    A replica that was removed comes back without its past (docs/decisions/018). Until then its
-    partition has one replica less, but needs as many of the others as before: the offline one did
-    not answer either.
+    A replica that was removed comes back without its past (docs/internals/design.md). Until then
+    its partition has one replica less, but needs as many of the others as before: the offline one
+    did not answer either.
     """
     damaged = {place for place in offline_on(broker, target) if broker in there.get(place, ())}
     if not damaged:

@@ -14,7 +14,7 @@ _UNKNOWN_AUTHORITY: Final = (2, 18, 19, 20, 21)
 """OpenSSL's codes for certificates whose issuer is not trusted."""
 _OTHER_NAME: Final = (62, 64)
 _NO_TLS: Final = (
-    "this port does not answer in TLS; if it has none, set security.protocol to PLAINTEXT, or to "
+    "this port does not respond in TLS; if it has none, set security.protocol to PLAINTEXT, or to "
     "SASL_PLAINTEXT for logins"
 )
 _NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")

@@ -166,7 +166,7 @@ def _of(name: str, answers: list[Described], missing: list[str]) -> Transaction 
             f"there is no transactional id {name!r}; `quorate txn list` lists them"
         )
     reasons = [*map(code_name, sorted(codes)), *missing]
-    return CommandFailed(f"the coordinator of {name!r} does not answer: {', '.join(reasons)}")
+    return CommandFailed(f"the coordinator of {name!r} does not respond: {', '.join(reasons)}")
 
 
 # --- the end of a transaction that its coordinator knows

@@ -66,7 +66,7 @@ def ask_coordinators(leaders: Leaders, producers: set[int], limit_s: float) -> C
 
 def _unsure(reason: str) -> CommandFailed:
     return CommandFailed(
-        f"a coordinator of transactions does not answer, so it is unknown which ones hang: {reason}"
+        f"a transaction coordinator does not respond, so it is unknown what hangs: {reason}"
     )
 
 

@@ -14,7 +14,7 @@ class Sessions:
     def __init__(self, timeout_us: int) -> None:
         """`timeout_us`: silence after which a broker is expired; > 0."""
         if timeout_us <= 0:
-            raise ValueError(f"session time-out must be positive, not {timeout_us} us")
+            raise ValueError(f"session timeout must be positive, not {timeout_us} us")
         self.timeout_us = timeout_us
         self._heard: dict[int, int] = {}  # oldest first
         self._silent: set[int] = set()

@@ -157,7 +157,7 @@ class ControllerCall(CancellablePending):
     def _expire(self) -> None:
         self._fail_all(
             ErrorCode.REQUEST_TIMED_OUT,
-            "the controller did not answer in time; the request may still take effect",
+            "the controller did not respond in time; the request may still take effect",
         )
         self.resolve(self._body)
 

@@ -227,7 +227,7 @@ def check_hello(mine: Hello, theirs: Hello, dialled_node: int | None) -> None:
         raise PeerFault(f"another broker uses node.id {mine.replica.node} too")
     if dialled_node is not None and theirs.replica.node != dialled_node:
         raise PeerFault(
-            f"dialled node {dialled_node} but node {theirs.replica.node} answered: "
+            f"dialled node {dialled_node} but node {theirs.replica.node} responded: "
             "check the voters' addresses"
         )
     if theirs.lane not in (CONTROL, BULK) or (
@@ -247,13 +247,13 @@ def _check_sides(mine: Hello, theirs: Hello) -> None:
     if theirs.replica in mine.abandoned:
         raise IncompatibleDirectory(
             f"node {node} comes with directory {theirs.replica.directory.hex()}, which a forced "
-            "recovery of this directory left for lost: it can never rejoin, because what it holds "
+            "recovery of this directory abandoned: it can never rejoin, because what it holds "
             "may contradict what was decided without it. Stop it, and format a new directory for it"
         )
     if mine.replica in theirs.abandoned:
         raise IncompatibleDirectory(
-            f"node {node} was recovered by force, and left this directory "
-            f"({mine.replica.directory.hex()}) for lost: STOP THIS BROKER. It can never rejoin; "
+            f"node {node} was recovered by force, and abandoned this directory "
+            f"({mine.replica.directory.hex()}): STOP THIS BROKER. It can never rejoin; "
             "move its data away and format a new directory"
         )
     if theirs.recovery != mine.recovery:

@@ -356,5 +356,5 @@ def test_the_library_for_certificates_is_optional(
 ) -> None:
     monkeypatch.setitem(sys.modules, "cli.dev.certificates", None)
     plan = plans.obtain(tmp_path, 1, 0, secure=True)
-    with pytest.raises(CommandFailed, match=r"pip install 'quorate\[secure\]'"):
+    with pytest.raises(CommandFailed, match="the extra `secure`"):
         directories.prepare(plan, tmp_path / plans.PLAN_FILE, fsync=True)

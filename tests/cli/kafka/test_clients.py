@@ -226,7 +226,7 @@ def test_a_listener_that_never_answers_is_a_time_out(
         address = f"127.0.0.1:{listener.getsockname()[1]}"
         result = quorate(*command, "-b", address, "--timeout", "0.3")
     assert result.code == ExitCode.TIMED_OUT
-    assert "connected, but no broker answers" in result.err
+    assert "connected, but no broker responds" in result.err
     assert address in result.err
     assert "waits for a majority" in result.err
     assert "may still be applied" not in result.err

@@ -22,7 +22,7 @@ from tests.cli.conftest import Runner
 
 AT = {node: Address("host", 9000 + node) for node in (1, 2, 3)}
 REFUSED = NoAnswer("connection refused", connected=False)
-SLOW = NoAnswer("no answer within 3 s", connected=True)
+SLOW = NoAnswer("no response within 3 s", connected=True)
 _M = wire.messages(wire.ApiKey.METADATA)
 
 
@@ -63,7 +63,7 @@ def test_an_address_that_nobody_advertises_explains_a_broker_out_of_reach() -> N
     other = Address("other", 9003)
     found = summarize(asked(WELL, WELL, REFUSED) | {other: WELL})
     assert found["reasons"][1:] == [
-        "other:9003 answers, but no broker advertises it: are the advertised.listeners of the "
+        "other:9003 responds, but no broker advertises it: are the advertised.listeners of the "
         "unreachable ones right?"
     ]
     assert summarize(asked(WELL, WELL, WELL) | {other: WELL})["healthy"]
@@ -245,7 +245,7 @@ def mute() -> Iterator[Address]:
 
 def test_a_broker_that_does_not_answer_costs_a_bounded_time(mute: Address) -> None:
     answer = ask(mute, 0.2)
-    assert answer == NoAnswer("no answer within 0.2 s", connected=True)
+    assert answer == NoAnswer("no response within 0.2 s", connected=True)
 
 
 def test_a_closed_port_is_refused_at_once() -> None:

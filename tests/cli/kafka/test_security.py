@@ -58,7 +58,7 @@ def test_tls_to_a_port_without_it(answer: bytes) -> None:
         connection.sendall(answer)
 
     with server(serve) as address:
-        assert "does not answer in TLS" in why_not(address, security_protocol="SSL")
+        assert "does not respond in TLS" in why_not(address, security_protocol="SSL")
 
 
 def tls(leaf: trustme.LeafCert, **more: Any) -> Callable[[socket.socket], None]:

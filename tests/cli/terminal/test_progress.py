@@ -122,7 +122,7 @@ def test_ctrl_c_does_not_wait_for_an_answer_that_does_not_come(command: tuple[st
                 asking.settimeout(LONG_S)
                 assert asking.recv(1)
                 assert process.stderr is not None
-                assert b"waiting for an answer" in process.stderr.readline()
+                assert b"waiting for a response" in process.stderr.readline()
                 process.send_signal(signal.SIGINT)
                 assert process.wait(LONG_S / 4) == ExitCode.INTERRUPTED
         finally:

@@ -188,7 +188,7 @@ def test_the_old_disks_are_refused_when_they_come_back() -> None:
     cluster.run(story())
     survivor = disaster.survivor
     assert survivor.mesh.connected() == []
-    assert "left for lost" in survivor.mesh.refused[1]
+    assert "abandoned: it can never rejoin" in survivor.mesh.refused[1]
     assert "STOP THIS BROKER" in cluster.brokers[1].mesh.refused[3]
     assert survivor.broker.engine.groups[METADATA_GROUP].node.term == before
     assert {r.is_leader for r in survivor.broker.manager.replicas.values()} == {True}

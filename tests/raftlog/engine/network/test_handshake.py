@@ -130,7 +130,7 @@ def test_strangers_are_told_apart() -> None:
     for theirs, dialled, text in (
         (HELLO._replace(cluster_id="other"), 3, "formatted for another cluster"),
         (HELLO._replace(replica=ReplicaId(1, b"x" * 16)), None, "uses node.id 1 too"),
-        (HELLO, 2, "dialled node 2 but node 3 answered"),
+        (HELLO, 2, "dialled node 2 but node 3 responded"),
         (HELLO._replace(lane=9), None, "unknown lane"),
         (HELLO._replace(versions=(2, 3)), None, "upgrade one release at a time"),
     ):
@@ -143,7 +143,7 @@ def test_the_two_sides_of_a_forced_recovery_never_talk() -> None:
     recovered = mine._replace(recovery="1.0011223344556677", abandoned=(HELLO.replica,))
     assert decode_hello(encode_hello(recovered)[4:]) == recovered
     for left, right, text in (
-        (recovered, HELLO, "left for lost: it can never rejoin"),
+        (recovered, HELLO, "abandoned: it can never rejoin"),
         (HELLO, recovered, "STOP THIS BROKER"),
         (recovered._replace(abandoned=()), HELLO, "before any forced recovery"),
         (HELLO, recovered._replace(abandoned=()), "after recovery 1.0011223344556677"),
