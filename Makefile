@@ -53,7 +53,7 @@ matrix: $(VENV)/.installed-dev      ## consumer groups of five client libraries,
 jepsen: $(VENV)/.installed-dev      ## ten minutes of every workload under all faults: ARGS="--system etcd --time-limit 30"
 	@$(BIN)/python -m cli.main jepsen test-all --time-limit 35 $(ARGS)
 
-interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/start/testing.md): ONLY=those with this in the name
+interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/internals/verification.md): ONLY=those with this in the name
 	@$(BIN)/python -m tests.interop $(if $(ONLY),--only "$(ONLY)" --verbose)
 
 bench: $(VENV)/.installed-dev       ## PARTS="start produce latency consume idle groups connections sessions members commits load assignments transactions compaction compaction-load storm kafka queues meta syncobj cycles histories workers scale tls rights"; figures beside a reference

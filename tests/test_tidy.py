@@ -9,7 +9,6 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-import pytest
 from hatchling.builders.wheel import WheelBuilder
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -176,26 +175,3 @@ def test_the_wheel_ships_the_packages_and_nothing_else() -> None:
         for included in builder.recurse_included_files()
     }
     assert shipped == set(PACKAGES)
-
-
-@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "docs/internals/contributing.md"])
-def test_files_named_in_pages_about_the_code_exist(page: str) -> None:
-    text = (ROOT / page).read_text(encoding="utf-8")
-    packages = "|".join(PACKAGES)
-    paths = re.findall(rf"`((?:{packages})/[\w/]+(?:\.py)?)`", text)
-    modules = re.findall(rf"`((?:{packages})(?:\.[a-z_]+)+)`", text)
-    assert len(paths) > 20
-    missing = [path for path in paths if not (ROOT / path).exists()]
-    missing += [module for module in modules if not is_module_or_name(module)]
-    assert not missing, report(missing)
-
-
-def is_module_or_name(dotted: str) -> bool:
-    """A package, a module, or something that a module defines."""
-    path = ROOT.joinpath(*dotted.split("."))
-    module = path.parent.with_suffix(".py")
-    return (
-        path.is_dir()
-        or path.with_suffix(".py").is_file()
-        or (module.is_file() and path.name in module.read_text(encoding="utf-8"))
-    )

@@ -14,15 +14,14 @@ _HEAD = """\
 # Known bugs of other Raft implementations
 
 Bugs that were found in other Raft implementations in production, and the tests that check for them
-here. For each bug there is a mutant, which reintroduces it by removing our fix. `pytest
-tests/scenarios` shows that the tests of each row fail with its mutant; use `-k` and a mutant's name
-to run one row.
+here. For each bug there is a mutant, which reintroduces it by removing our fix; its docstring
+says how. `pytest tests/scenarios` shows that the tests of each row fail with its mutant; use `-k`
+and a mutant's name to run one row.
 
 - "copycat#265" is issue 265 of that project. S1 to S4 are bugs of PySyncObj; with S1 to S3 it loses
   acknowledged writes.
 - Transcripts (`.txt`) are run by `pytest tests/raftlog/core/test_transcripts.py -k NAME`.
-- The mutants' modules are in `tests`, except `jepsen.mutants`. Simulations have to detect those in
-  `jepsen.mutants` and `raftlog.sim.mutants` too (`make mutants`).
+- Simulations have to detect the mutants in `jepsen.mutants` and `tests.raftlog.sim.mutants` too.
 
 This page is generated from `tests/scenarios/table.py` by `python -m tests.scenarios`.
 
@@ -49,6 +48,4 @@ def _tests(case: Case) -> str:
 
 
 def _mutant(case: Case) -> str:
-    sentence = " ".join((case.mutant.__doc__ or "").split("\n\n")[0].split())
-    module = case.mutant.__module__.removeprefix("tests.")
-    return f"{sentence} `{module}.{case.mutant.__name__}`"
+    return f"`{case.mutant.__module__}.{case.mutant.__name__}`"
