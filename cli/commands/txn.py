@@ -46,7 +46,7 @@ def txn() -> None:
 
 @txn.command(
     "list",
-    epilog="Example: quorate txn list --longer-than 60    or, if consumers stand still: "
+    epilog="Example: quorate txn list --longer-than 60    or, if consumers are stuck: "
     "quorate txn list --hanging",
 )
 @click.option(
