@@ -11,6 +11,7 @@ from threading import Event
 from typing import Any, NamedTuple
 
 from partitions import wire
+from partitions.client_connection import QUORUM_TOPIC
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.schema import Schema, load_index, load_schema
@@ -191,6 +192,32 @@ class Client:
             topics=[{"name": name, "partitions": ends}],
         )
         return Topic(name, created.topic_id, partitions)
+
+    def catch_up(self) -> None:
+        """Wait until the broker has read all that the controller has decided."""
+        log = {"topic_name": QUORUM_TOPIC, "partitions": [{"partition_index": 0}]}
+        end = self.ask(ApiKey.DESCRIBE_QUORUM, topics=[log]).topics[0].partitions[0].high_watermark
+        self.ask(
+            ApiKey.API_VERSIONS,
+            3,
+            until=lambda response: response.finalized_features_epoch >= end - 1,
+            client_software_name="comparison",
+            client_software_version="1",
+        )
+
+    def settle(self) -> None:
+        """Wait until it has acted on that too: Kafka does so before it reads a later change."""
+        self.catch_up()
+        entity = [{"entity_type": "client-id", "entity_name": self.name("marker")}]
+        for remove in (False, True):
+            change = {"key": "producer_byte_rate", "value": 1.0, "remove": remove}
+            self.ask(ApiKey.ALTER_CLIENT_QUOTAS, entries=[{"entity": entity, "ops": [change]}])
+        self.catch_up()
+
+    def clean_up(self, topic: str) -> None:
+        """Delete this topic after the sequence, if it exists then."""
+        if topic not in self._transcript.topics:
+            self._transcript.topics.append(topic)
 
     def close(self) -> None:
         """The next request opens a new connection."""

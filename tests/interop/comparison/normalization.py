@@ -34,12 +34,22 @@ CLOCKS = {
 """`now` if the time lies within the sequence's run."""
 ADDRESSES = {"host", "port", "client_host"}
 """Only whether there is one."""
+GIVEN = {"describe_acls.host", "delete_acls.host", "streams_group_describe.host"}
+"""Addresses that the client has given: compared as they are."""
+OWN = {
+    *("documentation", "log_dir", "total_bytes", "usable_bytes", "finalized_features_epoch"),
+    *("describe_quorum.leader_epoch", "describe_quorum.high_watermark", "status_detail"),
+    *("describe_quorum.log_end_offset", "last_fetch_timestamp", "last_caught_up_timestamp"),
+}
+"""Wording, and measures of the broker's own files: only whether there is a value."""
 LEADER_EPOCHS = {"leader_epoch", "fetch.epoch"}
 """Counted from the epoch of a new partition, which is 0 in Kafka and a Raft term here."""
 KEYS = (
     *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index"),
     *("group_id", "member_id", "transactional_id", "producer_id", "first_offset", "key"),
     *("resource_type", "resource_name", "batch_index", "api_key"),
+    *("pattern_type", "principal", "host", "operation", "permission_type", "user", "mechanism"),
+    *("entity", "entity_type", "partition_id", "feature", "subtopology_id", "status_code"),
 )
 """Structs of an array are matched by these fields. Without any, they are matched by position."""
 ORDERED = {"replica_nodes", "replicas"}
@@ -95,7 +105,9 @@ class Normalizer:
             return self.number(IDS[name], value)
         if names & CLOCKS and self._began_ms - 1000 <= value <= _now_ms() + 1000:
             return "now"
-        if names & ADDRESSES and value not in NO_ID:
+        if names & OWN and value not in NO_ID:
+            return "some"
+        if names & ADDRESSES and not names & GIVEN and value not in NO_ID:
             return "address"
         if names & LEADER_EPOCHS and value >= 0:
             return f"first{value - self._first_epoch:+}"
@@ -128,7 +140,7 @@ def _by_key(structs: list[dict[str, Any]]) -> dict[str, Any]:
         while f"[{key}]" in found:
             key += " again"
         found[f"[{key}]"] = each
-    return found
+    return dict(sorted(found.items()))
 
 
 def _now_ms() -> int:

@@ -24,6 +24,12 @@ SETTINGS = {
     "transaction.state.log.num.partitions": "3",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "100",
     "group.initial.rebalance.delay.ms": "0",
+    "group.streams.initial.rebalance.delay.ms": "0",
+    "group.share.record.lock.duration.ms": "60000",
+    "group.share.delivery.count.limit": "3",
+    "share.coordinator.state.topic.num.partitions": "3",
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
 }
 KAFKA_SETTINGS = {
     "log.segment.delete.delay.ms": "1000",
@@ -31,6 +37,12 @@ KAFKA_SETTINGS = {
     "log.cleaner.dedupe.buffer.size": str(4 << 20),
 }
 """They keep thousands of short-lived topics cheap."""
+KAFKA_ASSIGNMENTS = {
+    f"group.{kind}.{name}": value
+    for kind in ("consumer", "share", "streams")
+    for name, value in (("assignment.interval.ms", "0"), ("assignor.offload.enable", "false"))
+}
+"""With these, a group's assignment depends on the requests alone, and not on their timing."""
 QUORATE_SETTINGS: dict[str, str] = {}
 NOT_SERVED = {(ApiKey.PRODUCE, 0), (ApiKey.PRODUCE, 1), (ApiKey.PRODUCE, 2)}
 """Both advertise these, for old versions of librdkafka."""
@@ -39,7 +51,8 @@ NOT_SERVED = {(ApiKey.PRODUCE, 0), (ApiKey.PRODUCE, 1), (ApiKey.PRODUCE, 2)}
 @contextmanager
 def kafka(directory: Path) -> Iterator[Address]:
     directory.mkdir()
-    broker = Kafka(directory, nodes=(1,), heap="1g", settings=SETTINGS | KAFKA_SETTINGS)
+    settings = SETTINGS | KAFKA_SETTINGS | KAFKA_ASSIGNMENTS
+    broker = Kafka(directory, nodes=(1,), heap="1g", settings=settings)
     try:
         broker.begin()
         broker.wait_until(broker.listens)
