@@ -178,7 +178,7 @@ class ConsumerGroup:
         before = NOTHING if member is None else member.position.assigned
         member = self.admit(now_us, request.member_id, member, subscription, request.owned, topics)
         position = member.position
-        tells = request.is_full or position.assigned != before
+        tells = self._is_full(request) or position.assigned != before
         waits = position.state is MemberState.UNRELEASED_PARTITIONS
         interval_ms = self.settings.times(self.group_id).heartbeat_interval_ms
         return HeartbeatAnswer(
@@ -187,6 +187,10 @@ class ConsumerGroup:
             position.assigned if tells else None,
             min(interval_ms, WAITING_MS) if waits else interval_ms,
         )
+
+    def _is_full(self, request: Heartbeat) -> bool:
+        """Then the member may have missed an answer, and is told its partitions again."""
+        return request.is_full
 
     def admit(
         self,
@@ -222,7 +226,7 @@ class ConsumerGroup:
             raise _unknown(request.member_id)
         if member is None:
             self.check_room()
-        if member is not None and not (joins and member.position.epoch == LEAVES_FOR_NOW):
+        elif not joins:  # a member may join again at any time: it has given up everything then
             self._check_epoch(member.position, request)
         return member
 

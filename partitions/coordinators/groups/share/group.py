@@ -8,6 +8,7 @@ from typing import ClassVar
 from partitions.coordinators.groups.consumer.assignors import Assignor
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.consumer.members import NOTHING, Assignment, Member
+from partitions.coordinators.groups.consumer.requests import Heartbeat
 from partitions.coordinators.groups.share.assignor import assign_simple
 from partitions.coordinators.groups.share.records import LAYOUT
 
@@ -17,6 +18,10 @@ class ShareGroup(ConsumerGroup):
 
     layout: ClassVar = LAYOUT
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
+
+    def _is_full(self, request: Heartbeat) -> bool:
+        """Its topics are all that a member says."""
+        return request.topics is not None
 
     def _claims(self, member: Member, places: Assignment) -> Set[object]:
         """Others may read these partitions, too."""

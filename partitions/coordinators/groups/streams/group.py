@@ -145,11 +145,6 @@ class StreamsGroup(ConsumerGroup):
             missing=self._plan.missing,
         )
 
-    def _check_epoch(self, position: Position, request: Heartbeat) -> None:
-        """A member may join again at any time: it has given up its tasks then."""
-        if request.epoch != JOINS:
-            super()._check_epoch(position, request)
-
     def _take_topology(self, member: Member | None, new: Topology | None) -> None:
         """The first member says what the application is. KafkaError if this one knows another."""
         if new is None or new == self.topology:

@@ -113,3 +113,14 @@ def test_it_is_listed_and_deleted() -> None:
     assert replica.topic == CONSUMER_OFFSETS
     go_on(services)
     assert len(services.groups.at(0)) == 0
+
+
+def test_a_member_that_joins_again_or_has_missed_an_answer_is_told_its_partitions() -> None:
+    services, _ = coordinating(topic_partitions=2)
+    epoch = 0
+    for topics in ("t", "tu", "tuv"):
+        epoch = heartbeat(services, "s", "a", epoch, *topics).member_epoch
+    assert partitions(heartbeat(services, "s", "a", epoch)) is None
+    for said in (0, epoch - 1):
+        answer = heartbeat(services, "s", "a", said, *"tuv")
+        assert (answer.member_epoch, partitions(answer)) == (epoch, TWO)

@@ -122,11 +122,31 @@ def test_other_epochs_are_fenced() -> None:
     group.join("a")
     group.beat("a", 1, topics=("t", "v"))
     group.beat("a", 2, topics=("t",))
-    for epoch in (JOINS, 1, 4):
+    for epoch in (1, 4):
         refused(ErrorCode.FENCED_MEMBER_EPOCH, group.beat, "a", epoch, owned=frozenset())
     refused(ErrorCode.FENCED_MEMBER_EPOCH, group.beat, "a", 2, owned=group.t(0, 7))
     refused(ErrorCode.UNKNOWN_MEMBER_ID, group.beat, "b", 1)
     refused(ErrorCode.UNKNOWN_MEMBER_ID, group.leave, "b")
+
+
+@pytest.mark.parametrize("instance", [None, "static"])
+def test_a_member_joins_again_and_has_its_partitions_at_once(instance: str | None) -> None:
+    group = Group()
+    group.join("a", instance_id=instance)
+    group.beat("a", 1, topics=("t", "v"))
+    group.beat("a", 2, topics=("t",))
+    for _ in range(2):
+        assert told(group.join("a", instance_id=instance)) == ("a", 3, group.t(0, 1, 2, 3))
+
+
+def test_a_member_that_joins_again_has_given_up_what_others_wait_for() -> None:
+    group = Group()
+    group.join("a")
+    group.beat("a", 1, topics=("t", "v"))
+    group.join("b")
+    kept = group.beat("a", 2).assigned
+    assert told(group.join("a", topics=("t", "v"))) == ("a", 3, kept)
+    assert group.beat("b", 3).assigned == group.t(0, 1, 2, 3) - kept
 
 
 def test_a_silent_member_is_removed() -> None:
