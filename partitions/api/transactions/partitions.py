@@ -92,12 +92,8 @@ def add_offsets(services: Services, context: RequestContext, request: Any) -> An
     name = request.transactional_id
     require(services, context, Operation.WRITE, transaction_resource(name))
     require(services, context, Operation.READ, group_resource(request.group_id))
-    coordinator = services.transactions.find(name)
-    partition = services.groups.partition_of(request.group_id)
-    if partition is None:
-        raise KafkaError(
-            ErrorCode.COORDINATOR_NOT_AVAILABLE, "consumer groups have no coordinator yet"
-        )
+    services.transactions.find(name)
+    services.groups.partition_of(request.group_id)  # checks the id
     producer, gather = Producer(request.producer_id, request.producer_epoch), Gather()
     body = _O.AddOffsetsToTxnResponse(error_code=OPEN.value)
 
@@ -106,8 +102,20 @@ def add_offsets(services: Services, context: RequestContext, request: Any) -> An
         body.error_code = error.value
         gather.arrived()
 
+    def add_partition() -> None:
+        partition = services.groups.partition_of(request.group_id)
+        if partition is None or gather.done:
+            done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            return
+        try:
+            coordinator = services.transactions.find(name)
+            coordinator.add_partitions(name, producer, [(CONSUMER_OFFSETS, partition)], done)
+        except KafkaError as error:
+            done(error.code)
+
     gather.expect()
-    coordinator.add_partitions(name, producer, [(CONSUMER_OFFSETS, partition)], done)
+    # A producer looks for the group's coordinator after this, and there may be no consumer yet.
+    services.state.offsets_topic.ensure(services, add_partition)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 

@@ -16,7 +16,7 @@ import pytest
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.records import Record, build_batch
 from partitions.testing import Consumer, GaveUp, Refused, SimCluster
-from partitions.testing.transactions import TransactionalProducer
+from partitions.testing.transactions import Committer, TransactionalProducer
 from raftlog.testing.network import PERFECT
 
 TOPIC = "words"
@@ -162,3 +162,15 @@ def test_a_late_write_is_not_added_to_the_next_transaction(version: int) -> None
         return await world.committed()
 
     assert world.cluster.run(story()) == {b"0", b"2"}
+
+
+def test_offsets_are_added_in_a_cluster_that_has_had_no_group() -> None:
+    """With version 1, the producer looks for the group's coordinator only after that."""
+    world = World(1)
+
+    async def story() -> None:
+        await world.begin()
+        await world.producer.commit_offsets(Committer("g"), {(TOPIC, 0): 1})
+        await world.producer.end(commits=True)
+
+    world.cluster.run(story())
