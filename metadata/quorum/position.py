@@ -17,6 +17,7 @@ from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer, Rpc
 from raftlog.cbor_schema import ANYTHING, Int
 from raftlog.engine import Outcome
+from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 POSITION = "metadata_position"
@@ -53,3 +54,27 @@ def catch_up(client: ControllerClient, on_done: Callable[[bool], None]) -> None:
             on_done(False)
 
     client.call(POSITION, [], answered, timeout_us=_TIMEOUT_US, answer=Int(0))
+
+
+class CatchUps:
+    """`catch_up` for many callers: one question to the controller serves all of a pass."""
+
+    def __init__(self, reactor: Reactor, client: ControllerClient) -> None:
+        self._reactor = reactor
+        self._client = client
+        self._waiting: list[Callable[[bool], None]] = []
+
+    def ask(self, on_done: Callable[[bool], None]) -> None:
+        """See `catch_up`; `on_done` is called after this call."""
+        self._waiting.append(on_done)
+        if len(self._waiting) == 1:
+            self._reactor.call_soon(self._send)
+
+    def _send(self) -> None:
+        waiting, self._waiting = self._waiting, []
+
+        def caught_up(is_current: bool) -> None:
+            for on_done in waiting:
+                on_done(is_current)
+
+        catch_up(self._client, caught_up)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
-from functools import partial
 
 import structlog
 
@@ -13,7 +12,7 @@ from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, ResourceType
 from metadata.quorum.client import BrokerLifecycle, ControllerClient
 from metadata.quorum.leader_notices import LeaderNotices
-from metadata.quorum.position import catch_up
+from metadata.quorum.position import CatchUps
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.visibility import TopicVisibility
 from metadata.rpc import Rpc
@@ -181,7 +180,7 @@ class BrokerServices:
             reactor, client, life, visibility, self.node_id, self.quotas
         )
         self.partitions = PartitionAccess(reactor, leader_notices, manager, handover)
-        caught_up = partial(catch_up, client)
+        self.catch_up = caught_up = CatchUps(reactor, client).ask
         self.groups = _coordinators(settings, reactor, self.image, caught_up)
         self.markers = MarkerWriter(self.image, manager.replica, self.groups)
         self.markers.serve(rpc)
@@ -194,7 +193,7 @@ class BrokerServices:
         topics = DeadLetterAccess(self, rpc)
         self.dead_letters = DeadLetterWriter(reactor, self._share_rules, topics)
         self.share_groups = ShareLeader(
-            reactor, existence.ask, states, self._share_rules, self.dead_letters.write
+            reactor, existence.ask, states, self._share_rules, caught_up, self.dead_letters.write
         )
         states.serve_reminders(self._resume_dead_letters)
         manager.on_leadership = self._leadership

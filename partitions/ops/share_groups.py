@@ -73,8 +73,7 @@ def _survey_led(sources: Sources, into: ShareSurvey) -> Iterator[None]:
         topic, window = sources.metadata.image.topics.get(each.key.topic_id), each.partition
         if topic is not None and window is not None:
             place = each.key.group_id, topic.name, str(each.key.partition)
-            length = window.end - window.start
-            into.windows[place] = Window(window.locked, window.redelivered, length)
+            into.windows[place] = Window(window.locked, window.redelivered, window.size)
 
 
 def rows(seen: ShareSurvey, traffic: GroupTraffic) -> Iterator[Rows]:

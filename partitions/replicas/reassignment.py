@@ -24,7 +24,7 @@ import structlog
 from metadata.cluster.image import Partition
 from metadata.quorum.client import ControllerClient
 from metadata.quorum.controller_operations import SETTLE
-from metadata.quorum.position import catch_up
+from metadata.quorum.position import CatchUps
 from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import obstacle
@@ -80,9 +80,9 @@ class Reassignments:
         self.rpc = rpc
         self.engine = engine
         self.client = client
+        self.catch_up = CatchUps(reactor, client).ask
         self._manager = manager
         self._moves: dict[int, _Move] = {}
-        self._checks: list[Callable[[bool], None]] = []
         self._questions: dict[int, list[_Question]] = {}
         """By node; sent at the end of a pass."""
         manager.on_assignment = self._update
@@ -91,22 +91,6 @@ class Reassignments:
     def _serve_has_joined(self, sender: ReplicaId, questions: Any, on_answer: OnAnswer) -> None:
         self._manager.catch_up.release(self.reactor.now_us())
         on_answer(Answer([self._manager.has_joined(*each) for each in questions]))
-
-    def catch_up(self, done: Callable[[bool], None]) -> None:
-        """Call back when the image has everything that was decided until now; with False if that
-        is not certain. One question to the controller serves all moves of a pass."""
-        self._checks.append(done)
-        if len(self._checks) == 1:
-            self.reactor.call_soon(self._catch_up)
-
-    def _catch_up(self) -> None:
-        checks, self._checks = self._checks, []
-
-        def checked(is_current: bool) -> None:
-            for done in checks:
-                done(is_current)
-
-        catch_up(self.client, checked)
 
     def ask(self, question: _Question) -> None:
         """Ask a broker whether it has a replica, together with the other questions of a pass."""

@@ -186,11 +186,22 @@ class _Deletion:
             if error is not ErrorCode.NONE:
                 done(error)
 
+        def caught_up(sure: bool) -> None:
+            """The states first: otherwise a new group with this name would continue there. An
+            outdated image may not have their topic."""
+            group = coordinator.share_groups.get(group_id)
+            if not sure:
+                done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            elif group is None or group.members:
+                done(ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR)
+            else:
+                services.share_groups.states.delete_all(group_id, delete)
+
         group = coordinator.share_groups.get(group_id)
         if group is None or group.members:
             delete()
-        else:  # the states first: otherwise a new group with this name would continue there
-            services.share_groups.states.delete_all(group_id, delete)
+        else:
+            services.catch_up(caught_up)
 
 
 def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:

@@ -12,6 +12,7 @@ from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.coordinators.groups.coordinators import GroupCoordinators
+from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.share_groups.leader import ShareLeader
 from partitions.coordinators.share_groups.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.transactions.admission import Admission
@@ -288,6 +289,10 @@ class Services(Protocol):
 
     def image(self) -> MetadataImage:
         """The newest image this broker has."""
+
+    @property
+    def catch_up(self) -> CatchUp:
+        """Comes before every decision on the image whose result is stored for good."""
 
     @property
     def controller(self) -> Controller:

@@ -19,6 +19,8 @@ from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.services import Services
 from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.runtime.state import Done
+from partitions.coordinators.share_groups.leader import AGAIN_US, NOT_READY
 from partitions.coordinators.share_groups.records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.share_groups.state_coordinators import Progress
 from partitions.errors import ErrorCode, KafkaError
@@ -159,70 +161,111 @@ def refuse_describe(context: RequestContext, request: Any, error: KafkaError) ->
 # --- alter and delete
 
 
+class _Change:
+    """A request that changes states. It begins when their topic exists, and when the image is
+    current: a topic's name may stand for a new one, or for more partitions."""
+
+    def __init__(self, services: Services, context: RequestContext, group_id: str) -> None:
+        self._services = services
+        self._context = context
+        self._group_id = group_id
+        self._gather = Gather()
+        self._gather.expect()
+
+    def prepare(self, begin: Done, error: ErrorCode = ErrorCode.NONE) -> None:
+        """Call `begin`; with an error if nothing can be changed."""
+        services = self._services
+
+        def caught_up(sure: bool) -> None:
+            if not self._gather.done:
+                begin(ErrorCode.NONE if sure else error or ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            self._gather.arrived()
+
+        if error:
+            caught_up(False)
+        else:
+            services.state.share_state_topic.ensure(services, lambda: services.catch_up(caught_up))
+
+    def answer(self, body: Body) -> Answer:
+        """`body`, when it has all its parts."""
+        due_us = self._context.received_us + TIMEOUT_US
+        return self._gather.start(body, self._services.timeouts, due_us)
+
+    def expect(self, answer: Any) -> Done:
+        """One more part of the response; the result sets its error."""
+
+        def told(error: ErrorCode) -> None:
+            answer.error_code = error.value
+            self._gather.arrived()
+
+        self._gather.expect()
+        return told
+
+    def write(self, change: Callable[[Done], None], done: Done) -> None:
+        """Repeat `change` while its coordinator is not ready, as in a topic that is new."""
+        reactor = self._services.reactor
+
+        def written(error: ErrorCode) -> None:
+            again_us = reactor.now_us() + AGAIN_US
+            if error in NOT_READY and again_us + AGAIN_US < self._context.received_us + TIMEOUT_US:
+                reactor.call_at(again_us, partial(self.write, change, done))
+            else:
+                done(error)
+
+        try:
+            _check_empty(self._services.groups.find(self._group_id), self._group_id)
+        except KafkaError as refused:
+            done(refused.code)
+        else:
+            change(written)
+
+
 def alter(services: Services, context: RequestContext, request: Any) -> Answer:
     """The group continues at these offsets. It is created if there is none."""
-    require(services, context, Operation.READ, group_resource(request.group_id))
-    if not request.group_id:
+    group_id = request.group_id
+    require(services, context, Operation.READ, group_resource(group_id))
+    if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
-    coordinator = services.groups.find(request.group_id)
-    _check_empty(coordinator, request.group_id)
+    coordinator = services.groups.find(group_id)
+    _check_empty(coordinator, group_id)
     if sum(len(topic.partitions) for topic in request.topics) > PARTITIONS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{PARTITIONS_MAX} partitions at most")
-    gather, topics, steps = Gather(), [], list[Callable[[ErrorCode], None]]()
-    for wanted in request.topics:
-        topic, refused = _readable(services, context, wanted.topic_name)
-        parts = []
-        for each in wanted.partitions:
-            part = _A.AlterShareGroupOffsetsResponsePartition(
-                partition_index=each.partition_index, error_code=ErrorCode.REQUEST_TIMED_OUT.value
-            )
-            parts.append(part)
-            gather.expect()
-            done = partial(_told, gather, part)
-            steps.append(partial(_alter, services, request.group_id, topic, refused, each, done))
-        topic_id = NO_TOPIC_ID if topic is None else topic.topic_id
-        topics.append(
-            _A.AlterShareGroupOffsetsResponseTopic(
-                topic_name=wanted.topic_name, topic_id=topic_id, partitions=parts
-            )
+    answers = [_not_altered(wanted) for wanted in request.topics]
+    change = _Change(services, context, group_id)
+
+    def begin(error: ErrorCode) -> None:
+        for wanted, answer in zip(request.topics, answers, strict=True):
+            topic, refused = _readable(services, context, wanted.topic_name)
+            answer.topic_id = NO_TOPIC_ID if topic is None else topic.topic_id
+            for each, part in zip(wanted.partitions, answer.partitions, strict=True):
+                done = change.expect(part)
+                if topic is None or error or (refused := _fault(topic, each)):
+                    done(error or refused)
+                    continue
+                key = ShareKey(group_id, topic.topic_id, each.partition_index)
+                begin_at = services.share_groups.states.begin_at
+                change.write(partial(begin_at, key, each.start_offset), done)
+
+    coordinator.create_share_group(group_id, partial(change.prepare, begin))
+    return change.answer(_A.AlterShareGroupOffsetsResponse(responses=answers))
+
+
+def _not_altered(wanted: Any) -> Any:
+    parts = [
+        _A.AlterShareGroupOffsetsResponsePartition(
+            partition_index=each.partition_index, error_code=ErrorCode.REQUEST_TIMED_OUT.value
         )
-
-    def created(error: ErrorCode) -> None:
-        for step in steps:
-            step(error)
-
-    coordinator.create_share_group(request.group_id, created)
-    body = _A.AlterShareGroupOffsetsResponse(responses=topics)
-    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+        for each in wanted.partitions
+    ]
+    return _A.AlterShareGroupOffsetsResponseTopic(
+        topic_name=wanted.topic_name, topic_id=NO_TOPIC_ID, partitions=parts
+    )
 
 
-def _alter(
-    services: Services,
-    group_id: str,
-    topic: Topic | None,
-    refused: ErrorCode,
-    wanted: Any,
-    done: Callable[[ErrorCode], None],
-    error: ErrorCode,
-) -> None:
-    """`error`: the group could not be created."""
-    number, start = wanted.partition_index, wanted.start_offset
-    if error is not ErrorCode.NONE:
-        done(error)
-    elif topic is None:
-        done(refused)
-    elif not 0 <= number < len(topic.partitions):
-        done(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    elif start < 0:
-        done(ErrorCode.INVALID_REQUEST)
-    else:
-        key = ShareKey(group_id, topic.topic_id, number)
-        services.share_groups.states.begin_at(key, start, done)
-
-
-def _told(gather: Gather, answer: Any, error: ErrorCode) -> None:
-    answer.error_code = error.value
-    gather.arrived()
+def _fault(topic: Topic, wanted: Any) -> ErrorCode:
+    if not 0 <= wanted.partition_index < len(topic.partitions):
+        return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    return ErrorCode.INVALID_REQUEST if wanted.start_offset < 0 else ErrorCode.NONE
 
 
 def _check_empty(coordinator: Coordinator, group_id: str) -> None:
@@ -257,24 +300,27 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
         text = f"there is no share group {request.group_id}"
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
     _check_empty(coordinator, request.group_id)
-    gather, answers = Gather(), []
-    states = services.share_groups.states
-    for name in dict.fromkeys([topic.topic_name for topic in request.topics]):
-        topic, refused = _readable(services, context, name)
-        answer = _X.DeleteShareGroupOffsetsResponseTopic(
-            topic_name=name,
-            topic_id=NO_TOPIC_ID if topic is None else topic.topic_id,
-            error_code=(refused if topic is None else ErrorCode.REQUEST_TIMED_OUT).value,
+    answers = [
+        _X.DeleteShareGroupOffsetsResponseTopic(
+            topic_name=name, topic_id=NO_TOPIC_ID, error_code=ErrorCode.REQUEST_TIMED_OUT.value
         )
-        answers.append(answer)
-        if topic is not None:
-            keys = [
-                ShareKey(request.group_id, topic.topic_id, n) for n in range(len(topic.partitions))
-            ]
-            gather.expect()
-            states.delete_each(keys, partial(_told, gather, answer))
-    body = _X.DeleteShareGroupOffsetsResponse(responses=answers)
-    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+        for name in dict.fromkeys([topic.topic_name for topic in request.topics])
+    ]
+    change = _Change(services, context, request.group_id)
+
+    def begin(error: ErrorCode) -> None:
+        for answer in answers:
+            topic, refused = _readable(services, context, answer.topic_name)
+            done = change.expect(answer)
+            if topic is None or error:
+                done(error or refused)
+                continue
+            answer.topic_id, numbers = topic.topic_id, range(len(topic.partitions))
+            keys = [ShareKey(request.group_id, topic.topic_id, number) for number in numbers]
+            change.write(partial(services.share_groups.states.delete_each, keys), done)
+
+    change.prepare(begin)
+    return change.answer(_X.DeleteShareGroupOffsetsResponse(responses=answers))
 
 
 def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:

@@ -8,6 +8,7 @@ from typing import Any
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.feature_levels import STREAMS_GROUPS
+from metadata.cluster.image import MetadataImage
 from partitions import wire
 from partitions.api.consumer_groups.heartbeats import (
     answer_heartbeat,
@@ -52,7 +53,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         services.groups.find(request.group_id).streams_heartbeat,
         request.group_id,
         _heartbeat(context, request, topology),
-        partial(_answer, services, context),
+        partial(_answer, services, context, services.image()),
     )
 
 
@@ -188,13 +189,19 @@ def task_ids(messages: Any, tasks: Tasks, role: Role) -> list[Any]:
     ]
 
 
-def _answer(services: Services, context: RequestContext, answer: StreamsAnswer | ErrorCode) -> Body:
-    """Missing topics are created now: the group remembers the topology that needs them."""
+def _answer(
+    services: Services,
+    context: RequestContext,
+    seen: MetadataImage,
+    answer: StreamsAnswer | ErrorCode,
+) -> Body:
+    """Missing topics are created now: the group remembers the topology that needs them. `seen`:
+    the image that the answer follows from."""
     if isinstance(answer, ErrorCode):
         return _refused(answer.value)
     created = ""
     if answer.missing:
-        created = services.state.streams_topics.create(services, context, answer.missing)
+        created = services.state.streams_topics.create(services, context, seen, answer.missing)
     tasks = answer.assigned
     return _M.StreamsGroupHeartbeatResponse(
         error_code=0,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from metadata.cluster.image import MetadataImage
 from partitions.api.framework.authorization import is_allowed
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.services import Services
@@ -26,10 +27,17 @@ class StreamsTopics:
         self._creation = TopicCreation("cannot create a topic that a streams application needs")
 
     def create(
-        self, services: Services, context: RequestContext, topics: Sequence[InternalTopic]
+        self,
+        services: Services,
+        context: RequestContext,
+        seen: MetadataImage,
+        topics: Sequence[InternalTopic],
     ) -> str:
         """Have the controller create these topics with the rights of the client. The result is what
-        to tell it: empty, or why some are not created."""
+        to tell it: empty, or why some are not created.
+
+        Their sizes follow from those of the source topics in `seen`, and stay for good. If a
+        current image has other topics, the next heartbeat asks again."""
         if not is_allowed(services, context, Operation.CREATE, CLUSTER):
             denied = [
                 topic.name
@@ -44,7 +52,14 @@ class StreamsTopics:
             for topic in topics
             if self._refused.get(topic.name, ("", 0))[1] > now_us
         }
-        self._begin(services, context, [each for each in topics if each.name not in refused])
+        wanted = [each for each in topics if each.name not in refused]
+
+        def caught_up(sure: bool) -> None:
+            if sure and services.image().topics is seen.topics:
+                self._begin(services, context, wanted)
+
+        if wanted:
+            services.catch_up(caught_up)
         reasons = [f"{name}: {reason}" for name, reason in list(refused.items())[:SHOWN]]
         return f"; cannot create {', '.join(reasons)}" if reasons else ""
 

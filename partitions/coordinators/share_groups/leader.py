@@ -4,6 +4,9 @@ The leader reads a group's state from its coordinator when the first member come
 no write. The end of one does: an acknowledgement is answered when the new state is durable there.
 There is one write at a time, which has all changes until then, so their order is that of the
 requests. When the leadership ends, everything is dropped, and the next leader reads the state.
+
+Where a new group begins, and what becomes of a record that has failed, follows from settings and is
+stored for good. Both wait until the image here has every setting that was acknowledged before.
 """
 
 from __future__ import annotations
@@ -12,7 +15,9 @@ from collections.abc import Callable, Iterable, Iterator
 from math import inf
 from typing import NamedTuple
 
+from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.runtime.state import Done
+from partitions.coordinators.share_groups.reading import ShareReader, Wanted, with_records
 from partitions.coordinators.share_groups.records import NO_OFFSET, ShareKey, ShareSnapshot
 from partitions.coordinators.share_groups.share_partition import (
     Acknowledgement,
@@ -20,13 +25,12 @@ from partitions.coordinators.share_groups.share_partition import (
     DurableState,
     Failed,
     Limits,
-    Read,
+    RecordState,
     SharePartition,
 )
 from partitions.coordinators.share_groups.state_coordinators import ShareStates
 from partitions.coordinators.share_groups.traffic import GroupTraffic
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records import BatchHeader, with_visibility
 from partitions.replicas.interface import Replica
 from partitions.replicas.watchers import Watchers
 from raftlog.deadlines import Deadlines
@@ -41,7 +45,7 @@ RANGES_MAX = 2_000_000
 no new records."""
 READS_MAX = 10
 """Reads for one delivery, if they find nothing but markers and aborted transactions."""
-_AGAIN = (
+NOT_READY = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.NOT_COORDINATOR,
@@ -69,17 +73,6 @@ class GroupRules(NamedTuple):
     """errors.deadletterqueue.copy.record.enable."""
 
 
-class Wanted(NamedTuple):
-    """What a member asks for."""
-
-    max_bytes: int
-    records: int
-    exactly: bool = False
-    """Never more than `records`, even if a batch is longer."""
-    at_least_one: bool = True
-    """The first batch may be larger than `max_bytes`."""
-
-
 class Delivery(NamedTuple):
     """Batches, and which of their records the member has acquired."""
 
@@ -88,8 +81,6 @@ class Delivery(NamedTuple):
 
 
 NOTHING = Delivery(b"", [])
-_Batch = tuple[BatchHeader, memoryview, bool]
-"""See `with_visibility`."""
 
 
 class LedSharePartition:
@@ -116,8 +107,9 @@ class LedSharePartition:
         self._failed_sent: list[Failed] = []
         self.rests = False
         """Are there no members?"""
-        self._record_bytes = 1000
-        """The size of a record, as of the last read."""
+        self._reader = ShareReader(replica)
+        self._deciding: dict[object, Done | None] = {}
+        """Ends of deliveries that wait for current settings."""
 
     # --- the durable state
 
@@ -133,16 +125,35 @@ class LedSharePartition:
         def loaded(error: ErrorCode, value: ShareSnapshot | None) -> None:
             if self.closed is not None:
                 return
-            if error in _AGAIN:
+            if error in NOT_READY:
                 self._reactor.call_at(self._reactor.now_us() + AGAIN_US, self.load)
             elif value is None:
                 self._leader.drop(self, error)
             else:
                 self._snapshot = value
-                self._begin(value.state)
+                start, batches = value.state
+                has_failed = any(each.state is RecordState.ARCHIVING for each in batches)
+                insists = start == NO_OFFSET or has_failed
+                self._with_current_rules(lambda: self._begin(value.state), insists=insists)
 
         if self.closed is None:
             self._leader.exists(self.key.group_id, exists)
+
+    def _with_current_rules(self, then: Callable[[], None], *, insists: bool = True) -> None:
+        """Call `then` when the rules have all changes until now, unless this is closed before.
+        Without `insists` also if the controller cannot be reached."""
+
+        def caught_up(sure: bool) -> None:
+            if insists and not sure:
+                self._reactor.call_at(self._reactor.now_us() + AGAIN_US, ask)
+            elif self.closed is None:
+                then()
+
+        def ask() -> None:
+            if self.closed is None:
+                self._leader.catch_up(caught_up)
+
+        ask()
 
     def _begin(self, state: DurableState) -> None:
         """The start of a new group is written first: the next leader must not choose a later
@@ -204,7 +215,7 @@ class LedSharePartition:
     def _written(self, error: ErrorCode) -> None:
         if self.closed is not None:
             return
-        if error in _AGAIN:
+        if error in NOT_READY:
             self._reactor.call_at(self._reactor.now_us() + AGAIN_US, self._write)
         elif error is not ErrorCode.NONE:
             self._leader.drop(self, error)
@@ -241,14 +252,14 @@ class LedSharePartition:
     def rest(self) -> None:
         """Close this when everything is written, unless it is used again before."""
         self.rests = True
-        if not self._writing and not self.failed:
+        if not self._writing and not self.failed and not self._deciding:
             self._leader.drop(self, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def close(self, error: ErrorCode) -> None:
         """Answer everything that waits; the outcome of its writes is unknown."""
         self.closed = error
-        waiting = [*self._sent, *self._waiting]
-        self._sent, self._waiting = [], []
+        waiting = [*self._sent, *self._waiting, *filter(None, self._deciding.values())]
+        self._sent, self._waiting, self._deciding = [], [], {}
         for done in waiting:
             done(error)
         self._watchers.wake()
@@ -262,10 +273,17 @@ class LedSharePartition:
 
     def deliver(self, member: str, wanted: Wanted) -> Delivery:
         """Available records for the member, if there are any."""
-        partition, replica = self.partition, self.replica
+        partition = self.partition
         if partition is None or self._leader.ranges > RANGES_MAX:
             return NOTHING
-        rules = self._leader.rules(self.key.group_id)
+        before = partition.start, partition.end, len(partition)
+        delivery = self._deliver(partition, member, wanted)
+        if not delivery.acquired and before != (partition.start, partition.end, len(partition)):
+            self._save(None)  # no acknowledgement follows, and the lag has changed
+        return delivery
+
+    def _deliver(self, partition: SharePartition, member: str, wanted: Wanted) -> Delivery:
+        rules, replica = self._leader.rules(self.key.group_id), self.replica
         partition.limits = rules.limits
         partition.trim(replica.log_start_offset)
         end = replica.last_stable_offset if rules.read_committed else replica.high_watermark
@@ -273,31 +291,18 @@ class LedSharePartition:
             offset = partition.next_offset()
             if offset is None or offset >= end:
                 return NOTHING
-            batches = self._read(offset, end, wanted, rules.read_committed)
+            batches = self._reader.read(offset, end, wanted, rules.read_committed)
             if not batches:
                 return NOTHING
-            visible = [(head.base_offset, head.last_offset) for head, _, shown in batches if shown]
-            read = Read(offset, batches[-1][0].next_offset, visible)
+            read = self._reader.locate(offset, batches, wanted, rules.limits.record_locks)
             acquired = partition.acquire(
                 member, self._reactor.now_us(), read, wanted.records, exactly=wanted.exactly
             )
             self._leader.touched(self)
             if acquired:
-                return Delivery(_with_records(batches, acquired), acquired)
+                return Delivery(with_records(batches, acquired), acquired)
         self._reactor.call_soon(self._watchers.wake)  # nothing but markers so far
         return NOTHING
-
-    def _read(self, offset: int, end: int, wanted: Wanted, committed: bool) -> list[_Batch]:
-        """About as much as the member wants: clients that want 500 records allow 50 MiB."""
-        size = min(wanted.max_bytes, 2 * wanted.records * self._record_bytes)
-        data = self.replica.read(offset, size, end, at_least_one=wanted.at_least_one)
-        aborted = self.replica.aborted_transactions(offset, data) if committed else ()
-        starts = [(each.first_offset, each.producer_id) for each in aborted]
-        batches = list(with_visibility(data, starts))
-        if batches:
-            span = batches[-1][0].next_offset - batches[0][0].base_offset
-            self._record_bytes = 1 + len(data) // span
-        return batches
 
     def acknowledge(
         self, member: str, acknowledgements: Iterable[Acknowledgement], done: Done
@@ -310,7 +315,7 @@ class LedSharePartition:
         now_us = self._reactor.now_us()
         self.partition.limits = self._leader.rules(self.key.group_id).limits
         if self.partition.acknowledge(member, now_us, acknowledgements):
-            self._save(done)
+            self._ended(self.partition, done)
         else:
             done(ErrorCode.NONE)
         self._after()
@@ -320,7 +325,7 @@ class LedSharePartition:
         if self.partition is not None:
             self.partition.limits = self._leader.rules(self.key.group_id).limits
             if self.partition.release(member):
-                self._save(None)
+                self._ended(self.partition, None)
                 self._after()
 
     def expire(self, now_us: int) -> None:
@@ -328,26 +333,30 @@ class LedSharePartition:
         if self.partition is not None:
             self.partition.limits = self._leader.rules(self.key.group_id).limits
             if self.partition.expire(now_us):
-                self._save(None)
+                self._ended(self.partition, None)
                 self._after()
             else:
                 self._leader.touched(self)
 
+    def _ended(self, partition: SharePartition, done: Done | None) -> None:
+        """Write the ends of deliveries. If records have failed, these wait; later ones need not."""
+        undecided, ticket = partition.take_undecided(), object()
+
+        def decide() -> None:
+            partition.limits = self._leader.rules(self.key.group_id).limits
+            partition.decide(undecided)
+            self._save(self._deciding.pop(ticket))
+            self._after()
+
+        if undecided:
+            self._deciding[ticket] = done
+            self._with_current_rules(decide)
+        else:
+            self._save(done)
+
     def _after(self) -> None:
         self._leader.touched(self)
         self._watchers.wake()
-
-
-def _with_records(batches: list[_Batch], acquired: list[Acquired]) -> bytes:
-    """The batches from the first acquired record to the last."""
-    first, last = acquired[0].first, acquired[-1].last
-    return b"".join(
-        [
-            data
-            for head, data, _ in batches
-            if head.last_offset >= first and head.base_offset <= last
-        ]
-    )
 
 
 class ShareLeader:
@@ -359,6 +368,7 @@ class ShareLeader:
         exists: Callable[[str, Done], None],
         states: ShareStates,
         rules: Callable[[str], GroupRules],
+        catch_up: CatchUp,
         write_dead_letters: Callable[[LedSharePartition], None],
     ) -> None:
         """`exists`: see `ShareGroupExistence.ask`; `rules` of a group, by its id."""
@@ -366,6 +376,7 @@ class ShareLeader:
         self.exists = exists
         self.states = states
         self.rules = rules
+        self.catch_up = catch_up
         self.write_dead_letters = write_dead_letters
         self.traffic = GroupTraffic()
         self.ranges = 0

@@ -27,6 +27,8 @@ _INT16, _INT32 = Struct(">h"), Struct(">i")
 _HEAD, _BATCH = Struct(">hiiiqqq"), Struct(">qqbhb")
 _DONE = 0
 """A tag."""
+_DONE_MAX = 2**31 - 1
+"""The field has 32 bits, and a gap in the window may be wider."""
 _OVERHEAD_BYTES = 96
 
 
@@ -44,7 +46,7 @@ class ShareSnapshot(NamedTuple):
     state: DurableState
     """`start` is NO_OFFSET until the partition's leader has chosen where the group begins."""
     done: int = 0
-    """Records in the window that are done (KIP-1226)."""
+    """Offsets in the window that are done (KIP-1226)."""
     state_epoch: int = 0
     """Changes when an administrator sets the offset."""
     leader_epoch: int = NO_EPOCH
@@ -79,7 +81,7 @@ def encode_value(value: ShareSnapshot | None) -> bytes | None:
     write_uvarint(out, len(batches) + 1)
     for batch in batches:
         out += _BATCH.pack(*batch, 0)
-    out += bytes((1, _DONE, _INT32.size)) + _INT32.pack(done)
+    out += bytes((1, _DONE, _INT32.size)) + _INT32.pack(min(done, _DONE_MAX))
     return bytes(out)
 
 

@@ -7,8 +7,14 @@ done: acknowledged or archived. The window moves on when the records at its star
     available -> acquired -> acknowledged
         ^-----------'------> archiving -> archived
 
-A record that failed is archiving until its dead letter is written; without dead letters, it is
-archived at once.
+What becomes of a record that was rejected, or has had its last delivery, depends on the group's
+settings, and cannot be undone. So it stays locked, by nobody, until `decide` is called with limits
+that are known to be current. Then it is archiving until its dead letter is written; without dead
+letters, it is archived at once.
+
+Offsets without a record (compacted, markers, aborted transactions) are archived when they are read.
+What is archived takes no room in the window, so a gap of any width is one range that does not
+count.
 
 Neighbours with the same state are one range, so the cost depends on the number of batches, not of
 records. A lock is not part of the durable state: the next leader finds the record available, with
@@ -59,7 +65,7 @@ class Limits(NamedTuple):
     """The group's settings; names and defaults are Kafka's."""
 
     record_locks: int = 2000
-    """share.partition.max.record.locks: the size of the window."""
+    """share.partition.max.record.locks: the most records in the window."""
     deliveries: int = 5
     """share.delivery.count.limit."""
     lock_us: int = 30_000_000
@@ -100,6 +106,16 @@ class Read(NamedTuple):
     batches: Sequence[tuple[int, int]]
     """(first, last) of the batches with records for members, in order. The offsets between them
     have none: control batches, aborted transactions, compacted records."""
+    gaps: Sequence[tuple[int, int]] = ()
+    """(first, last) of the offsets in these batches that compaction has left without a record, in
+    order."""
+
+    def missing(self) -> list[tuple[int, int]]:
+        """(first, last) of all offsets without a record for members, in order."""
+        starts = [self.offset, *[last + 1 for _, last in self.batches]]
+        ends = [*[first for first, _ in self.batches], self.end]
+        between = zip(starts, ends, strict=True)
+        return sorted([*[(first, end - 1) for first, end in between if first < end], *self.gaps])
 
 
 class Acquired(NamedTuple):
@@ -127,6 +143,7 @@ class _Range(NamedTuple):
     state: RecordState
     deliveries: int = 0
     member: str = ""
+    """Empty if the records are acquired and wait for `decide`."""
     until_us: int = 0
     """The end of the lock."""
     rejected: bool = False
@@ -153,6 +170,7 @@ class SharePartition:
         self._log_start = 0
         self._ranges: list[_Range] = []
         """Without gaps from `start` to `end`."""
+        self._undecided: list[tuple[int, int]] = []
         if durable.batches:
             self._extend(durable.batches[-1].last + 1)
             loaded = [_Range(*batch) for batch in durable.batches]
@@ -175,8 +193,13 @@ class SharePartition:
 
     @property
     def done(self) -> int:
-        """Records in the window that are done, while an earlier one is not."""
+        """Offsets in the window that are done, while an earlier one is not."""
         return self._count(lambda each: each.state.is_done)
+
+    @property
+    def size(self) -> int:
+        """Records that take room in the window."""
+        return self._count(lambda each: each.state is not RecordState.ARCHIVED)
 
     @property
     def locked(self) -> int:
@@ -201,7 +224,7 @@ class SharePartition:
         for each in self._ranges:
             if each.state is RecordState.AVAILABLE:
                 return each.first
-        return self.end if self.end - self.start < self.limits.record_locks else None
+        return self.end if self.size < self.limits.record_locks else None
 
     # --- deliveries
 
@@ -210,8 +233,9 @@ class SharePartition:
     ) -> list[Acquired]:
         """Lock available records of `read` for the member: `records_max`, and the rest of their
         batch unless `exactly`."""
-        self._extend(min(read.end, self.start + self.limits.record_locks))
-        self._archive_missing(read)
+        missing = read.missing()
+        self._extend(min(read.end, self._end_of_room(missing)))
+        self._archive_missing(missing)
         chosen = list(self._choose(read, records_max, exactly))
         until_us = now_us + self.limits.lock_us
 
@@ -224,29 +248,37 @@ class SharePartition:
         self._traffic.delivered += sum([each.last + 1 - each.first for each in chosen])
         return chosen
 
-    def _archive_missing(self, read: Read) -> None:
+    def _end_of_room(self, missing: Iterable[tuple[int, int]]) -> int:
+        """Where the window is full, if it grows over these offsets without records."""
+        end = self.end + max(0, self.limits.record_locks - self.size)
+        for first, last in missing:
+            if first > end:
+                break
+            end += max(0, last + 1 - max(first, self.end))
+        return end
+
+    def _archive_missing(self, missing: Iterable[tuple[int, int]]) -> None:
         def archive(records: _Range) -> _Range:
             return _archived(records) if records.state is RecordState.AVAILABLE else records
 
-        starts = [read.offset, *[last + 1 for _, last in read.batches]]
-        ends = [*[first for first, _ in read.batches], read.end]
-        missing = zip(starts, ends, strict=True)
-        self._change([(first, end - 1, archive) for first, end in missing if first < end])
+        self._change([(first, last, archive) for first, last in missing])
 
     def _choose(self, read: Read, records_max: int, exactly: bool) -> Iterator[Acquired]:
-        left = records_max
+        left, until = records_max, -1
         for each in self._between(read.offset, read.end - 1):
             if each.state is not RecordState.AVAILABLE:
                 continue
             few = self._few(each)
-            if left <= 0 or (few and left < records_max):
+            if (left <= 0 and each.first > until) or (few and left < records_max):
                 return
-            last = each.first + left - 1
+            last = each.first + left - 1 if left > 0 else until
             if not exactly:
-                last = _end_of_batch(read.batches, last)
+                last = until = _end_of_batch(read.batches, min(last, each.last))
             last = min(last, each.last, each.first + few - 1 if few else last)
-            left = 0 if few else left - (last + 1 - each.first)
             yield Acquired(each.first, last, each.deliveries + 1)
+            if few:
+                return
+            left -= last + 1 - each.first
 
     def _few(self, records: _Range) -> int:
         """How many of these to deliver at once; 0: all. One bad record may be the reason that all
@@ -281,7 +313,7 @@ class SharePartition:
             until_us = now_us + self.limits.lock_us
             return lambda each: each._replace(until_us=until_us)
         if kind is AcknowledgeType.REJECT:
-            return partial(self._failed, rejected=True)
+            return partial(self._leave_undecided, rejected=True)
         return self._returned if kind is AcknowledgeType.RELEASE else partial(_done, _DONE[kind])
 
     def _check_lock(self, member: str, first: int, last: int) -> None:
@@ -300,14 +332,31 @@ class SharePartition:
     def _returned(self, records: _Range) -> _Range:
         """Available again, unless this was the last delivery."""
         if records.deliveries >= self.limits.deliveries:
-            self._traffic.given_up += records.last + 1 - records.first
-            return self._failed(records)
+            return self._leave_undecided(records)
         return _available(records, records.deliveries)
 
-    def _failed(self, records: _Range, *, rejected: bool = False) -> _Range:
+    def _leave_undecided(self, records: _Range, *, rejected: bool = False) -> _Range:
+        self._undecided.append((records.first, records.last))
+        return records._replace(member="", until_us=0, rejected=rejected)
+
+    def take_undecided(self) -> list[tuple[int, int]]:
+        """(first, last) of the records that have begun to wait for `decide` since the last call."""
+        found, self._undecided = self._undecided, []
+        return sorted(found)
+
+    def decide(self, undecided: Iterable[tuple[int, int]]) -> None:
+        """`limits` are at least as new as the result of `take_undecided`."""
+        self._change([(first, last, self._decided) for first, last in undecided])
+        self._advance()
+
+    def _decided(self, records: _Range) -> _Range:
+        first, last, _, deliveries, _, _, rejected = records
+        if not rejected:
+            if deliveries < self.limits.deliveries:
+                return _available(records, deliveries)
+            self._traffic.given_up += last + 1 - first
         if not self.limits.dead_letters:
             return _archived(records)
-        first, last, _, deliveries, *_ = records
         return _Range(first, last, RecordState.ARCHIVING, deliveries, rejected=rejected)
 
     @property
@@ -348,8 +397,7 @@ class SharePartition:
     def _change_locked(
         self, chosen: Callable[[_Range], bool], change: Callable[[_Range], _Range]
     ) -> bool:
-        locked = [each for each in self._ranges if each.state is RecordState.ACQUIRED]
-        found = list(filter(chosen, locked))
+        found = [each for each in self._ranges if each.member and chosen(each)]
         self._change([(each.first, each.last, change) for each in found])
         self._advance()
         return bool(found)
@@ -357,8 +405,7 @@ class SharePartition:
     @property
     def deadline(self) -> int | None:
         """When the next lock ends."""
-        locked = [each.until_us for each in self._ranges if each.state is RecordState.ACQUIRED]
-        return min(locked, default=None)
+        return min([each.until_us for each in self._ranges if each.member], default=None)
 
     def trim(self, log_start: int) -> bool:
         """The log begins at `log_start`. Returns whether that has moved the window."""

@@ -141,10 +141,11 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     def expire(self) -> None:
         """Delete the states of deleted topics, and remind leaders of missing dead letters."""
-        self._know_topics(lambda topics: self._in_slices(self._keep(topics)))
+        keys = list(self.committed)  # later ones may be of topics that are not in the answer
+        self._know_topics(lambda topics: self._in_slices(self._keep(keys, topics)))
 
-    def _keep(self, topics: set[bytes]) -> Iterator[None]:
-        for some in slices(list(self.committed), SLICE_KEYS):
+    def _keep(self, keys: list[ShareKey], topics: set[bytes]) -> Iterator[None]:
+        for some in slices(keys, SLICE_KEYS):
             for key in some:
                 value = self.get(key)
                 if value is None:

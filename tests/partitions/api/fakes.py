@@ -394,6 +394,8 @@ class FakeServices:
         self.refresh()
 
     def _share(self) -> None:
+        self.behind: list[Callable[[bool], None]] | None = None
+        """Calls of `catch_up` that wait; None: the image is current."""
         self.replicas: dict[tuple[bytes, int], FakeReplica] = {}
         self.share_states = ShareStateCoordinators(
             self.reactor, self.image, self.catching_up.append
@@ -412,8 +414,15 @@ class FakeServices:
             ShareGroupExistence(self.rpc, self, self.groups).ask,
             states,
             lambda group_id: self.share_rules,
+            self.catch_up,
             self.dead_letters.write,
         )
+
+    def catch_up(self, on_done: Callable[[bool], None]) -> None:
+        if self.behind is None:
+            on_done(True)
+        else:
+            self.behind.append(on_done)
 
     def refresh(self) -> None:
         """A new image of the present brokers and topics."""

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from partitions.broker import services
+from metadata.quorum import position
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.errors import ErrorCode, KafkaError
@@ -128,7 +128,7 @@ def test_and_would_if_it_went_by_that_image(monkeypatch: pytest.MonkeyPatch) -> 
     def at_once(client: Any, on_done: Callable[[bool], None]) -> None:
         on_done(True)
 
-    monkeypatch.setattr(services, "catch_up", at_once)
+    monkeypatch.setattr(position, "catch_up", at_once)
     with pytest.raises(AssertionError):
         behind_the_former_coordinator()
 

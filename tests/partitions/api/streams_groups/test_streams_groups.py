@@ -95,6 +95,18 @@ def test_internal_topics_are_created_once() -> None:
     assert [topic["name"] for topic in created(services)] == ["words"], "it is not there yet"
 
 
+def test_internal_topics_are_not_sized_by_an_outdated_image() -> None:
+    services = running()
+    services.behind = []
+    joined = heartbeat(services, "app", "a", 0, topology=topology("t", changelog="counts"))
+    services.add_topic("t", 5)
+    services.behind.pop()(True)
+    assert not services.calls
+    services.behind = None
+    heartbeat(services, "app", "a", joined.member_epoch)
+    assert [topic["partitions"] for topic in created(services)] == [5]
+
+
 def test_the_client_needs_the_right_to_create_topics() -> None:
     services = running()
     denied = [(Operation.CREATE, name) for name in ("kafka-cluster", "counts")]

@@ -37,13 +37,15 @@ class Record(NamedTuple):
     def returned(self, limits: Limits) -> Record:
         """After a delivery that has failed."""
         if self.deliveries >= limits.deliveries:
-            return self.failed(limits, rejected=False)
+            return Record(ACQUIRED, self.deliveries)
         return Record(AVAILABLE, self.deliveries)
 
-    def failed(self, limits: Limits, *, rejected: bool) -> Record:
-        """After the last delivery."""
+    def decided(self, limits: Limits) -> Record:
+        """After it has waited for current limits."""
+        if not self.rejected and self.deliveries < limits.deliveries:
+            return Record(AVAILABLE, self.deliveries)
         if limits.dead_letters:
-            return Record(ARCHIVING, self.deliveries, rejected=rejected)
+            return Record(ARCHIVING, self.deliveries, rejected=self.rejected)
         return Record(ARCHIVED)
 
     def undone(self) -> Record:
@@ -59,6 +61,8 @@ class History:
         self.now_us = 0
         self.log: list[tuple[int, int]] = []
         """Batches with records."""
+        self.gaps: set[int] = set()
+        """Offsets in these batches without a record."""
         self.log_end = 0
         self.log_start = 0
         self.records: dict[int, Record] = {}
@@ -73,7 +77,7 @@ class History:
             [self.produce] * 3
             + [self.fetch] * 6
             + [self.acknowledge] * 6
-            + [self.write_letters] * 2
+            + [self.write_letters, self.decide] * 2
             + [self.wait, self.leave, self.lose_leader, self.delete]
         )
         for _ in range(steps):
@@ -84,9 +88,11 @@ class History:
 
     def produce(self) -> None:
         """Batches, and offsets without records."""
-        first = self.log_end + self.random.choice((0, 0, 0, 3))
+        first = self.log_end + self.random.choice((0, 0, 0, 3, 45))
         self.log_end = first + self.random.randint(1, 12)
         self.log.append((first, self.log_end - 1))
+        if self.random.random() < 0.3:
+            self.gaps.update([n for n in range(first, self.log_end) if self.random.random() < 0.5])
 
     def fetch(self) -> None:
         """The next records for a member."""
@@ -95,11 +101,17 @@ class History:
             return
         found = [batch for batch in self.log if batch[1] >= offset][: self.random.randint(1, 4)]
         end = found[-1][1] + 1 if found else self.log_end
-        for missing in set(range(offset, end)) - {n for a, b in found for n in range(a, b + 1)}:
-            if self.expected(missing).state is AVAILABLE and missing < partition.start + 40:
-                self.records[missing] = Record(ARCHIVED)
+        present = {n for a, b in found for n in range(a, b + 1)} - self.gaps
+        window = range(partition.start, partition.end)
+        room = 40 - sum(self.expected(n).state is not ARCHIVED for n in window)
+        for n in range(offset, end):
+            room -= n in present and n not in window
+            if room < 0:
+                break
+            if n not in present and self.expected(n).state is AVAILABLE:
+                self.records[n] = Record(ARCHIVED)
         member, most = self.random.choice(MEMBERS), self.random.randint(1, 20)
-        read = Read(offset, end, found)
+        read = Read(offset, end, found, [(n, n) for n in sorted(self.gaps) if offset <= n < end])
         exactly = self.random.random() < 0.5
         acquired = partition.acquire(member, self.now_us, read, most, exactly=exactly)
         count = 0
@@ -110,6 +122,8 @@ class History:
                 self.records[each] = Record(ACQUIRED, deliveries, member, self.now_us + 100)
                 count += 1
         assert count <= most or not exactly
+        assert all(n in present for first, last, _ in acquired for n in range(first, last + 1))
+        assert partition.size <= 40
 
     def acknowledge(self) -> None:
         """Mostly a member's own records."""
@@ -141,7 +155,7 @@ class History:
         elif kind is AcknowledgeType.RELEASE:
             self.records[offset] = record.returned(self.limits)
         elif kind is AcknowledgeType.REJECT:
-            self.records[offset] = record.failed(self.limits, rejected=True)
+            self.records[offset] = Record(ACQUIRED, record.deliveries, rejected=True)
         else:
             accepted = kind is AcknowledgeType.ACCEPT
             self.records[offset] = Record(ACKNOWLEDGED if accepted else ARCHIVED)
@@ -149,7 +163,7 @@ class History:
     def wait(self) -> None:
         """Some locks end."""
         self.now_us += self.random.randint(1, 120)
-        ended = [n for n, each in self._acquired() if each.until_us <= self.now_us]
+        ended = [n for n, each in self._acquired() if each.member and each.until_us <= self.now_us]
         assert self.partition.expire(self.now_us) == bool(ended)
         for each in ended:
             self.records[each] = self.records[each].returned(self.limits)
@@ -170,6 +184,15 @@ class History:
             self.records[offset] = record.undone()
         for offset, record in self.records.items():
             self.records[offset] = record._replace(rejected=False)
+
+    def decide(self) -> None:
+        """The limits are current, and may allow more deliveries."""
+        self.limits = self.limits._replace(deliveries=self.random.choice((4, 4, 5)))
+        self.partition.limits = self.limits
+        self.partition.decide(self.partition.take_undecided())
+        for offset, record in self._acquired():
+            if not record.member:
+                self.records[offset] = record.decided(self.limits)
 
     def write_letters(self) -> None:
         """Some of the dead letters are durable."""
@@ -217,7 +240,7 @@ class History:
             assert {self.expected(n) for n in range(each.first, at)} == {Record(*each[2:])}, each
         assert at == partition.end
         assert all(n < at for n, _ in self._acquired())
-        deadlines = [each.until_us for _, each in self._acquired()]
+        deadlines = [each.until_us for _, each in self._acquired() if each.member]
         assert partition.deadline == min(deadlines, default=None)
         assert all(isinstance(each, StateBatch) for each in partition.durable().batches)
 

@@ -105,6 +105,7 @@ def test_a_bad_record_is_isolated_before_it_is_archived() -> None:
             partition.acknowledge(
                 "a", 0, [Acknowledgement(first, last, RELEASE if bad else ACCEPT)]
             )
+        partition.decide(partition.take_undecided())
     assert sizes[:4] == [[10], [10], [10], [5]]
     assert sizes[-1] == [1]
 
@@ -114,6 +115,7 @@ def test_a_record_that_ends_its_workers_is_archived() -> None:
     for _ in range(2):
         assert fetch(partition, records=1, size=1)
         partition.release("a")
+    partition.decide(partition.take_undecided())
     assert partition.start == 1
 
 
@@ -125,6 +127,7 @@ def test_the_durable_state_is_short() -> None:
         "b", 0, [Acknowledgement(10, 14, ACCEPT), Acknowledgement(15, 19, REJECT)]
     )
     partition.acknowledge("a", 0, [Acknowledgement(0, 3, RELEASE)])
+    partition.decide(partition.take_undecided())
     assert partition.durable() == DurableState(
         0,
         (
@@ -163,8 +166,12 @@ def a_lock_never_ends(self: SharePartition, now_us: int) -> bool:
     return False
 
 
-def missing_records_stay(self: SharePartition, read: Read) -> None:
+def missing_records_stay(self: SharePartition, missing: Any) -> None:
     pass
+
+
+def gaps_take_room(self: SharePartition, missing: Any) -> int:
+    return self.start + self.limits.record_locks
 
 
 MUTANTS: list[tuple[str, Callable[..., Any]]] = [
@@ -174,6 +181,7 @@ MUTANTS: list[tuple[str, Callable[..., Any]]] = [
     ("_returned", a_bad_record_returns_for_ever),
     ("expire", a_lock_never_ends),
     ("_archive_missing", missing_records_stay),
+    ("_end_of_room", gaps_take_room),
 ]
 
 

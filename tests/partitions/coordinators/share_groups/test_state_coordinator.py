@@ -172,6 +172,14 @@ def test_states_of_deleted_topics_expire(broker: Broker) -> None:
     assert not broker.coordinator.of_group("g")
 
 
+def test_a_state_that_is_newer_than_the_question_for_the_topics_stays(broker: Broker) -> None:
+    broker.coordinator.expire()
+    broker.read(4)
+    broker.services.catching_up.pop()(True)
+    go_on(broker.services)
+    assert broker.coordinator.of_group("g")
+
+
 def test_a_state_that_is_too_large(broker: Broker) -> None:
     replica: FakeReplica = broker.replica
     _, value = broker.read(4)
