@@ -1,95 +1,169 @@
-"""Regular expressions of subscriptions, in the syntax of RE2 as in Kafka.
+"""Matches the regular expressions of subscriptions with the names of topics.
 
-The library that matches them knows more than RE2: what RE2 refuses is refused here. It also
-backtracks, where RE2 does not, so there is a limit for the time. It compiles `a{1000}` to as many
-copies, so there is a limit for their number.
+As in RE2 there is no backtracking: an automaton reads each name once. Its states are made when a
+name first needs them, and repetitions are counted instead of written out. The steps for making
+states are limited, which limits time and memory, whatever the load of the broker is.
+
+The library google-re2 is no substitute: it refuses expressions that Kafka accepts, such as
+`([a-z]{1,64}\\.){1,20}`, and has no limit for the time in which it compiles one.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Collection
-from typing import Final
+from collections.abc import Collection, Iterable
+from typing import Final, NamedTuple
 
+from partitions.api.consumer_groups.re2_syntax import (
+    ALPHABET,
+    WORD,
+    Alternatives,
+    Node,
+    Repetition,
+    Sequence,
+    parse,
+)
 from partitions.errors import ErrorCode, KafkaError
 
-PATTERN_CHARACTERS_MAX: Final = 2048
-TIME_US_MAX: Final = 50_000
-"""Time limit for matching all topics, besides what an ordinary pattern needs:"""
-TIME_US_PER_TOPIC: Final = 10
-REPETITIONS_MAX: Final = 1000
-"""In one pair of braces, as in RE2."""
-PARTS_MAX: Final = 10_000
-"""Characters, classes and groups, with their repetitions: that many take a few milliseconds."""
-DEPTH_MAX: Final = 50
-"""Groups inside of groups."""
-_TOKEN: Final = re.compile(
-    r"""\\.
-    | \[\^?\]?(?:\\.|\[:\^?\w+:\]|[^\]\\])*\]  # a class
-    | \{(?P<least>\d+)(?:,(?P<most>\d*))?\}
-    | .""",
-    re.VERBOSE | re.DOTALL,
-)
-_HARMLESS: Final = re.compile(
-    r"""\\[aftnrvdDsSwWAbBzpP]           # escapes of RE2
-    | \\[^\w\s]                          # an escaped special character
-    | \[\^?\]?(?:\\.|\[:\^?\w+:\]|[^\]\\])*\]
-    | \(\?P?<[A-Za-z_]\w*>               # a named group
-    | \(\?[ims-]*[:)]                    # flags
-    | \{\d+(?:,\d*)?\}(?!\+)""",
-    re.VERBOSE,
-)
-_FOREIGN: Final = re.compile(r"\\|\(\?|\{|[*+?]\+")
+PATTERN_CHARACTERS_MAX: Final = 8_000
+"""In UTF-8 they fit in a string of the group's records."""
+STEPS_MAX: Final = 50_000
+"""For all topics, besides what an ordinary pattern needs. A step takes a few microseconds."""
+STEPS_PER_TOPIC: Final = 10
+_LOOKUPS_PER_STEP: Final = 8
+_EDGE: Final = ""
+"""In the place of a character: the start or the end of a name."""
+_MATCHED: Final = -1
+"""The position after the whole expression."""
 
 
-def matching(pattern: str, names: Collection[str], now_us: Callable[[], int]) -> list[str]:
+def matching(pattern: str, names: Collection[str]) -> list[str]:
     """The names that match as a whole. KafkaError: the pattern is not valid, or takes too long."""
-    if len(pattern) > PATTERN_CHARACTERS_MAX:
-        raise _invalid(f"it has more than {PATTERN_CHARACTERS_MAX} characters")
-    _check_size(pattern)
-    if _FOREIGN.search(_HARMLESS.sub("x", pattern)):
-        raise _invalid("RE2 does not have all of its syntax")
-    import regex  # unlike re, it has a time limit; few brokers need it
-
-    end_us, found = now_us() + TIME_US_MAX + TIME_US_PER_TOPIC * len(names), []
     try:
-        compiled = regex.compile(pattern)
-        for name in names:
-            left_us = end_us - now_us()
-            if left_us <= 0:
-                raise TimeoutError
-            if compiled.fullmatch(name, timeout=left_us / 1_000_000):
-                found.append(name)
-    except TimeoutError:
-        raise _invalid("it takes too long: avoid repetitions inside of repetitions") from None
-    except regex.error as error:
-        raise _invalid(str(error)) from error
+        if len(pattern) > PATTERN_CHARACTERS_MAX:
+            raise ValueError(f"it has more than {PATTERN_CHARACTERS_MAX} characters")
+        automaton = _Automaton(*parse(pattern), STEPS_MAX + STEPS_PER_TOPIC * len(names))
+        return [name for name in names if automaton.matches(name)]
+    except ValueError as error:
+        reason = f"subscribed_topic_regex: {error}"
+        raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, reason) from error
+
+
+class _State(NamedTuple):
+    """All positions in the expression that the characters so far lead to."""
+
+    positions: frozenset[int]
+    previous: str
+    """A character that assertions cannot tell from the last one."""
+    following: dict[str, int]
+    """The numbers of the next states that are known, by character."""
+
+
+class _Automaton:
+    def __init__(self, expression: Node, sets: Iterable[frozenset[str]], steps: int) -> None:
+        self._steps = steps
+        self._alike = _representatives([WORD, *sets])
+        self._positions: list[tuple[Node, int, int]] = []
+        """A node, how many of its items or repetitions are done, and the position after it."""
+        self._position_numbers: dict[tuple[Node, int, int], int] = {}
+        self._moves: dict[tuple[int, str, str], list[int]] = {}
+        start = frozenset([self._position(expression, 0, _MATCHED)])
+        self._states = [_State(frozenset(), _EDGE, {}), _State(start, _EDGE, {})]
+        """From the first one, nothing matches."""
+        self._state_numbers: dict[tuple[frozenset[int], str], int] = {}
+
+    def matches(self, name: str) -> bool:
+        states, number = self._states, 1
+        for character in (*name, _EDGE):
+            state = states[number]
+            number = state.following.get(character, -1)
+            if number < 0:
+                number = state.following[character] = self._next(state, self._alike[character])
+            if not number:
+                return False
+        return True
+
+    def _next(self, state: _State, character: str) -> int:
+        if character in state.following:
+            return state.following[character]
+        reached: set[int] = set()
+        lookups = _LOOKUPS_PER_STEP
+        for position in state.positions:
+            key = (position, state.previous, character)
+            moves = self._moves.get(key)
+            if moves is None:
+                moves = self._moves[key] = self._move(*key)
+            reached.update(moves)
+            lookups += 2 + len(moves)
+        self._spend(lookups // _LOOKUPS_PER_STEP)
+        number = 0
+        if reached:
+            found = (frozenset(reached), "a" if character in WORD else ".")
+            number = self._state_numbers.setdefault(found, len(self._states))
+            if number == len(self._states):
+                self._states.append(_State(*found, {}))
+        state.following[character] = number
+        return number
+
+    def _move(self, start: int, previous: str, character: str) -> list[int]:
+        """The positions that `character` leads to."""
+        reached, seen, waiting = [], set(), [start]
+        while waiting:
+            position = waiting.pop()
+            self._spend(1)
+            if position in seen:
+                continue
+            seen.add(position)
+            if position == _MATCHED:
+                reached += [position] if character == _EDGE else []
+                continue
+            node, done, after = self._positions[position]
+            if isinstance(node, frozenset):
+                reached += [after] if character in node else []
+            elif isinstance(node, str):
+                waiting += [after] if _holds(node, previous, character) else []
+            else:
+                waiting += self._inside(node, done, after)
+        return reached
+
+    def _inside(
+        self, node: Sequence | Alternatives | Repetition, done: int, after: int
+    ) -> list[int]:
+        """The positions that follow without a character."""
+        if isinstance(node, Alternatives):
+            return [self._position(item, 0, after) for item in node.items]
+        if isinstance(node, Sequence):
+            if done == len(node.items):
+                return [after]
+            return [self._position(node.items[done], 0, self._position(node, done + 1, after))]
+        found = [after] if done >= node.least else []
+        if done != node.most:
+            count = min(done + 1, node.least) if node.most is None else done + 1
+            found.append(self._position(node.item, 0, self._position(node, count, after)))
+        return found
+
+    def _position(self, node: Node, done: int, after: int) -> int:
+        key = (node, done, after)
+        number = self._position_numbers.setdefault(key, len(self._positions))
+        if number == len(self._positions):
+            self._positions.append(key)
+        return number
+
+    def _spend(self, steps: int) -> None:
+        self._steps -= steps
+        if self._steps < 0:
+            raise ValueError("it takes too long: avoid large counts of repetitions")
+
+
+def _representatives(sets: list[frozenset[str]]) -> dict[str, str]:
+    """For each character, the first one that is in the same sets."""
+    first: dict[tuple[bool, ...], str] = {}
+    found = {_EDGE: _EDGE}
+    for character in sorted(ALPHABET):
+        found[character] = first.setdefault(tuple([character in each for each in sets]), character)
     return found
 
 
-def _check_size(pattern: str) -> None:
-    """KafkaError if it is too large when its repetitions are written out."""
-    sizes, last = [0], 0  # of the open groups, and of the part before the present one
-    for token in _TOKEN.finditer(pattern):
-        if token["least"] is not None:
-            least, most = int(token["least"]), int(token["most"] or 0)
-            if max(least, most) > REPETITIONS_MAX:
-                raise _invalid(f"it has more than {REPETITIONS_MAX} repetitions")
-            added = last * max(0, least - 1)
-            last += added
-        elif token[0] == "[":
-            raise _invalid("a class has no end")
-        elif token[0] == "(":
-            sizes.append(0)
-            added = 1
-        elif token[0] == ")" and len(sizes) > 1:
-            added = last = sizes.pop()
-        else:
-            added = last = 1
-        sizes[-1] += added
-        if len(sizes) > DEPTH_MAX or sizes[-1] > PARTS_MAX:
-            raise _invalid("it is too large, with its repetitions and groups")
-
-
-def _invalid(reason: str) -> KafkaError:
-    return KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, f"subscribed_topic_regex: {reason}")
+def _holds(assertion: str, previous: str, character: str) -> bool:
+    if assertion in "Az":
+        return (previous if assertion == "A" else character) == _EDGE
+    return ((previous in WORD) != (character in WORD)) == (assertion == "b")

@@ -27,7 +27,7 @@ class VisibleTopics:
 
     def matching(self, pattern: str) -> frozenset[str]:
         services = self._services
-        found = matching(pattern, self.ids, services.reactor.now_us)
+        found = matching(pattern, self.ids)
         return frozenset(
             [
                 name
