@@ -241,7 +241,7 @@ def _flatten(
         if isinstance(value, dict) and len(path) < _DEPTH_MAX:
             yield from _flatten(value, (*path, key), place, problems)
             continue
-        text = _toml_text(value)
+        text = _toml_text(value, ";" if name == "super.users" else ",")
         if text is None:
             problems.append(
                 f"{place}: {name} is neither text, a whole number, true/false nor a list of these"
@@ -250,7 +250,7 @@ def _flatten(
             yield name, _Given(Origin(place, name), text)
 
 
-def _toml_text(value: object) -> str | None:
+def _toml_text(value: object, separator: str = ",") -> str | None:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, (int, str)):
@@ -258,7 +258,7 @@ def _toml_text(value: object) -> str | None:
     if isinstance(value, list):
         parts = [_toml_text(item) for item in value if not isinstance(item, list)]
         texts = [part for part in parts if part is not None]
-        return ",".join(texts) if len(texts) == len(value) else None
+        return separator.join(texts) if len(texts) == len(value) else None
     return None
 
 

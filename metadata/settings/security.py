@@ -30,6 +30,10 @@ AUTHORIZERS: Final = (
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "kafka.security.authorizer.AclAuthorizer",
 )
+CALLBACK_HANDLERS: Final = (
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+    "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
+)
 _PEM: Final = OneOf(
     ("PEM", "JKS"),  # JKS is Kafka's default, also without TLS
     (("PKCS12", "convert it: `openssl pkcs12 -in FILE -out FILE.pem`"),),
@@ -51,7 +55,7 @@ def _list_of(words: tuple[str, ...]) -> Rule:
 
 
 def _words(text: str) -> tuple[str, ...]:
-    if not text.isprintable():
+    if not "".join(text.split()).isprintable():
         raise ValueError("it has control characters")
     return tuple([part.strip() for part in text.split(",") if part.strip()])
 
@@ -60,7 +64,7 @@ def _principals(text: str) -> tuple[str, ...]:
     """Kafka separates them with semicolons, because names of certificates contain commas."""
     given = tuple([part.strip() for part in text.split(";") if part.strip()])
     for principal in given:
-        if not principal.startswith("User:") or principal == "User:":
+        if ":" not in principal:
             raise ValueError(f"{principal!r} is not User:NAME")
     return given
 
@@ -173,7 +177,7 @@ TLS: Final = (
         "ssl.principal.mapping.rules",
         ConfigType.STRING,
         "DEFAULT",
-        _TEXT,
+        Pattern(r"(?:[\t\n\r]|[^\x00-\x1f]){0,30000}", "a list of rules, separated by commas"),
         "Rules that turn the subject of a client's certificate into a user name, such as "
         "`RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.",
     ),
@@ -191,11 +195,22 @@ SASL: Final = (
         "sasl.jaas.config",
         ConfigType.PASSWORD,
         None,
-        Pattern(r"(?s)[\w.]+ required\s.{0,30000}", "a login module with its options"),
+        Pattern(
+            r"(?is).+\b(required|requisite|sufficient|optional)\b.*",
+            "a login module with its options",
+        ),
         "Users of PLAIN, as `org.apache.kafka.common.security.plain.PlainLoginModule required "
         'user_alice="..." user_bob="...";`. With the prefix '
         "`listener.name.NAME.plain.`. For GSSAPI, the broker's keytab: see "
         "[logins](../operate/logins.md#kerberos).",
+    ),
+    _setting(
+        "sasl.server.callback.handler.class",
+        ConfigType.CLASS,
+        None,
+        OneOf(CALLBACK_HANDLERS),
+        "It need not be set: logins are always checked as by these classes of Kafka.",
+        kafka_note="Other classes cannot be loaded.",
     ),
     _setting(
         "connections.max.reauth.ms",
@@ -316,7 +331,7 @@ OAUTH: Final = (
         ConfigType.STRING,
         None,
         Pattern(
-            r"(https://|file:///|http://(127\.0\.0\.1|localhost|\[::1\])[:/])[^\x00-\x20]{1,4096}",
+            r"(https://|file:(//|//localhost)?/(?!/)|http://(127\.0\.0\.1|localhost|\[::1\])[:/])[^\x00-\x20]{1,4096}",
             "a URL that begins with https:// or file:///",
         ),
         "Where the issuer of tokens publishes its keys (JWKS). OAUTHBEARER needs it.",
@@ -484,6 +499,6 @@ def listener_config(name: str) -> ConfigDef | None:
     """
     _, _, rest = name.removeprefix(LISTENER_PREFIX).partition(".")
     mechanism, _, own = rest.partition(".")
-    if mechanism.upper() in MECHANISMS and own.startswith("sasl."):
+    if mechanism.upper() in MECHANISMS and own.startswith(("sasl.", "connections.")):
         rest = own
     return LISTENER_CONFIGS.get(rest)

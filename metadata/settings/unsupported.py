@@ -78,7 +78,6 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
             "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
         ),
         Row("sasl.oauthbearer.token.endpoint.url", STRING, None),
-        Row("sasl.server.callback.handler.class", CLASS, None),
     ),
     "the principal is built by quorate": (
         Row(

@@ -12,18 +12,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from metadata.settings.logins.java_regex import JavaPattern, Replacement
 from partitions.security.authorizer import ANONYMOUS, Principal
 from raftlog.errors import Misconfigured, PeerFault
 
-if TYPE_CHECKING:
-    import regex
-
 EXPIRES_SOON: Final = timedelta(days=14)
 """A certificate should be renewed this long before its end."""
-RULE_S: Final = 0.05
-"""Time limit of one rule: some patterns need ages for some subjects."""
 
 _KEYWORDS: Final = {
     "2.5.4.3": "CN",
@@ -43,12 +39,12 @@ _ENCODINGS: Final = {
     0x14: "latin-1",
     0x16: "ascii",
     0x1B: "ascii",
-    0x1C: "utf-32-be",
     0x1E: "utf-16-be",
 }
-"""ASN.1's types of text."""
+"""The types of ASN.1 that Java writes as text. Java 17 takes all of them for UTF-8, which garbles
+0x14 and 0x1E."""
 _SPECIAL: Final = re.compile(r'([,=+<>#;"\\])')
-_SPACES: Final = re.compile(r"^ +| +$")
+_SPACES: Final = re.compile(r"^[ \r]+|[ \r]+\Z")
 _CONTEXT_0, _UTC_TIME = 0xA0, 0x17
 
 
@@ -111,7 +107,7 @@ def _attribute(element: tuple[int, bytes, bytes]) -> str:
     if name not in _KEYWORDS or kind not in _ENCODINGS:
         return f"{_KEYWORDS.get(name, name)}=#{encoded.hex()}"
     text = _SPECIAL.sub(r"\\\1", value.decode(_ENCODINGS[kind], "replace"))
-    text = _SPACES.sub(lambda spaces: "\\ " * len(spaces[0]), text)
+    text = _SPACES.sub(lambda spaces: "\\" + "\\".join(spaces[0]), text)
     return f"{_KEYWORDS[name]}={text}".replace("\0", "\\00")
 
 
@@ -130,23 +126,22 @@ def _dotted(encoded: bytes) -> str:
 # --- ssl.principal.mapping.rules
 
 _RULE: Final = re.compile(
-    r"\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)"
+    r"[\s,]*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,[\s,]*|$)"
 )
-_REFERENCE: Final = re.compile(r"\\(.)|\$\{(\w+)\}|\$(\d)|\\")
 
 
 class _Rule(NamedTuple):
-    pattern: regex.Pattern[str] | None
+    pattern: JavaPattern | None
     """None: DEFAULT, the subject itself."""
-    template: str
+    replacement: Replacement
     case: str
 
     def apply(self, subject: str) -> str | None:
         if self.pattern is None:
             return subject
-        if not self.pattern.fullmatch(subject, timeout=RULE_S):
+        if not self.pattern.matches(subject):
             return None
-        name = self.pattern.sub(self.template, subject, timeout=RULE_S)
+        name = self.pattern.replace(subject, self.replacement, every=True)
         return {"L": name.lower(), "U": name.upper()}.get(self.case, name)
 
 
@@ -165,7 +160,7 @@ class PrincipalRules:
                     f"then L, U or nothing, at {text[at : at + 80]!r}"
                 )
             self._rules.append(
-                _Rule(None, "", "") if match[1] else _compiled(*match.group(2, 3, 4))
+                _Rule(None, [], "") if match[1] else _compiled(*match.group(2, 3, 4))
             )
             at = match.end()
 
@@ -188,27 +183,10 @@ class PrincipalRules:
 
 
 def _compiled(pattern: str, replacement: str, case: str) -> _Rule:
-    import regex  # unlike re, it has a time limit; few brokers need it
-
     try:
-        compiled = regex.compile(pattern)
-        return _Rule(compiled, _template(replacement, compiled), case)
-    except (regex.error, KeyError) as error:
+        compiled = JavaPattern(pattern)
+        return _Rule(compiled, compiled.replacement(replacement, strict=False), case)
+    except ValueError as error:
         raise Misconfigured(
             f"ssl.principal.mapping.rules: {pattern!r} with {replacement!r}: {error}"
         ) from error
-
-
-def _template(replacement: str, pattern: regex.Pattern[str]) -> str:
-    """Java's replacement as Python's: `$1` is a group if there is one, `\\x` is x. KeyError: there
-    is no group with this name."""
-
-    def reference(match: re.Match[str]) -> str:
-        escaped, name, number = match.groups()
-        if name:
-            return rf"\g<{pattern.groupindex[name]}>"
-        if number and int(number) <= pattern.groups:
-            return rf"\g<{number}>"
-        return (escaped or match[0]).replace("\\", r"\\")
-
-    return _REFERENCE.sub(reference, replacement)

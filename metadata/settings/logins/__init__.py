@@ -3,7 +3,8 @@
 The settings themselves are in `metadata.settings.security`. Here are the rules that involve several
 of them (`rules`): each enabled mechanism must have what it needs to check a login. `jaas` reads the
 users of PLAIN and the broker's Kerberos principal in `sasl.jaas.config`, whose format is that of
-Java's login modules. `kerberos_names` shortens the principals of clients.
+Java's login modules. `kerberos_names` shortens the principals of clients, with the patterns of
+`java_regex`.
 """
 
 from __future__ import annotations

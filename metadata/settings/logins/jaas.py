@@ -1,4 +1,8 @@
-"""Reads `sasl.jaas.config`: a login module of Java with its options."""
+"""Reads `sasl.jaas.config`: a login module of Java with its options.
+
+The syntax is that of Java's StreamTokenizer, as in Kafka, and of two options with one name the last
+one counts. Besides, names and values such as `user_a@example.org` or `1234` need no quotes.
+"""
 
 from __future__ import annotations
 
@@ -9,27 +13,32 @@ from typing import Final, NamedTuple
 PLAIN_MODULE: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
 KERBEROS_MODULE: Final = "com.sun.security.auth.module.Krb5LoginModule"
 USER_PREFIX: Final = "user_"
-_HEAD: Final = re.compile(r"\s*([\w.$]+)\s+(required|requisite|sufficient|optional)(?=\s|;)")
-_OPTION: Final = re.compile(r'\s*([^\s="\';]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s"\';]+))')
-_END: Final = re.compile(r"\s*;\s*")
+_GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
+"""White space and comments. For Java, a single slash begins one too."""
+_QUOTED: Final = r""""(?:[^"\\]|\\[\s\S])*+"|'(?:[^'\\]|\\[\s\S])*+'"""
+_BARE: Final = r"""(?:(?!/\*|//\s)[^\s"';{}])++"""
+_NAME: Final = rf"{_QUOTED}|{_BARE.format('=')}"
+_VALUE: Final = rf"{_QUOTED}|{_BARE.format('')}"
+_HEAD: Final = re.compile(
+    rf"""{_GAP}({_NAME}){_GAP}(["']?)(?i:required|requisite|sufficient|optional)\b\2"""
+)
+_OPTION: Final = re.compile(rf"{_GAP}({_NAME}){_GAP}=(?:(?=\s*/[/*\s]){_GAP}|\s*)({_VALUE})")
+_END: Final = re.compile(rf"{_GAP};{_GAP}")
+_ESCAPE: Final = re.compile(r"\\(?:([0-3][0-7]{2}|[0-7]{1,2})|(.))", re.DOTALL)
+_CONTROLS: Final = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
 def plain_passwords(text: str) -> dict[str, str]:
-    """The passwords of PlainLoginModule by user, from its options `user_NAME="..."`.
+    """The passwords of PlainLoginModule by user, from its options `user_NAME="..."`. The options
+    `username` and `password` are those of a Kafka broker as a client.
 
     ValueError, without any password in its text, if the whole is not understood.
     """
-    users: dict[str, str] = {}
-    for name, value in _options(text, "PLAIN", PLAIN_MODULE):
-        if not name.startswith(USER_PREFIX):
-            continue  # `username` and `password` are those of a Kafka broker as a client
-        user = name.removeprefix(USER_PREFIX)
-        if not user or user in users:
-            raise ValueError(f"user {user!r} has no name, or is given twice")
-        users[user] = value
-        if not value:
-            raise ValueError(f"user {user!r} has an empty password")
-    return users
+    return {
+        name.removeprefix(USER_PREFIX): value
+        for name, value in _options(text, "PLAIN", PLAIN_MODULE)
+        if name.startswith(USER_PREFIX)
+    }
 
 
 class KerberosLogin(NamedTuple):
@@ -52,15 +61,21 @@ def _options(text: str, mechanism: str, module: str) -> Iterator[tuple[str, str]
     head = _HEAD.match(text)
     if head is None:
         raise ValueError('it must look like: MODULE required name="value" ... ;')
-    if head[1] != module:
+    if _unquoted(head[1]) != module:
         raise ValueError(f"the login module of {mechanism} is {module}")
     place = head.end()
     while (option := _OPTION.match(text, place)) is not None:
         place = option.end()
-        name, quoted, bare = option.groups()
-        yield name, bare if quoted is None else re.sub(r"\\(.)", r"\1", quoted)
+        yield _unquoted(option[1]), _unquoted(option[2])
     if _END.fullmatch(text, place) is None:
         raise ValueError(
             f"option {text[:place].count('=') + 1} is not understood: options are "
             'name="value", and a semicolon follows the last one'
         )
+
+
+def _unquoted(token: str) -> str:
+    def character(escape: re.Match[str]) -> str:
+        return chr(int(escape[1], 8)) if escape[1] else _CONTROLS.get(escape[2], escape[2])
+
+    return _ESCAPE.sub(character, token[1:-1]) if token[0] in "\"'" else token

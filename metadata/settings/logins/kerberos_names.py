@@ -14,31 +14,32 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from metadata.settings.logins.java_regex import JavaPattern, Replacement
+
 _PRINCIPAL: Final = re.compile(r"([^/@]+)(?:/([^/@]+))?@([^/@]+)")
 _RULE: Final = re.compile(
-    r"RULE:\[([12]):([^\]]*)\](?:\(([^)]*)\))?(?:s/([^/]*)/([^/]*)/(g)?)?/?([LU])?"
+    r"RULE:\[([0-9]{1,9}):([^\]]*)\](?:\(([^)]*)\))?(?:s/([^/]*)/([^/]*)/(g)?)?/?([LU])?"
 )
-_PART: Final = re.compile(r"\$([0-9])")
+_PART: Final = re.compile(r"\$([0-9]{1,9})")
 
 
 class _Rule(NamedTuple):
     parts: int
     format: str
-    match: re.Pattern[str] | None
-    old: re.Pattern[str] | None
-    new: str
-    times: int
-    """0: replace all."""
+    match: JavaPattern | None
+    old: JavaPattern | None
+    new: Replacement
+    every: bool
     case: str | None
 
     def apply(self, parts: Sequence[str]) -> str | None:
         if len(parts) - 1 != self.parts:
             return None
         name = _PART.sub(lambda number: parts[int(number[1])], self.format)
-        if self.match is not None and not self.match.fullmatch(name):
+        if self.match is not None and not self.match.matches(name):
             return None
         if self.old is not None:
-            name = self.old.sub(self.new, name, self.times)
+            name = self.old.replace(name, self.new, every=self.every)
         return {"L": name.lower(), "U": name.upper()}.get(self.case or "", name)
 
 
@@ -51,7 +52,8 @@ class NameRules:
         """None: DEFAULT."""
 
     def user(self, principal: str, own_realm: str) -> str | None:
-        """The user's name; None if no rule fits, or if one leaves a realm or host in the name."""
+        """The user's name; None if no rule fits, or if one leaves a realm or host in the name.
+        TimeoutError: a pattern takes too long."""
         found = _PRINCIPAL.fullmatch(principal)
         if found is None:
             return None
@@ -75,17 +77,8 @@ def _parse(text: str) -> _Rule:
     if any(int(number) > int(parts) for number in _PART.findall(form)):
         raise ValueError(f"{text!r} uses a part that its principals do not have")
     try:
-        rule = _Rule(
-            int(parts),
-            form,
-            None if match is None else re.compile(match),
-            None if old is None else re.compile(old),
-            re.sub(r"\$([0-9])", r"\\g<\1>", new or ""),
-            0 if repeat else 1,
-            case,
-        )
-        if rule.old is not None:
-            re.compile(f"(?:{rule.old.pattern})|").sub(rule.new, "")  # are its groups there?
-    except (re.error, IndexError) as error:
+        wanted, replaced = [None if each is None else JavaPattern(each) for each in (match, old)]
+        replacement = [] if replaced is None else replaced.replacement(new, strict=True)
+    except ValueError as error:
         raise ValueError(f"{text!r}: {error}") from error
-    return rule
+    return _Rule(int(parts), form, wanted, replaced, replacement, bool(repeat), case)

@@ -65,7 +65,11 @@ class GssapiExchange:
         principal = self._context.principal()
         if len(choice) < len(NO_PROTECTION) or choice[0] != NO_PROTECTION[0]:
             raise LoginFailed("the client wants protected messages, use TLS instead", principal)
-        user = self._user(principal)
+        try:
+            user = self._user(principal)
+        except TimeoutError:
+            reason = "a pattern in sasl.kerberos.principal.to.local.rules takes too long"
+            raise LoginFailed(reason, principal) from None
         if user is None:
             raise LoginFailed("no rule of sasl.kerberos.principal.to.local.rules fits", principal)
         return Accepted(user, answer=None)

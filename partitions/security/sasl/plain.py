@@ -36,6 +36,6 @@ class PlainExchange:
         user, password = user_and_password(message)
         expected = self._passwords.get(user)
         same = hmac.compare_digest(password, (expected or "").encode())
-        if expected is None or not same:
+        if not (user and expected and same):  # as in Kafka, neither may be empty
             raise LoginFailed(UNKNOWN if expected is None else WRONG, user)
         return Accepted(user)

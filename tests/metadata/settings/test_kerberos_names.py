@@ -26,6 +26,11 @@ from metadata.settings.logins import NameRules
         ("RULE:[1:$1]/L", "Alice@R", "alice"),
         ("RULE:[1:$1]s/x/y//U", "Alice@R", "ALICE"),
         ("RULE:[1:$1]s/.*//", "alice@R", None),
+        ("RULE:[3:$1],DEFAULT", "alice@R", "alice"),
+        (r"RULE:[1:$1](\p{Lower}+)s/\p{Alpha}/$0\./", "alice@X", "a.lice"),
+        ("RULE:[1:$1]s/(?<n>a)(x)?/${n}$2$11/", "alice@R", "aa1lice"),
+        (r"RULE:[1:$1@$0](.*@\QA.B\E)s/@.*//", "alice@A.B", "alice"),
+        (r"RULE:[1:$1](\w+)", "zoë@R", None),
     ],
 )
 def test_the_first_rule_that_fits(rules: str, principal: str, user: str | None) -> None:
@@ -34,7 +39,7 @@ def test_the_first_rule_that_fits(rules: str, principal: str, user: str | None) 
 
 @pytest.mark.parametrize(
     "rule",
-    ["", "default", "RULE:", "RULE:[1:$2]", "RULE:[1:$1](()", "RULE:[1:$1]s/a/$1/", "RULE:[3:$1]"],
+    ["", "default", "RULE:", "RULE:[1:$2]", "RULE:[1:$1](()", "RULE:[1:$1]s/a/$1/"],
 )
 def test_rules_that_are_not_understood(rule: str) -> None:
     with pytest.raises(ValueError):

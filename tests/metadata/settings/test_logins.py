@@ -7,6 +7,7 @@ import pytest
 from metadata.settings import load_settings
 from metadata.settings.loading import InvalidSettings
 from metadata.settings.logins import KERBEROS_MODULE, PLAIN_MODULE
+from metadata.settings.security import CALLBACK_HANDLERS
 
 LISTENER = {
     "node.id": "1",
@@ -80,3 +81,30 @@ def test_mechanisms_that_cannot_work(settings: dict[str, str], named: str) -> No
     with pytest.raises(InvalidSettings) as refused:
         load_settings(flags={**LISTENER, **settings})
     assert named in "\n".join(refused.value.problems)
+
+
+def test_settings_as_they_are_written_for_kafka() -> None:
+    own, package = "listener.name.in.oauthbearer.", "org.apache.kafka.common.security.oauthbearer"
+    given = {
+        f"{own}sasl.jaas.config": f"{package}.OAuthBearerLoginModule required;",
+        f"{own}sasl.server.callback.handler.class": CALLBACK_HANDLERS[0],
+        f"{own}sasl.oauthbearer.jwks.endpoint.url": "file:/etc/keys.json",
+        f"{own}connections.max.reauth.ms": "5",
+        "ssl.principal.mapping.rules": "RULE:^CN=(.*)$/$1/,\n\tDEFAULT",
+        "sasl.kerberos.principal.to.local.rules": "RULE:[1:$1],\n\tDEFAULT",
+    }
+    settings = load_settings(flags={**LISTENER, **OAUTH, **given})
+    assert settings.of_listener("IN", "connections.max.reauth.ms", "OAUTHBEARER") == 5
+    assert settings.of_listener("IN", "connections.max.reauth.ms", "PLAIN") == 0
+    with pytest.raises(InvalidSettings, match=r"org\.example\.Handler"):
+        load_settings(
+            flags={**LISTENER, "sasl.server.callback.handler.class": "org.example.Handler"}
+        )
+
+
+@pytest.mark.parametrize(
+    "written", ['" User:CN=a,O=b ;; Group:c;"', '["User:CN=a,O=b", "Group:c"]']
+)
+def test_super_users(written: str) -> None:
+    settings = load_settings(f'"super.users" = {written}', flags=LISTENER)
+    assert settings.values["super.users"] == ("User:CN=a,O=b", "Group:c")

@@ -55,6 +55,9 @@ def content(name: str) -> bytes:
         ("300e310c300a06035504030c03610062", "CN=a\\00b"),
         ("300c310a30080603550403020100", "CN=#020100"),
         ("300e310c300a06035504031303202020", "CN=\\ \\ \\ "),
+        ("300e310c300a06035504030c030d610d", "CN=\\\ra\\\r"),
+        ("300f310d300b06035504031c0400000061", "CN=#1c0400000061"),
+        ("300e310c300a06035504030c0361200a", "CN=a \n"),
         ("3000", ""),
     ],
 )
@@ -99,6 +102,13 @@ def test_what_is_cut_off_is_no_certificate() -> None:
         ("RULE:^CN=b$/$0/", "CN=b", "CN=b"),
         ("RULE:^CN=b$//", "CN=b", ""),
         ("RULE:(C)N=b/a b/", "CN=b", "a b"),
+        ("RULE:^CN=x$/y/,\n  DEFAULT,\n", "CN=b", "CN=b"),
+        (",DEFAULT,,DEFAULT", "CN=b", "CN=b"),
+        (r"RULE:^CN=(\p{Alnum}+)\Q.\E.*$/$1/", "CN=a1.b", "a1"),
+        (r"RULE:^CN=(\w+)$/$1/,DEFAULT", "CN=zoë", "CN=zoë"),
+        ("RULE:(?i)^cn=kafka$/admin/,DEFAULT", "CN=\u212aafka", "CN=\u212aafka"),
+        ("RULE:(.)(.)(.)(.)(.)(.)(.)(.)(.)(.)/$10$1/", "CN=abcdefg", "gC"),
+        ("RULE:(.*)/$1x/", "CN=b", "CN=bxx"),
     ],
 )
 def test_rules_give_kafkas_names(rules: str, subject: str, name: str) -> None:

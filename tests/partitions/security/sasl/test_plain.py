@@ -34,3 +34,9 @@ def test_a_login(message: str) -> None:
 def test_failures(message: bytes, reason: str) -> None:
     with pytest.raises(LoginFailed, match=reason):
         PlainExchange(PASSWORDS).respond(message)
+
+
+@pytest.mark.parametrize("message", [b"\0unset\0", b"\0\0b"])
+def test_empty_names_and_passwords_are_never_right(message: bytes) -> None:
+    with pytest.raises(LoginFailed):
+        PlainExchange({"unset": "", "": "b"}).respond(message)
