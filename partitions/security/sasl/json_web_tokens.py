@@ -7,6 +7,7 @@ an HMAC, anybody could sign.
 from __future__ import annotations
 
 import json
+from base64 import b64decode
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
@@ -17,15 +18,30 @@ from joserfc.jws import JWSRegistry
 
 from partitions.security.sasl.exchange import Accepted, LoginFailed, NotReady
 
-ALGORITHMS: Final = (
-    *("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
-    *("ES256", "ES384", "ES512", "EdDSA", "Ed25519", "Ed448"),
-)
+_SIGNS_WITH: Final = {
+    "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
+    "P-256": ("ES256",),
+    "P-384": ("ES384",),
+    "P-521": ("ES512",),
+    "Ed25519": ("EdDSA", "Ed25519"),
+    "Ed448": ("EdDSA", "Ed448"),
+}
+"""The algorithms of RSA's keys, and of those on each curve."""
+ALGORITHMS: Final = tuple(dict.fromkeys([name for names in _SIGNS_WITH.values() for name in names]))
 TOKEN_BYTES_MAX: Final = 65_536
 KEYS_MAX: Final = 1_000
-_KINDS: Final[dict[str, Any]] = {"RSA": RSAKey, "EC": ECKey, "OKP": OKPKey}
-_PRIVATE: Final = ("d", "k")
-_HEADERS: Final = JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
+CANDIDATES_MAX: Final = 8
+"""Keys that are tried for a token that does not name a single one."""
+_KINDS: Final[dict[str, Any]] = {"RSA": (RSAKey, "ne"), "EC": (ECKey, "xy"), "OKP": (OKPKey, "x")}
+"""With the names of their public numbers."""
+_THUMBPRINTS: Final = ("x5t", "x5t#S256")
+
+
+class _Key(NamedTuple):
+    public: Any
+    names: dict[str, Any]
+    """Its id and thumbprints."""
+    algorithms: tuple[str, ...]
 
 
 class TokenRules(NamedTuple):
@@ -52,44 +68,80 @@ class Keys:
         self.retry_ms_max = retry_ms_max
         self.on_unknown: Callable[[], None] = lambda: None
         """Called when a token has another key than these: the issuer may have new ones."""
-        self._known: dict[str | None, Any] = {}
+        self._known: list[_Key] = []
 
     def replace(self, text: bytes) -> int:
         """Use the keys of a JSON Web Key Set (RFC 7517); returns their number. Keys that cannot
         sign tokens are left out. ValueError if there are no others."""
         try:
-            found = json.loads(text)["keys"][:KEYS_MAX]
-            made = [_key(each) for each in found]
-        except (TypeError, KeyError, AttributeError, RecursionError) as error:
+            made = [_key(each) for each in json.loads(text)["keys"][:KEYS_MAX]]
+        except (TypeError, KeyError, RecursionError) as error:
             raise ValueError("this is not a JSON Web Key Set") from error
         keys = [key for key in made if key is not None]
         if not keys:
             raise ValueError("the key set has no public keys for signatures")
-        self._known = {key.kid: key for key in keys}
-        if len(keys) == 1:
-            self._known[None] = keys[0]  # for tokens that do not name their key
+        self._known = keys
         return len(keys)
 
-    def find(self, name: str | None) -> Any:
-        """The key called `name`; LoginFailed if there is none, NotReady before the first fetch."""
+    def find(self, header: dict[str, Any]) -> list[Any]:
+        """The keys that may have signed a token with this header; LoginFailed if there is none,
+        NotReady before the first fetch. Keys and URLs in the header itself are never used."""
         if not self._known:
             raise NotReady("the keys for tokens have not been fetched yet")
-        key = self._known.get(name)
-        if key is None:
+        found = [key for key in self._known if header["alg"] in key.algorithms]
+        if "kid" in header:
+            found = [key for key in found if key.names.get("kid") == header["kid"]]
+        for name in header.keys() & _THUMBPRINTS:
+            found = [key for key in found if key.names.get(name) == header[name]] or found
+        if not found:
             self.on_unknown()
-            raise LoginFailed("the token's key is not in the key set")
-        return key
+            raise LoginFailed("the token's key is not in the key set, or is for another algorithm")
+        return [key.public for key in found[:CANDIDATES_MAX]]
 
 
-def _key(data: dict[str, Any]) -> Any:
+def _key(data: Any) -> _Key | None:
     """The key, or None if it is not a public key for signatures."""
-    kind = _KINDS.get(data["kty"])
-    if kind is None or data.get("use", "sig") != "sig":
-        return None
     try:
-        return kind.import_key({name: each for name, each in data.items() if name not in _PRIVATE})
-    except (JoseError, ValueError):
+        given = {name: each for name, each in data.items() if each is not None}
+        if given.get("use", "sig") != "sig" or "verify" not in given.get("key_ops", ["verify"]):
+            return None
+        kind, numbers = _KINDS[given["kty"]]
+        curve = "RSA" if kind is RSAKey else given["crv"]
+        values = {name: _url_safe(given[name]) for name in numbers}
+        public = kind.import_key({"kty": given["kty"], "crv": curve, **values})
+        algorithms = _SIGNS_WITH[curve]
+        if given.get("alg") not in (None, "", given["kty"]):
+            algorithms = tuple([each for each in algorithms if each == given["alg"]])
+    except (JoseError, ValueError, TypeError, KeyError, AttributeError):
         return None
+    names = {name: given[name] for name in given.keys() & {"kid", *_THUMBPRINTS}}
+    return _Key(public, names, algorithms) if algorithms else None
+
+
+def _url_safe(text: str) -> str:
+    """Some issuers write ordinary base64, or padding."""
+    return "".join(text.split()).rstrip("=").replace("+", "-").replace("/", "_")
+
+
+def _decoded(text: bytes) -> bytes:
+    return b64decode(text + b"=" * (-len(text) % 4), b"-_", validate=True)
+
+
+def _signed_claims(token: bytes, keys: Keys) -> dict[str, Any]:
+    """The claims of a token whose signature is right."""
+    head, body, signature = map(_decoded, token.split(b"."))
+    header = json.loads(head)
+    if not isinstance(header, dict) or header.get("alg") not in ALGORITHMS:
+        raise LoginFailed("the token is invalid: it has no asymmetric signature of a known kind")
+    if "crit" in header:
+        raise LoginFailed("the token is invalid: it requires an extension (crit)")
+    algorithm, signed = JWSRegistry.algorithms[header["alg"]], token.rpartition(b".")[0]
+    if not any(algorithm.verify(signed, signature, key) for key in keys.find(header)):
+        raise LoginFailed("the token is invalid: its signature is wrong")
+    claims = json.loads(body)
+    if not isinstance(claims, dict):
+        raise LoginFailed("the token is invalid: it has no claims")
+    return claims
 
 
 def check_token(token: bytes, keys: Keys, rules: TokenRules, wall_ms: int) -> Accepted:
@@ -97,22 +149,20 @@ def check_token(token: bytes, keys: Keys, rules: TokenRules, wall_ms: int) -> Ac
     if len(token) > TOKEN_BYTES_MAX:
         raise LoginFailed(f"a token of {len(token)} bytes")
     try:
-        found = jwt.decode(token, lambda part: keys.find(_name(part)), registry=_HEADERS)
-        _claims(rules, wall_ms).validate(found.claims)
-    except (JoseError, ValueError, TypeError, RecursionError) as error:
+        claims = _signed_claims(token, keys)
+        # The time of issue does not limit a token, but the library would compare it with ours.
+        checked = {name: each for name, each in claims.items() if name != "iat"}
+        _claims(rules, wall_ms).validate(checked)
+        expires_ms = int((claims["exp"] + rules.skew_s) * 1000)
+    except (JoseError, ValueError, TypeError, OverflowError, RecursionError) as error:
         raise LoginFailed(f"the token is invalid: {_reason(error)}") from None
-    user = found.claims[rules.user_claim]
+    user = claims[rules.user_claim]
     if not isinstance(user, str):
         raise LoginFailed(f"the token is invalid: {rules.user_claim} is not a text")
-    missing = rules.scopes - _scopes(found.claims.get(rules.scope_claim))
+    missing = rules.scopes - _scopes(claims.get(rules.scope_claim))
     if missing:
         raise LoginFailed(f"the token lacks the scope {min(missing)}", user)
-    return Accepted(user, expires_ms=int((found.claims["exp"] + rules.skew_s) * 1000))
-
-
-def _name(part: Any) -> str | None:
-    name = part.headers().get("kid")
-    return name if isinstance(name, str) else None
+    return Accepted(user, expires_ms=expires_ms)
 
 
 def _claims(rules: TokenRules, wall_ms: int) -> jwt.JWTClaimsRegistry:

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from partitions.security.sasl.exchange import Accepted, Blocking, Exchange, LoginFailed, always
 
 if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import Keys
+
+LIFETIME_MS_MAX: Final = 100 * 365 * 86_400_000
+"""Java's clients count it in nanoseconds, with 64 bits."""
 
 
 class Mechanism(NamedTuple):
@@ -110,7 +113,7 @@ class Login:
     def _lifetime_ms(self, accepted: Accepted, wall_ms: int) -> int | None:
         limits = []
         if most := self.rules.mechanisms[self.mechanism].lifetime_ms_max:
-            limits.append(most)
+            limits.append(min(most, LIFETIME_MS_MAX))
         if accepted.expires_ms is not None:
-            limits.append(max(0, accepted.expires_ms - wall_ms))
+            limits.append(min(max(0, accepted.expires_ms - wall_ms), LIFETIME_MS_MAX))
         return min(limits, default=None)

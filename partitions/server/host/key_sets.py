@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from http.client import HTTPException
 from typing import IO, TYPE_CHECKING, Any, Final, NoReturn
 from urllib.error import HTTPError
-from urllib.request import HTTPRedirectHandler, build_opener
+from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 import structlog
 import trio
@@ -23,6 +23,8 @@ STEP_S: Final = 10.0
 """Time for connecting, and for each read."""
 FETCH_S: Final = 30.0
 """Time for a whole answer."""
+HEADERS: Final = {"User-Agent": "quorate", "Accept": "application/json, application/jwk-set+json"}
+"""Firewalls in front of some issuers refuse the User-Agent of Python's library."""
 
 
 class _NoRedirects(HTTPRedirectHandler):
@@ -36,7 +38,7 @@ def fetch(url: str) -> bytes:
     """The content of a URL (blocking). Raises OSError, HTTPException or ValueError."""
     deadline = time.monotonic() + FETCH_S
     parts, size = [], 0
-    with build_opener(_NoRedirects).open(url, timeout=STEP_S) as answer:
+    with build_opener(_NoRedirects).open(Request(url, headers=HEADERS), timeout=STEP_S) as answer:
         while part := _read(answer):
             parts.append(part)
             size += len(part)

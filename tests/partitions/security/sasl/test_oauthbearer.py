@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import hmac
 import json
-from base64 import urlsafe_b64encode
+from base64 import b64encode, urlsafe_b64encode
 from typing import Any
 
 import pytest
 from joserfc import jwt
-from joserfc.jwk import ECKey, RSAKey
+from joserfc.jwk import ECKey, OKPKey, RSAKey
+from joserfc.jws import JWSRegistry
 
 from partitions.security.sasl.exchange import Accepted, LoginFailed, NotReady
 from partitions.security.sasl.json_web_tokens import Keys, TokenRules, check_token
@@ -156,3 +157,91 @@ def test_malformed_messages(message: bytes) -> None:
 def test_a_token_for_another_user(keys: Keys) -> None:
     with pytest.raises(LoginFailed, match="another user"):
         login(keys, signed(), head=b"n,a=admin,")
+
+
+# --- the forms of key sets and tokens
+
+
+def url64(data: bytes) -> str:
+    return urlsafe_b64encode(data).decode().rstrip("=")
+
+
+def issued(header: dict[str, Any], key: Any = RSA, pad: bool = False, **changes: Any) -> bytes:
+    """Signed without the library's checks of the header."""
+
+    def encoded(data: bytes) -> bytes:
+        return urlsafe_b64encode(data) if pad else url64(data).encode()
+
+    header = {"alg": "RS256", **header}
+    text = b".".join([encoded(json.dumps(each).encode()) for each in (header, CLAIMS | changes)])
+    return text + b"." + encoded(JWSRegistry.algorithms[header["alg"]].sign(text, key))
+
+
+def public(key: Any = RSA, **more: Any) -> dict[str, Any]:
+    return {name: each for name, each in key.as_dict(private=False).items() if name != "kid"} | more
+
+
+MODULUS = RSA.public_key.public_numbers().n.to_bytes(256)
+ED = OKPKey.generate_key("Ed25519")
+A = {"kid": "a"}
+ACCEPTED = {
+    "Keycloak: a key for encryption too": (
+        [public(FOREIGN, **A, use="enc", alg="RSA-OAEP"), public(**A, use="sig", alg="RS256")],
+        issued({**A, "typ": "JWT"}, aud=["account", "kafka"], realm_access={"roles": ["a"]}),
+    ),
+    "Entra ID: thumbprints, and many groups": (
+        [public(FOREIGN, kid="b", x5t="b"), public(**A, x5t="a", issuer="https://{tenantid}")],
+        issued({**A, "x5t": "a", "nonce": "n" * 43}, nbf=NOW_S, groups=["g" * 36] * 200),
+    ),
+    "ADFS: only a thumbprint": (
+        [*[public(FOREIGN, x5t=f"{n}") for n in range(9)], public(**A, x5t="a")],
+        issued({"x5t": "a"}),
+    ),
+    "Okta, Auth0: RFC 9068": ([public(**A)], issued({**A, "typ": "at+jwt"}, ver=1, scp=["x"])),
+    "Cognito: base64 in the id": ([public(kid="a+/=")], issued({"kid": "a+/="})),
+    "Google: padding": ([public(**A, n=urlsafe_b64encode(MODULUS).decode())], issued(A)),
+    "ordinary base64": ([public(**A, n=b64encode(MODULUS).decode())], issued(A)),
+    "a leading zero": ([public(**A, n=url64(b"\0" + MODULUS))], issued(A)),
+    "null and empty members": ([public(**A, use=None, alg="", x5c=[], x5t=None)], issued(A)),
+    "operations": ([public(**A, key_ops=["verify", "encrypt"], use="sig")], issued(A)),
+    "the type as algorithm": ([public(**A, alg="RSA")], issued(A)),
+    "broken keys beside it": ([{}, {"kty": "RSA"}, {"kty": "AKP"}, public(**A)], issued(A)),
+    "one id, two algorithms": ([public(**A, alg="RS256"), public(**A, alg="PS256")], issued(A)),
+    "one id, two types": ([public(EC, **A), public(**A)], issued({**A, "alg": "ES256"}, EC)),
+    "no id": ([public(**A), public(FOREIGN, kid="b")], issued({})),
+    "certificates in the header": ([public(**A)], issued({**A, "x5c": ["A" * 2000] * 3})),
+    "padding in the token": ([public(**A)], issued(A, pad=True)),
+    "PSS": ([public(**A)], issued({**A, "alg": "PS512"})),
+    "Ed25519": ([public(ED, **A)], issued({**A, "alg": "EdDSA"}, ED)),
+    "the issuer's clock is ahead": ([public(**A)], issued(A, iat=NOW_S + 300)),
+    "fractions of seconds": ([public(**A)], issued(A, exp=NOW_S + 600.5)),
+}
+"""Kafka 4.4's BrokerJwtValidator accepts these."""
+REFUSED = {
+    "a key in the header": ([public(**A)], issued({**A, "jwk": public(FOREIGN)}, FOREIGN)),
+    "no id, and a foreign key": ([public(**A), public(kid="b")], issued({}, FOREIGN)),
+    "another key's id": ([public(**A), public(FOREIGN, kid="b")], issued({"kid": "b"})),
+    "for encryption": ([public(**A, use="enc"), public(EC)], issued(A)),
+    "not for verifying": ([public(**A, key_ops=["encrypt"]), public(EC)], issued(A)),
+    "for another algorithm": ([public(**A, alg="PS256")], issued(A)),
+    "an extension": ([public(**A)], issued({**A, "crit": ["x"], "x": 1})),
+    "no end": ([public(**A)], issued(A, exp=float("inf"))),
+    "not a number": ([public(**A)], issued(A, exp=float("nan"))),
+}
+
+
+def login_with(listed: list[Any], token: bytes) -> Accepted:
+    keys = Keys("https://issuer/keys", 1, 1, 1)
+    keys.replace(json.dumps({"keys": listed}).encode())
+    return login(keys, token)
+
+
+@pytest.mark.parametrize("name", ACCEPTED)
+def test_forms_that_are_accepted(name: str) -> None:
+    assert login_with(*ACCEPTED[name]).user == "alice"
+
+
+@pytest.mark.parametrize("name", REFUSED)
+def test_forms_that_are_refused(name: str) -> None:
+    with pytest.raises(LoginFailed):
+        login_with(*REFUSED[name])
