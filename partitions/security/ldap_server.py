@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
+import re
 import ssl
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 import ldap3
 from ldap3.core.exceptions import LDAPException
-from ldap3.utils.conv import escape_filter_chars
 
 from partitions.security.sasl.exchange import NotReady
-from partitions.security.sasl.ldap_entries import Search
+from partitions.security.sasl.ldap_entries import Search, spelling
 from raftlog.errors import Misconfigured
 
 STEP_S: Final = 5
@@ -26,11 +26,22 @@ _MORE: Final = 4
 _ENTRY: Final = "searchResEntry"
 ENTRIES_MAX: Final = 2
 """They show that a name has several."""
+_COMPARISON: Final = re.compile(r"\(\s*([\w.;-]+)[^()=]*=([^()]*\{\}[^()]*)\)")
+"""In a filter: an attribute, and a value with the name."""
 
 
 def filter_for(template: str, name: str) -> str:
     """`template`, with the name as a value that matches only itself (RFC 4515)."""
-    return template.replace("{}", escape_filter_chars(name))
+    escaped = [chr(byte) if bytes([byte]).isalnum() else f"\\{byte:02x}" for byte in name.encode()]
+    return template.replace("{}", "".join(escaped))
+
+
+def is_spelled_so(template: str, user: str, attributes: Mapping[str, Sequence[bytes]]) -> bool:
+    """Do the attributes of an entry that the filter has found spell the name like `user`? Servers
+    take `josé` for `jose`, or a ligature for its letters, and access rules do not."""
+    values = {spelling(each.decode(errors="replace")) for v in attributes.values() for each in v}
+    wanted = {spelling(value.replace("{}", user)) for _, value in _COMPARISON.findall(template)}
+    return bool(values & wanted) or all(each.isascii() for each in (user, *values))
 
 
 class _Tls(ldap3.Tls):  # type: ignore[misc]
@@ -73,10 +84,21 @@ class LdapServer:
         password = None if search.password is None else search.password.encode()
         with self._connection(search.account, password) as connection:
             self._expect(connection, "accept the broker's own login", _ACCEPTED)
-            connection.search(search.base, wanted, size_limit=ENTRIES_MAX, time_limit=STEP_S)
+            connection.search(
+                search.base,
+                wanted,
+                attributes=[name for name, _ in _COMPARISON.findall(search.filter)],
+                size_limit=ENTRIES_MAX,
+                time_limit=STEP_S,
+            )
             self._expect(connection, "search for users", _ACCEPTED, _MORE)
             # The others refer to other servers.
-            return [found["dn"] for found in connection.response if found["type"] == _ENTRY]
+            entries = [found for found in connection.response if found["type"] == _ENTRY]
+        if len(entries) == 1 and not is_spelled_so(
+            search.filter, user, entries[0]["raw_attributes"]
+        ):
+            return []
+        return [entry["dn"] for entry in entries]
 
     def _expect(self, connection: Any, purpose: str, *codes: int) -> None:
         if connection.result["result"] not in codes:
@@ -92,6 +114,7 @@ class LdapServer:
             password,  # as bytes: from a text, the library removes characters, perhaps all of them
             authentication=ldap3.ANONYMOUS if dn is None else ldap3.SIMPLE,
             receive_timeout=STEP_S,
+            check_names=False,  # the library refuses DNs that servers accept, such as `dc=a, dc=b`
             auto_referrals=False,  # other servers do not get the password
         )
         try:

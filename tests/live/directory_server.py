@@ -79,6 +79,17 @@ objectClass: inetOrgPerson
 uid: twin
 sn: E
 userPassword: right
+
+dn: ou=R&D (Zürich\\, CH),dc=example,dc=org
+objectClass: organizationalUnit
+
+dn: cn=O'Neil\\, Jo (ext),ou=R&D (Zürich\\, CH),dc=example,dc=org
+objectClass: inetOrgPerson
+uid: José
+uid: jo+a~=b
+sn: O
+seeAlso: cn=a\\, b,dc=example,dc=org
+userPassword: right
 """
 
 

@@ -9,8 +9,8 @@ import pytest
 from confluent_kafka import KafkaException
 
 from partitions.security.ldap_server import ENTRIES_MAX, LdapServer
-from partitions.security.sasl.exchange import NotReady
-from partitions.security.sasl.ldap_entries import Search
+from partitions.security.sasl.exchange import LoginFailed, NotReady
+from partitions.security.sasl.ldap_entries import Search, by_dn, by_search
 from tests.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
 from tests.live.login_broker import login_broker
 from tests.live.test_logins import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
@@ -63,6 +63,31 @@ def test_searches(directory: DirectoryServer) -> None:
     with pytest.raises(NotReady, match="search for users: noSuchObject"):
         server.search(search._replace(base=f"ou=nowhere,{BASE}"), "alice")
     assert server.search(Search(BASE, "(uid={})"), "alice") == [], "anonymous clients see nothing"
+
+
+def test_names_and_filters_as_directories_have_them(directory: DirectoryServer) -> None:
+    server = LdapServer(directory.secure, str(directory.ca), start_tls=True)
+    unit = rf"ou=R&D (Zürich\, CH),{BASE}"
+    assert by_dn(server, f"cn={{}},{unit}")("o'neil, jo (ext)", b"right")
+
+    def logs_in(user: str, base: str = BASE, wanted: str = "(uid={})") -> bool:
+        return by_search(server, Search(base, wanted, ACCOUNT, "searcher"))(user, b"right")
+
+    for base in (unit, "DC=example, DC=org", f'ou="R&D (Zürich, CH)",{BASE}'):
+        assert logs_in("josé", base)
+    for wanted in (
+        "(&(objectClass=*)(|(uid={})(mail={}@example.org))(!(sn=x*y)))",
+        "(& (uid={}) (sn=O) )",
+        r"(&(uid={})(seeAlso=cn=a\5c, b,dc=example,dc=org))",
+        r"(&(uid={})(cn=*\28ext\29))",
+        r"(&(uid={})(ou:dn:=R&D \28Zürich, CH\29))",
+        "(&(uid:caseIgnoreMatch:={})(sn:2.5.13.5:=O))",
+    ):
+        assert logs_in("josé", wanted=wanted), wanted
+    assert logs_in("jo+a~=b")
+    for other in ("\uff4aosé", "jos*", "josé)(sn=o"):  # the server takes the first one for josé
+        with pytest.raises(LoginFailed, match="no such user"):
+            logs_in(other)
 
 
 @pytest.mark.parametrize("entries", [BY_DN, BY_SEARCH], ids=["dn", "search"])

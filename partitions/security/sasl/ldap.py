@@ -1,26 +1,24 @@
 """PLAIN with the users of an LDAP server: the broker logs in there with the client's password.
 
 To LDAP, `Alice` and `alice` are one user, as are names that differ by spaces or invisible
-characters. To access rules they would be several. So names are in lower case here, and have only
-characters that mean themselves everywhere, which also keeps them from changing the DN.
+characters. To access rules they would be several. So names are in lower case here, with single
+spaces between words and no invisible characters.
 """
 
 from __future__ import annotations
 
 import hashlib
-import re
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
 from partitions.security.sasl.exchange import WRONG, Accepted, Blocking, LoginFailed
-from partitions.security.sasl.ldap_entries import Check
+from partitions.security.sasl.ldap_entries import Check, spelling
 from partitions.security.sasl.plain import user_and_password
 
 REMEMBERED_US: Final = 30_000_000
 """A password is not checked again within this time, so that many clients can connect at once."""
 REMEMBERED_MAX: Final = 10_000
-_USER: Final = re.compile(r"[a-z0-9._@$-]+")
 
 
 class LdapUsers:
@@ -36,8 +34,8 @@ class LdapUsers:
 
     def check(self, name: str, password: bytes) -> Accepted | Blocking:
         """Raises LoginFailed if it is clear without the server."""
-        user = name.lower()
-        if not _USER.fullmatch(user):
+        user = spelling(name)
+        if not user.isprintable() or "" in user.split(" "):
             raise LoginFailed("the name has characters that are not supported with LDAP", name)
         if not password:  # the server would take this for an anonymous login, and accept it
             raise LoginFailed(WRONG, user)

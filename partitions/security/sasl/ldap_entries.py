@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import re
+import unicodedata
 from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
 from partitions.security.sasl.exchange import UNKNOWN, LoginFailed
 
 SEVERAL: Final = "the LDAP server has several entries for this user"
+_SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
+_OTHER_FORMS: Final = re.compile(r"[\\/={]")
+"""With these, a name could be a DN, or another name of some account in Active Directory."""
 Check = Callable[[str, bytes], bool]
 """Is this the user's password? Blocks; raises LoginFailed, and NotReady without an answer."""
 
@@ -33,9 +38,29 @@ class Directory(Protocol):
         """The DNs of the user's entries, at most two."""
 
 
+def spelling(name: str) -> str:
+    """A name as access rules have it."""
+    return unicodedata.normalize("NFC", name.lower())
+
+
 def by_dn(directory: Directory, template: str) -> Check:
-    """`template`: the DN of every user, with `{}` for the name."""
-    return lambda user, password: directory.bind(template.replace("{}", user), password)
+    """`template`: the DN of every user, or a name of Active Directory, with `{}` for the name.
+
+    Names are ASCII: a server may take `josé` for `jose`, and only a search shows which one exists.
+    """
+
+    def check(user: str, password: bytes) -> bool:
+        if not user.isascii():
+            raise LoginFailed("names beyond ASCII need sasl.plain.ldap.user.search.base", user)
+        if "=" in template:
+            name = _SPECIAL.sub(lambda found: f"\\{ord(found[0]):02x}", user)  # RFC 4514
+        elif _OTHER_FORMS.search(user):
+            raise LoginFailed("the name has characters that are not supported with LDAP", user)
+        else:
+            name = user
+        return directory.bind(template.replace("{}", name), password)
+
+    return check
 
 
 def by_search(directory: Directory, search: Search) -> Check:

@@ -51,12 +51,10 @@ def test_no_password_is_never_right(server: Server) -> None:
 
 def test_a_user_has_one_name(server: Server) -> None:
     assert server.log_in("Alice") == server.log_in("ALICE") == "alice"
+    assert server.log_in("José O'Neil") == server.log_in("jose\u0301 o'neil") == "josé o'neil"
 
 
-@pytest.mark.parametrize(
-    "name",
-    ["", "a,ou=b", "a+cn=b", "a=b", "a\\2c", "*", "a)(uid=*", " a", "a ", "a\u00ad", "a\n", "é"],
-)
+@pytest.mark.parametrize("name", ["", " a", "a ", "a  b", "a\u00a0b", "a\u00ad", "a\n"])
 def test_names_that_ldap_would_read_in_another_way(server: Server, name: str) -> None:
     with pytest.raises(LoginFailed, match="characters"):
         server.log_in(name)

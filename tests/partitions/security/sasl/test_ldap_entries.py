@@ -47,3 +47,22 @@ def test_no_entry_or_several(directory: Directory, user: str, reason: str) -> No
     with pytest.raises(LoginFailed, match=reason):
         by_search(directory, Search(BASE, "(uid={})"))(user, b"right")
     assert directory.bound == [BASE], "it takes as long as a wrong password"
+
+
+def test_names_cannot_change_the_dn(directory: Directory) -> None:
+    by_dn(directory, "cn={},ou=people")('#a, ou=b+c\\2c";<>', b"right")
+    by_dn(directory, "EXAMPLE\\{}")("o'neil, jo", b"right")
+    assert directory.bound == [
+        r"cn=\23a\2c ou\3db\2bc\5c2c\22\3b\3c\3e,ou=people",
+        r"EXAMPLE\o'neil, jo",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("template", "user"),
+    [("{}", "cn=a,dc=b"), ("{}", "example\\a"), ("{}", "example.org/a"), ("uid={}", "josé")],
+)
+def test_names_that_may_be_another_users(directory: Directory, template: str, user: str) -> None:
+    with pytest.raises(LoginFailed):
+        by_dn(directory, template)(user, b"right")
+    assert directory.bound == []
