@@ -27,6 +27,8 @@ REJECT: Final = int(AcknowledgeType.REJECT)
 RENEW: Final = int(AcknowledgeType.RENEW)
 FINAL: Final = (ACCEPT, REJECT)
 """After these, a record is never delivered again."""
+REPLACED: Final = -1
+"""The value of records that no `send` names, and that compaction may remove at any time."""
 IDLE_POLLS: Final = 50
 """After this many empty polls by one process, nothing is left. They take longer than a lock."""
 IDLE_READS: Final = 150

@@ -24,6 +24,7 @@ from jepsen.checkers.deliveries import (
     FINAL,
     REJECT,
     RELEASE,
+    REPLACED,
     Deliveries,
     Delivery,
     Log,
@@ -112,7 +113,7 @@ class _Group:
                 yield "too-many-deliveries", f"{said}: {self._named(each)}"
             if several and each.kind:
                 yield from self._again(record, each)
-            if each.kind == RELEASE and each.count < self._limit:
+            if each.kind == RELEASE and each.count < self._limit and REPLACED not in record.values:
                 yield from self._overtaken(log, record, each)
 
     def _again(self, record: Record, before: Delivery) -> Iterator[Found]:

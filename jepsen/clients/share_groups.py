@@ -7,6 +7,7 @@ from contextlib import closing
 from functools import partial
 from typing import Any, Final
 
+from jepsen.checkers.deliveries import REPLACED
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.connection import BROKEN, Address, Connection, Refused, with_any
 from jepsen.clients.members import Group, coordinator
@@ -34,6 +35,10 @@ CHANGE_MS: Final = 2_000
 WAIT_MS: Final = 100
 """How long a poll waits for records."""
 POLL_BYTES: Final = 1 << 18
+FILLER: Final = Record(key=b"filler", value=b"%d" % REPLACED)
+"""In a compacted topic, each of these replaces the one before. Other records have a key of their
+own."""
+FILLERS_MAX: Final = 5
 REFUSALS: Final = frozenset(
     [
         ErrorCode.INVALID_RECORD_STATE,
@@ -56,8 +61,10 @@ class ShareClient:
     """See `AsyncClient`. `checkers.share_groups` describes the operations, except for `subscribe`,
     which creates the group. No request is repeated."""
 
-    def __init__(self, group: Group, member: str) -> None:
-        """`member`: an id that no other client has."""
+    def __init__(self, group: Group, member: str, *, compacted: bool = False) -> None:
+        """`member`: an id that no other client has. `compacted`: is the topic? Then batches also
+        get records that compaction removes, and no offset without a record may be acquired."""
+        self._compacted = compacted
         self._group = group
         self._places = {**group.places, LETTERS_KEY: (LETTERS, 0)}
         self._member = member
@@ -151,7 +158,9 @@ class ShareClient:
             raise Refused(ErrorCode.LEADER_NOT_AVAILABLE)
         connection = await self._group.network.connect((leader.host, leader.port), ANSWER_S)
         names = {"group_id": self._group.name, "member_id": f"{self._member}-{key}"}
-        return _Leader(connection, leader.node_id, names, (name, topic.topic_id, number))
+        return _Leader(
+            connection, leader.node_id, names, (name, topic.topic_id, number), self._compacted
+        )
 
     async def close(self) -> None:
         """The locks end with the connections."""
@@ -169,7 +178,9 @@ class _Leader:
         node: int,
         names: dict[str, str],
         place: tuple[str, bytes, int],
+        compacted: bool,
     ) -> None:
+        self._compacted = compacted
         self._connection = connection
         self._node = node
         self._names = names
@@ -181,14 +192,22 @@ class _Leader:
 
     async def send(self, sends: list[list[Any]], now_ms: int) -> list[list[Any]]:
         """One batch, in one attempt."""
-        records = [Record(value=b"%d" % value) for _, _, value in sends]
+        records, places = list[Record](), []
+        for _, _, value in sends:
+            text = b"%d" % value
+            if self._compacted:
+                records += [FILLER] * (value % FILLERS_MAX)
+            places.append(len(records))
+            records.append(Record(key=text if self._compacted else None, value=text))
         batch = bytes(build_batch(records, base_timestamp=now_ms))
         part = _PRODUCE.PartitionProduceData(index=self._partition, records=batch)
         topic = _PRODUCE.TopicProduceData(name=self._topic, partition_data=[part])
         question = _PRODUCE.ProduceRequest(acks=-1, timeout=CHANGE_MS, topic_data=[topic])
         answer = await self._connection.ask(ApiKey.PRODUCE, 9, question)
         first = answer.responses[0].partition_responses[0].base_offset
-        return [[f, key, [first + n, value]] for n, (f, key, value) in enumerate(sends)]
+        return [
+            [f, key, [first + n, value]] for n, (f, key, value) in zip(places, sends, strict=True)
+        ]
 
     async def read(self, offset: int) -> tuple[list[Record], int]:
         """Records from `offset` on, and the next offset. Waits if there are none."""
@@ -235,6 +254,9 @@ class _Leader:
                 if part.error_code:
                     raise Refused(part.error_code)
         records = [record for part in found for record in _acquired(part)]
+        offsets = sum(e.last_offset + 1 - e.first_offset for p in found for e in p.acquired_records)
+        if self._compacted and offsets > len(records):
+            raise AssertionError(f"{offsets} offsets were acquired for {len(records)} records")
         return {**value, "refused": bool(refusals), "node": self._node, "records": records}
 
     async def acknowledge(self, value: Any) -> Any:

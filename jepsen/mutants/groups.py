@@ -6,6 +6,7 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.coordinators.groups.classic.group import ClassicGroup
+from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.runtime.appending import Appender
 from partitions.coordinators.runtime.loading import Loader
 from partitions.errors import ErrorCode
@@ -33,3 +34,17 @@ def serve_groups_before_they_are_loaded(patch: Patch) -> None:
 def take_commits_of_zombies(patch: Patch) -> None:
     """Offset commits of former members are accepted."""
     patch.setattr(ClassicGroup, "check_commit", lambda self, *member, **how: ErrorCode.NONE)
+
+
+@mutant()
+def fence_members_that_join_again(patch: Patch) -> None:
+    """A known member that joins with epoch 0 is treated like one with an outdated epoch."""
+    sender = ConsumerGroup._sender
+
+    def strict(self: ConsumerGroup, request: Any) -> Any:
+        member = sender(self, request)
+        if member is not None:
+            self._check_epoch(member.position, request)
+        return member
+
+    patch.setattr(ConsumerGroup, "_sender", strict)

@@ -7,6 +7,7 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
 from partitions.coordinators.share_groups.leader import LedSharePartition
+from partitions.coordinators.share_groups.reading import ShareReader
 from partitions.coordinators.share_groups.share_partition import DurableState, SharePartition
 from partitions.errors import ErrorCode
 
@@ -65,3 +66,13 @@ def lose_dead_letters(patch: Patch) -> None:
         done(None)
 
     patch.setattr(DeadLetterAccess, "write", hasty)
+
+
+@mutant()
+def take_offsets_for_records(patch: Patch) -> None:
+    """Workers get all offsets of a batch, also those that compaction has left without a record."""
+
+    def every_offset(self: ShareReader, head: Any, batch: Any) -> range:
+        return range(head.base_offset, head.next_offset)
+
+    patch.setattr(ShareReader, "_offsets_of", every_offset)

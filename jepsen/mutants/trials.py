@@ -47,6 +47,8 @@ SIMULATED: Final = (
     Trial("count-deliveries-anew-on-failover", "simulated", "share", workload="share"),
     Trial("take-acknowledgements-without-a-lock", "simulated", "share", workload="share"),
     Trial("lose-dead-letters", "simulated", "share", workload="share"),
+    Trial("take-offsets-for-records", "simulated", "share-compacted", workload="share"),
+    Trial("fence-members-that-join-again", "simulated", "rejoin", workload="offsets"),
     Trial("delete-replicas-before-the-move", "simulated", "reassign"),
     Trial("trust-old-assignments", "simulated", "reassign", 8),
     Trial("vote-without-the-log", "simulated", "reassign", 9),

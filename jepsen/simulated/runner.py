@@ -36,6 +36,11 @@ from raftlog.testing.network import LinkQuality
 REPLICAS: Final = 3
 LIMIT_US: Final = 400 * US
 """Longer than any run that makes progress."""
+COMPACTED: Final = {
+    "cleanup.policy": "compact",
+    "min.cleanable.dirty.ratio": "0",
+    "segment.bytes": "2048",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +96,9 @@ class Run:
     def __init__(self, plan: Plan) -> None:
         workload = WORKLOADS[plan.workload]()
         settings = CLIENT_POOLS[workload.client].settings
+        self._compacted = plan.scenario.compacted and workload.client == "share"
+        if self._compacted:
+            settings = {**settings, "log.cleaner.backoff.ms": "300"}
         self.cluster = SimCluster(plan.seed, settings=dict(settings))
         self._readers = len(self.cluster.brokers)
         """The number of clients for the last reads."""
@@ -100,6 +108,7 @@ class Run:
         self._scenario = plan.scenario
         self._parameters = Parameters.draw(plan.random("conditions"))
         self._system = SimSystem(self.cluster, self._parameters.padding_bytes_max)
+        self._system.compacted = self._compacted
         self.context = SimulatedContext(self._system, workload)
         self.cluster.world.network.set_quality(self._parameters.wire)
 
@@ -135,6 +144,7 @@ class Run:
         cluster = self.cluster
         cluster.start()
         configs = {"segment.bytes": str(self._parameters.segment_bytes)}
+        configs |= COMPACTED if self._compacted else {}
         await cluster.client().create_topic(TOPIC, PARTITIONS, REPLICAS, configs)
         while any(cluster.leader(TOPIC, n) is None for n in range(PARTITIONS)):
             await cluster.sleep(US // 50)

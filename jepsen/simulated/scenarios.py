@@ -7,7 +7,7 @@ from random import Random
 from typing import Final, NamedTuple
 
 from jepsen.faults.schedule import Span
-from jepsen.simulated import background_tasks
+from jepsen.simulated import background_tasks, rejoining
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
 
@@ -33,6 +33,8 @@ class Scenario(NamedTuple):
     """The default workloads."""
     calm_s: float = 0.0
     """Time after the last fault before the clients stop."""
+    compacted: bool = False
+    """Is the topic compacted? Only with the workload `share`, whose records have keys then."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
@@ -121,6 +123,20 @@ SCENARIOS: Final[dict[str, Scenario]] = {
             [f"{random.choice(SUPERSEDED)} {random.choice(SHARING)}" for _ in range(8)], random
         ),
         workloads=["share"],
+    ),
+    "share-compacted": Scenario(
+        lambda random: overlapping(
+            [f"{random.choice(SUPERSEDED)} {random.choice(SHARING)}" for _ in range(4)], random
+        ),
+        workloads=["share"],
+        compacted=True,
+    ),
+    "rejoin": Scenario(
+        lambda random: in_turn(
+            [f"{random.choice(DEPOSED)} coordinator" for _ in range(3)], random, (0.1, 3)
+        ),
+        rejoining.rejoin,
+        workloads=["offsets"],
     ),
     "compaction": Scenario(
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(6)], random),

@@ -96,6 +96,8 @@ class SimSystem:
         self.cluster = cluster
         self.links = SimLinks(cluster)
         self.clocks = SimClocks(cluster)
+        self.compacted = False
+        """See `ShareClient`."""
         self._padding_bytes_max = padding_bytes_max
         self._queues: dict[int, QueueClient] = {}
 
@@ -114,7 +116,7 @@ class SimSystem:
             return TableClient(network, brokers, len(nodes))
         group = Group(f"jepsen-{kind}", network, brokers, PLACES)
         if kind == "share":
-            return ShareClient(group, f"member-{network.address}")
+            return ShareClient(group, f"member-{network.address}", compacted=self.compacted)
         if kind == "group":
             return self._queue(number, partial(MemberClient, group))
         if kind == "txn":
