@@ -23,7 +23,8 @@ _LAG = Metric(
     "quorate_group_lag",
     _G,
     ("group", *PARTITION),
-    "High watermark less committed offset. No row if the coordinator's broker has no replica "
+    "High watermark less committed offset, as in Kafka: offsets without a record count, too. "
+    "No row if the coordinator's broker has no replica "
     "of the partition, and may be slightly too small if it does not lead the partition: "
     "`kafka_topic_partition_current_offset` of the leader less the committed offset is exact.",
 )
@@ -96,8 +97,9 @@ SHARE_GROUPS = Section(
             "quorate_share_group_lag",
             _G,
             _SHARED,
-            "Records that are not done: they wait, or members have locked them. Exported by the "
-            "broker that keeps the group's state, if it has a replica of the partition.",
+            "Offsets that are not done, as in Kafka: their records wait, or members have locked "
+            "them. Offsets without a record count until a member has read past them. Exported by "
+            "the broker that keeps the group's state, if it has a replica of the partition.",
         ),
         Metric(
             "quorate_share_group_locked_records",
@@ -117,7 +119,7 @@ SHARE_GROUPS = Section(
             _G,
             _SHARED,
             "Records from the first one that is not done to the last one that was read for the "
-            "group, at most `group.share.partition.max.record.locks`.",
+            "group, without archived ones: at most `group.share.partition.max.record.locks`.",
         ),
         _ACKNOWLEDGED,
         Metric(

@@ -141,3 +141,30 @@ def test_a_topic_becomes_a_queue(
         shared_quorate.succeeds("config", "get", "--group", "plain", limit, "-o", "json")
     )
     assert (found["value"], found["source"]) == ("7", "group")
+
+
+def test_markers_and_aborted_messages_are_neither_open_nor_done(
+    shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
+) -> None:
+    from confluent_kafka import Producer
+
+    def stats() -> tuple[int, int]:
+        (row,) = json.loads(shared_quorate.succeeds("queue", "stats", "atomic", "-o", "json"))
+        return row["open"], row["done"]
+
+    shared_quorate.succeeds("queue", "create", "atomic")
+    producer = Producer({"bootstrap.servers": shared_cluster.bootstrap, "transactional.id": "q"})
+    producer.init_transactions(PATIENCE_S)
+    for number in range(4):
+        producer.begin_transaction()
+        producer.produce("atomic", b"%d" % number)
+        producer.flush(PATIENCE_S)
+        (producer.abort_transaction if number == 1 else producer.commit_transaction)(PATIENCE_S)
+    wait_for(lambda: stats() == (4, 0), PATIENCE_S, "the default reads aborted messages")
+    isolation = "share.isolation.level=read_committed"
+    shared_quorate.succeeds("config", "set", "--group", "atomic", isolation)
+    wait_for(lambda: stats() == (3, 0), PATIENCE_S, "committed messages")
+    last = worker(shared_cluster, "atomic", NOTE + "true", tmp_path / "log", "--until-end")
+    _, said = last.communicate(timeout=PATIENCE_S)
+    assert (last.returncode, sorted(lines(tmp_path / "log"))) == (0, ["0", "2", "3"]), said
+    assert stats() == (0, 3)

@@ -17,6 +17,7 @@ from cli.commands.queue.work import work
 from cli.commands.topic import settle
 from cli.exits import CommandFailed
 from cli.kafka import clients, configs
+from cli.kafka.share_groups.counting import RecordCounter
 from cli.kafka.share_groups.progress import progress
 from cli.kafka.topic_partitions import positions
 from cli.records.parsing import Headers, Outgoing, Text
@@ -185,6 +186,9 @@ def stats(names: tuple[str, ...], output: str, target: Target) -> None:
 
     Of the open ones, workers have locked some now, and others wait: the brokers' admin.listener
     tells how many, `-` if it cannot be reached. Rejected messages are done, too.
+
+    Up to 16 MiB of a topic are read to count its messages. Beyond that, and without the right to
+    read, every offset counts, also those of transaction markers and of compacted messages.
     """
     topics = clients.metadata(clients.admin(target), target).topics
     for name in names:
@@ -235,4 +239,5 @@ def size(topic: str, target: Target) -> int:
     client, place = clients.admin(target), (topic, 0)
     first = positions(client, {place: OffsetSpec.earliest()}, target).required()
     end = positions(client, {place: OffsetSpec.latest()}, target).required()
-    return end[place] - first[place]
+    counter = RecordCounter(clients.metadata(client, target), target)
+    return counter.count(place, first[place], end[place])

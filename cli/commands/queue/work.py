@@ -15,7 +15,7 @@ from cli.commands.queue.worker import Worker
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka import configs
 from cli.kafka.share_groups.member import ShareGroupMember
-from cli.kafka.share_groups.progress import progress
+from cli.kafka.share_groups.progress import is_done
 from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE
 from cli.shared_options import Target, target_options
 from cli.terminal.completion import complete_topics
@@ -94,9 +94,9 @@ def run_worker(
     try:
         with ThreadPoolExecutor(parallel) as pool:
             worker = Worker(member, runner.run, pool, parallel)
-            is_done = AllDone(name, worker, target).look if until_end else lambda: False
+            is_over = AllDone(name, worker, target).look if until_end else lambda: False
             try:
-                worker.work(lambda: not interrupts.seen and not is_done())
+                worker.work(lambda: not interrupts.seen and not is_over())
             except BaseException:
                 runner.end()  # the pool waits for its threads
                 raise
@@ -143,6 +143,6 @@ class AllDone:
             return False
         self._next_s = time.monotonic() + EMPTY_S
         try:
-            return progress(self._queue, self._queue, self._target).open == 0
+            return is_done(self._queue, self._queue, self._target)
         except CommandFailed:
             return False  # brokers fail and come back, and the member says so

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from cli.kafka import clients
+from cli.kafka import clients, configs
 from cli.kafka.connection import refused
 from cli.kafka.group_coordinator import ask_coordinator
+from cli.kafka.share_groups.counting import RecordCounter
 from cli.kafka.topic_partitions import Place, positions
 from cli.shared_options import Target
 from partitions import wire
@@ -36,7 +37,7 @@ class ShareGroup(NamedTuple):
     starts: dict[Place, int]
     """The first record that is not done, of each partition that the group has read."""
     lags: dict[Place, int]
-    """Records that are not done, of these partitions. One is missing if the coordinator has no
+    """Offsets that are not done, of these partitions. One is missing if the coordinator has no
     replica of it."""
 
 
@@ -77,22 +78,51 @@ def _describe(connection: Connection, group: str) -> Any:
 
 
 def progress(group: str, topic: str, target: Target) -> Progress:
-    """CommandFailed if a broker that knows it does not answer."""
+    """See `RecordCounter` for how exact it is. CommandFailed if a broker that knows it does not
+    answer."""
+    metadata, known, bounds = _look(group, topic, target)
+    rows = configs.describe(configs.Owner(configs.GROUP, group), target)
+    settings = {row["name"]: row["value"] for row in rows}
+    committed = settings.get("share.isolation.level") == "read_committed"
+    counter = RecordCounter(metadata, target, committed=committed)
+    starts = {
+        place: min(end, max(first, known.starts.get(place, 0)))
+        for place, (first, end) in bounds.items()
+    }
+    ahead = {place: counter.count(place, starts[place], end) for place, (_, end) in bounds.items()}
+    left = sum(min(ahead[place], lag(known, place, *bounds[place])) for place in bounds)
+    before = sum(
+        first + counter.count(place, first, starts[place]) for place, (first, _) in bounds.items()
+    )
+    return Progress(left, before + sum(ahead.values()) - left, len(known.about.members))
+
+
+def is_done(group: str, topic: str, target: Target) -> bool:
+    """Has the group nothing left to read or to acknowledge? Raises like `progress`."""
+    _, known, bounds = _look(group, topic, target)
+    return all(
+        first == end or not lag(known, at, first, end) for at, (first, end) in bounds.items()
+    )
+
+
+def _look(
+    group: str, topic: str, target: Target
+) -> tuple[Any, ShareGroup, dict[Place, tuple[int, int]]]:
+    """The cluster's metadata, the group, and the first and end offset of each partition."""
     from confluent_kafka.admin import OffsetSpec
 
     client = clients.admin(target)
-    found = clients.metadata(client, target).topics
-    places = [(topic, number) for number in found[topic].partitions]
+    metadata = clients.metadata(client, target)
+    places = [(topic, number) for number in metadata.topics[topic].partitions]
     firsts = positions(client, dict.fromkeys(places, OffsetSpec.earliest()), target).required()
     known = ask(group, target)
     # Asked for last: what is sent meanwhile is open.
     ends = positions(client, dict.fromkeys(places, OffsetSpec.latest()), target).required()
-    left = sum(lag(known, place, firsts[place], ends[place]) for place in places)
-    return Progress(left, sum(ends.values()) - left, len(known.about.members))
+    return metadata, known, {place: (firsts[place], ends[place]) for place in places}
 
 
 def lag(known: ShareGroup, place: Place, first: int, end: int) -> int:
-    """Records of a partition that are not done. `first` and `end` are the partition's; a group that
-    has read nothing begins with the first one."""
-    left = end - max(first, known.starts.get(place, 0))
+    """Offsets of a partition that are not done, as in Kafka. `first` and `end` are the partition's;
+    a group that has read nothing begins with the first one."""
+    left = max(0, end - max(first, known.starts.get(place, 0)))
     return known.lags.get(place, left)

@@ -1,0 +1,50 @@
+"""The number of records between two offsets."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from cli.kafka.share_groups import counting
+from partitions.records import Record, build_batch, parse_header
+
+WIDE = 2**40
+
+
+def batch(first: int, kept: Any, last: int) -> bytes:
+    records = [Record(offset, value=b"v") for offset in kept]
+    fields = {"base_offset": first, "last_offset_delta": last - first}
+    return bytes(build_batch(records, base_timestamp=1, **fields))
+
+
+LOG = [batch(0, range(10), 9), batch(10, [15, 900], 999), batch(WIDE, [WIDE], WIDE)]
+
+
+class Leader:
+    """Answers a Fetch with one batch."""
+
+    def call(self, key: int, version: int, request: Any) -> Any:
+        offset = request.topics[0].partitions[0].fetch_offset
+        found = next((each for each in LOG if parse_header(each).last_offset >= offset), b"")
+        part = SimpleNamespace(records=found, aborted_transactions=None)
+        return SimpleNamespace(responses=[SimpleNamespace(partitions=[part])])
+
+
+def count(first: int, end: int) -> int:
+    return counting.RecordCounter(None, None)._count(Leader(), ("t", 0), first, end)
+
+
+@pytest.mark.parametrize(
+    ("first", "end", "records"),
+    [(0, WIDE + 1, 13), (3, 7, 4), (16, WIDE + 1, 2), (5, 900, 6), (1000, WIDE, 0)],
+)
+def test_gaps_do_not_count(first: int, end: int, records: int) -> None:
+    assert count(first, end) == records
+
+
+def test_offsets_that_are_not_read_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert count(WIDE, WIDE + 5) == 5
+    monkeypatch.setattr(counting, "BYTES_MAX", 1)
+    assert count(0, 1000) == 1000
