@@ -21,6 +21,8 @@ class Parameters(NamedTuple):
     """Small segments are rolled often, and recovered after a crash."""
     wire: LinkQuality
     """The quality of every link."""
+    spare_descriptors: int
+    """Descriptors above the least that a broker needs. With few, files are closed unsynced."""
 
     @classmethod
     def draw(cls, random: Random) -> Parameters:
@@ -28,4 +30,4 @@ class Parameters(NamedTuple):
         padding = random.choice((0, 0, 200, 3_000, 30_000))
         segment = random.choice((2, 16, 128, 1024)) * KIB
         wires = (LinkQuality(), LinkQuality(loss=0.01), LinkQuality(slow=0.02), SLOW)
-        return cls(padding, segment, random.choice(wires))
+        return cls(padding, segment, random.choice(wires), random.choice((0, 20, 1 << 20, 1 << 20)))

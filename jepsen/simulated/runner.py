@@ -111,6 +111,8 @@ class Run:
         self._system.compacted = self._compacted
         self.context = SimulatedContext(self._system, workload)
         self.cluster.world.network.set_quality(self._parameters.wire)
+        for broker in self.cluster.brokers.values():
+            broker.spare_descriptors = self._parameters.spare_descriptors
 
     def run(self) -> None:
         """Run the simulation. Raises the first error found in it."""

@@ -244,7 +244,7 @@ def guests_of(
     return Guests(connections, cluster_id, service.disconnected, complaints)
 
 
-async def serve_guests(listener: socket.socket, guests: Guests) -> NoReturn:
+async def serve_guests(listener: socket.socket, guests: Guests, connections_max: int) -> NoReturn:
     """Serve clients on a separate port, until cancelled."""
 
     async def meet(sock: socket.socket) -> None:
@@ -254,7 +254,8 @@ async def serve_guests(listener: socket.socket, guests: Guests) -> NoReturn:
         if hello:
             await guests.serve(sock, hello)
 
-    await serve_connections(listener, meet, guests_max() + STRANGERS_MAX, guests.complaints)
+    most = min(connections_max, guests_max() + STRANGERS_MAX)
+    await serve_connections(listener, meet, most, guests.complaints)
 
 
 async def serve_connections(
@@ -273,10 +274,12 @@ async def serve_connections(
 
     async with trio.open_nursery() as nursery:
         while True:
-            sock, _ = await accept(listener, lines)
+            sock, peer = await accept(listener, lines)
             if len(nursery.child_tasks) < most:
                 nursery.start_soon(run, sock)
             else:
+                limit = f"{most} on this port" + (" (ulimit -n)" if most < GUESTS_MAX else "")
+                lines.warning("too many connections", peer=peer, limit=limit)
                 sock.close()
 
 

@@ -20,6 +20,7 @@ from metadata.etcd.services.pages import pages_of
 from metadata.etcd.services.table import methods_of
 from metadata.host.client_connections import (
     ALL_PENDING_BYTES_MAX,
+    GUESTS_MAX,
     PENDING_BYTES_MAX,
     UNACKNOWLEDGED_S,
     guests_max,
@@ -127,12 +128,13 @@ async def serve_etcd(
     run_pass: RunPass,
     complaints: Complaints,
     tls: Tls | None = None,
+    connections_max: int = GUESTS_MAX,
 ) -> NoReturn:
     """Serve the API of one member until cancelled."""
     url = url_of(listener, member, "http" if tls is None else "https")
     port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls)
     with listener:
-        await port.serve(listener)
+        await port.serve(listener, min(connections_max, guests_max()))
 
 
 class EtcdPort:
@@ -159,10 +161,10 @@ class EtcdPort:
             client.end_if_slow()
         self._reactor.call_at(self._reactor.now_us() + CHECK_US, self._check_memory)
 
-    async def serve(self, listener: socket.socket) -> NoReturn:
+    async def serve(self, listener: socket.socket, connections_max: int) -> NoReturn:
         """Serve clients until cancelled."""
         self._check_memory()
-        await serve_connections(listener, self._meet, guests_max(), self._complaints)
+        await serve_connections(listener, self._meet, connections_max, self._complaints)
 
     async def _meet(self, sock: socket.socket) -> None:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -53,6 +53,7 @@ from partitions.replicas.manager import PREFERRED_DELAY_US, ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.slow_disk import SlowDisk
 from partitions.security.quotas import Quotas
+from partitions.storage import FileLimits
 from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, MachineReplica, StateMachines, Transport, open_groups
@@ -99,6 +100,7 @@ class Broker:
         transport: Transport,
         compactor: Compactor,
         fail: Fail,
+        file_limits: FileLimits,
     ) -> None:
         """Recover the data directory (blocking)."""
         self.me = properties.replica
@@ -133,7 +135,7 @@ class Broker:
         self.live = self._make_live(properties)
         self.leader_notices = LeaderNotices(reactor, self.rpc, self.me, lambda: self.metadata.image)
         self.draining, self.slow_disk = self._make_draining()
-        self.manager = self._make_manager(fs)
+        self.manager = self._make_manager(fs, file_limits)
         self._retention = PeriodicJob(reactor, self._retention_interval_us, self._enforce_retention)
         self.compactions = self._make_compactions(compactor)
         self._compaction = PeriodicJob(reactor, self._compaction_interval_us, self._compact)
@@ -179,7 +181,7 @@ class Broker:
         slow_disk = SlowDisk(*parts, self._sync_limit_us, self._drain_if_wanted)
         return Draining(*parts, self.me), slow_disk
 
-    def _make_manager(self, fs: FileSystem) -> ReplicaManager:
+    def _make_manager(self, fs: FileSystem, file_limits: FileLimits) -> ReplicaManager:
         return ReplicaManager(
             self.engine,
             fs,
@@ -191,6 +193,7 @@ class Broker:
             lambda: self._life.caught_up,
             replica_settings(self._settings, self.live),
             self._fail,
+            file_limits,
         )
 
     def _make_compactions(self, compactor: Compactor) -> Compactions:

@@ -36,7 +36,7 @@ from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
-from partitions.storage import FileCache, LogConfig, PartitionLog
+from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
@@ -47,9 +47,6 @@ from raftlog.wal.wal import RecoveredGroup
 
 log = structlog.get_logger()
 
-OPEN_FILES = 64
-"""Files of logs that are kept open for the next read, over all partitions; more are open while they
-have unsynced writes."""
 LOG_CONFIGS_KEPT = 256
 """Partitions with the same settings share one object."""
 PREFERRED_DELAY_US = 100_000
@@ -84,6 +81,7 @@ class ReplicaManager:
         is_current: Callable[[], bool],
         settings: ReplicaSettings,
         fail: Callable[[str], None],
+        file_limits: FileLimits,
     ) -> None:
         """`led(group, term, leads)` is called for every leadership confirmed here, and when one
         ended without a successor. `is_current()`: does the image include everything from before the
@@ -92,7 +90,7 @@ class ReplicaManager:
         self._fs = fs
         self._reactor = reactor
         self._me = me
-        self._files = FileCache(fs, OPEN_FILES)
+        self._files = FileCache(fs, file_limits)
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings
         self._guard = DiskGuard(

@@ -29,7 +29,7 @@ from partitions.storage.errors import (
     OffsetOutOfRange,
     OutOfOrderSequence,
 )
-from partitions.storage.files import FileCache
+from partitions.storage.files import FileCache, FileLimits
 from partitions.storage.log import PartitionLog
 from partitions.storage.snapshot_install import SnapshotReceiver
 from partitions.storage.snapshot_manifest import Manifest, decode_manifest
@@ -46,6 +46,7 @@ __all__ = [
     "Accepted",
     "Duplicate",
     "FileCache",
+    "FileLimits",
     "InvalidProducerEpoch",
     "LogConfig",
     "Manifest",

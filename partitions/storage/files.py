@@ -1,9 +1,10 @@
 """Access to the files of partition logs, and the handling of their errors.
 
 Segment files are opened when first used, with a limit of open files. One cache may serve all logs
-of a broker. A file with unsynced writes is pinned: closing it would lose the error of a failed
-write-back. Everything here runs on the event loop, except `release` and the FileSystem, which the
-storage thread uses too.
+of a broker. A file with unsynced writes is pinned: closing it could lose the error of a failed
+write-back. If too many are, further ones are closed all the same, and checked when they are synced
+(`closed_writes`). Everything here runs on the event loop, except `release` and the FileSystem,
+which the storage thread uses too.
 
 A missing, replaced or unreadable file or directory is damage to its partition: CorruptLog, which
 takes only its group offline. Failed writes and syncs, and a full disk, remain OSErrors and end the
@@ -13,11 +14,14 @@ process: they affect more than one partition, and after them it is unknown what 
 from __future__ import annotations
 
 import errno
+import sys
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import TypeVar, cast
 
+from partitions.storage.closed_writes import ClosedWrites
 from raftlog.errors import CorruptLog
 from raftlog.seams import File, FileSystem
 
@@ -141,8 +145,18 @@ class PartitionFileSystem:
             self._fs.sync_directory(path)
 
 
+@dataclass(slots=True)
+class FileLimits:
+    """What the machine allows the files of all logs. It may change at any time, on any thread."""
+
+    idle: int = OPEN_FILES_MAX
+    """Files that stay open for their next use."""
+    pinned: int = sys.maxsize
+    """Further files that stay open until they are synced."""
+
+
 class _Pin:
-    """A file that must stay open."""
+    """A file with unsynced writes."""
 
     __slots__ = ("count", "doomed", "path")
 
@@ -159,19 +173,22 @@ class FileCache:
     There may be thousands of pinned files, so no method iterates over them.
     """
 
-    def __init__(self, fs: FileSystem, capacity: int = OPEN_FILES_MAX) -> None:
+    def __init__(self, fs: FileSystem, limits: FileLimits | None = None) -> None:
         self.fs = PartitionFileSystem(fs)
-        self._capacity = capacity
+        self._limits = limits or FileLimits()
         self._open: dict[str, File] = {}
         self._idle: OrderedDict[int, str] = OrderedDict()
         """Paths of the files that may be closed, by id of the file, least recently used first."""
         self._pins: dict[int, _Pin] = {}
+        self._closed: dict[str, ClosedWrites] = {}
+        """The pinned files that do not stay open, by path."""
+        self._pinned_open = 0
         self._released: deque[File] = deque()
         self._decoded: OrderedDict[str, object] = OrderedDict()
 
     @property
     def pinned(self) -> int:
-        """Number of files that must stay open."""
+        """Number of files with unsynced writes."""
         self._settle()
         return len(self._pins)
 
@@ -184,7 +201,7 @@ class FileCache:
         elif id(file) in self._idle:
             self._idle.move_to_end(id(file))
         self._settle()
-        while len(self._idle) > self._capacity:
+        while len(self._idle) > self._limits.idle:
             self._close_oldest(file)
         return file
 
@@ -195,12 +212,23 @@ class FileCache:
         _, path = self._idle.popitem(last=False)
         self._open.pop(path).close()
 
-    def pin(self, file: File) -> None:
-        """Keep `file`, which `get` has just returned, open until a matching `release`."""
+    def pin(self, path: str, recent_bytes: int = 0) -> File:
+        """The file at `path`, created if missing, to write and sync until a matching `release`.
+
+        Its last `recent_bytes` may have been written through `get` just now.
+        """
+        opened = self.get(path, create=True)
+        file = self._closed.get(path, opened)
         pin = self._pins.get(id(file))
         if pin is None:
-            pin = self._pins[id(file)] = _Pin(self._idle.pop(id(file)))
+            if self._pinned_open < self._limits.pinned:
+                self._pinned_open += 1
+                del self._idle[id(file)]
+            else:
+                file = self._closed[path] = ClosedWrites(self.fs, path, self.get, recent_bytes)
+            pin = self._pins[id(file)] = _Pin(path)
         pin.count += 1
+        return file
 
     def release(self, file: File) -> None:
         """Undo one `pin`; may be called from any thread."""
@@ -223,7 +251,14 @@ class FileCache:
         return result
 
     def forget(self, path: str) -> None:
-        """The file was removed: close it when no sync uses it."""
+        """The file is removed, or no longer used: close it when no sync uses it."""
+        closed = self._closed.pop(path, None)
+        if closed is not None:
+            closed.close()
+        self.close(path)
+
+    def close(self, path: str) -> None:
+        """Like `forget`, for a file that stays as it is until its syncs have ended."""
         self._settle()
         self._decoded.pop(path, None)
         file = self._open.pop(path, None)
@@ -241,8 +276,16 @@ class FileCache:
             pin = self._pins[id(file)]
             pin.count -= 1
             if not pin.count:
-                del self._pins[id(file)]
-                if pin.doomed:
-                    file.close()
-                else:
-                    self._idle[id(file)] = pin.path
+                self._unpin(file)
+
+    def _unpin(self, file: File) -> None:
+        pin = self._pins.pop(id(file))
+        if isinstance(file, ClosedWrites):
+            if self._closed.get(pin.path) is file:
+                del self._closed[pin.path]
+            return
+        self._pinned_open -= 1
+        if pin.doomed:
+            file.close()
+        else:
+            self._idle[id(file)] = pin.path

@@ -15,6 +15,7 @@ from struct import error as StructError
 from threading import Lock
 from typing import NamedTuple
 
+from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.files import FileCache
 from partitions.storage.segment import Segment
 from partitions.storage.snapshot_manifest import MANIFEST_NAME, RECENT_NAME
@@ -23,9 +24,11 @@ from raftlog.seams import File
 from raftlog.types import Buffer
 
 PINNED_MAX = 2048
-"""Unsynced files of all logs, which stay open; above it, a log has at most..."""
+"""Unsynced files of all logs; above it, a log has at most..."""
 DIRTY_MIN = 6
 """...so many and those of one more segment."""
+RECENT_BYTES = 64 * 1024
+"""The most that the opening of a log writes, at the end of a file."""
 _DETAIL = Struct("<BQIQQQ")
 _VERSION = 1
 
@@ -93,24 +96,22 @@ class SyncState:
         self._names_dirty = False
         self._parent_dirty = True
         self._directory = Lock()
-        """Held by a job while it changes names, so that an install or a removal waits for it."""
+        """Held by a job while it uses names, so that an install or a removal waits for it."""
         self._closed = False
         self._installs = 0
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
-        file = self.touch(path)
+        file = self._dirty.get(path) or self.touch(path, 0)
         if not position:
             self._names_dirty = True
         file.pwrite(buffers, position)
 
-    def touch(self, path: str) -> File:
-        """The file at `path`, which the next job will sync."""
+    def touch(self, path: str, recent_bytes: int = RECENT_BYTES) -> File:
+        """The file at `path`, which the next job will sync; see `FileCache.pin`."""
         file = self._dirty.get(path)
         if file is None:
-            file = self.files.get(path, create=True)
-            self._dirty[path] = file
-            self.files.pin(file)
+            file = self._dirty[path] = self.files.pin(path, recent_bytes)
         return file
 
     def may_create(self) -> bool:
@@ -120,14 +121,14 @@ class SyncState:
     def create(self, path: str, buffers: Sequence[Buffer]) -> int:
         """Write a new file (an old one is overwritten); returns its size."""
         size = sum(map(len, buffers))
-        self.files.get(path, create=True).truncate(0)
+        self.touch(path, 0).truncate(0)
         self.write(path, buffers, 0)
         return size
 
     def cut(self, path: str, position: int, size: int) -> None:
         """Truncate a file of `size` bytes."""
         if position < size:
-            self.touch(path).truncate(position)
+            self.touch(path, 0).truncate(position)
 
     def names_changed(self) -> None:
         """Another process has made files in the directory: the next job syncs their names."""
@@ -160,7 +161,7 @@ class SyncState:
         `producers` makes a new `log.producers`, on the storage thread.
         """
         for path in garbage:
-            self.files.forget(path)
+            self.files.close(path)
         work = _Work(
             tuple(self._dirty.values()),
             self._names_dirty or self._parent_dirty or producers is not None,
@@ -177,13 +178,21 @@ class SyncState:
     def _run(self, work: _Work) -> None:
         try:
             for file in work.files:
-                file.sync()
+                self._sync(file)
             with self._directory:
                 if not self._closed:
                     self._sync_names(work)
         finally:
             for file in work.files:
                 self.files.release(file)
+
+    def _sync(self, file: File) -> None:
+        if not isinstance(file, ClosedWrites):
+            file.sync()
+            return
+        with self._directory:  # it is opened by its name
+            if not self._closed:
+                file.sync()
 
     def _sync_names(self, work: _Work) -> None:
         if work.producers is not None:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from random import Random
 
 from metadata.cluster.records import Listener
-from metadata.settings import load_settings
+from metadata.settings import BrokerSettings, load_settings
 from partitions.broker.broker import Addresses, Broker
+from partitions.broker.descriptor_budget import STORAGE, divide
 from partitions.server.request_budget import RequestBudget
+from partitions.storage import FileLimits
 from partitions.testing.compactor import SimCompactor
 from partitions.testing.mesh import SimMesh
 from partitions.testing.serving import ServerConnection
@@ -58,6 +60,8 @@ class SimBroker:
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
         """Type of the process at the next start."""
+        self.spare_descriptors = 1 << 20
+        """How far `ulimit -n` is above the least that a broker needs, from the next start on."""
         self.broker: Broker
         self.mesh: SimMesh
         self.starts = 0
@@ -143,6 +147,7 @@ class SimBroker:
             mesh,
             SimCompactor(self.disk, process),
             self._failed,
+            self._limit_descriptors(settings, len(properties.voters)),
         )
         mesh.events = broker
         broker.on_peers_changed = lambda: mesh.set_peers(_nodes(broker))
@@ -152,6 +157,13 @@ class SimBroker:
         mesh.set_peers(_nodes(broker))
         world.streams.listen(self.node, KAFKA_PORT, process, self._accept)
         broker.start()
+
+    def _limit_descriptors(self, settings: BrokerSettings, peers: int) -> FileLimits:
+        """The disk refuses more open files than the budget has for them; there is no reserve."""
+        limit = divide(0, settings, peers, 1).needed + self.spare_descriptors
+        budget = divide(limit, settings, peers, 1)
+        self.disk.descriptors_max = STORAGE + budget.idle_files + budget.pinned_files
+        return FileLimits(budget.idle_files, budget.pinned_files)
 
     # --- ends of a process
 

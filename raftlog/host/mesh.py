@@ -222,6 +222,10 @@ class Mesh:
             if not known and self._nursery is not None:
                 self._start_dialling(node)
 
+    def limit_handshakes(self, most: int) -> None:
+        """Before `run`: allow fewer connections without a hello than HANDSHAKES_MAX."""
+        self._newcomers = Newcomers(min(most, HANDSHAKES_MAX))
+
     def forget(self, node: int) -> None:
         """Stop dialling this node, and close the connection if it was dialled from here."""
         self._dialling.pop(node, None)

@@ -72,6 +72,7 @@ class VirtualFile:
         self._inode = inode
         self._incarnation = disk.incarnation
         self._open = True
+        disk.open_files += 1
 
     def _check(self) -> None:
         if not self._open or self._incarnation != self._disk.incarnation:
@@ -137,6 +138,8 @@ class VirtualFile:
 
     def close(self) -> None:
         """Close the file without a sync."""
+        if self._open and self._incarnation == self._disk.incarnation:
+            self._disk.open_files -= 1
         self._open = False
 
 
@@ -156,6 +159,9 @@ class VirtualDisk:
         self.written_bytes = 0
         self.capacity_bytes: int | None = None
         """Sum of file lengths at which writes fail with ENOSPC; None: unlimited."""
+        self.open_files = 0
+        self.descriptors_max: int | None = None
+        """Open files at which calls that need a descriptor fail with EMFILE; None: unlimited."""
         self.cut_at_call: int | None = None
         """Raise PowerCut in this call (counted in `calls`); the test then calls `crash()`."""
 
@@ -188,13 +194,13 @@ class VirtualDisk:
 
     def crash(self) -> None:
         """Lose power and restart: decide the fate of all unsynced changes, and close all files."""
-        self.incarnation += 1
-        self.cut_at_call = None
+        self.kill()
         self.root.crash(self.random)
 
     def kill(self) -> None:
         """Kill the process only: the page cache is kept, and all files are closed."""
         self.incarnation += 1
+        self.open_files = 0
         self.cut_at_call = None
 
     def count(self, kind: str) -> None:
@@ -209,10 +215,15 @@ class VirtualDisk:
         """Let the power fail in this call."""
         raise PowerCut(f"power lost in call {self.calls} ({kind})")
 
+    def _need_descriptor(self, path: str) -> None:
+        if self.descriptors_max is not None and self.open_files >= self.descriptors_max:
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE), path)
+
     # FileSystem -----------------------------------------------------------------------
 
     def open(self, path: str, *, create: bool = False) -> VirtualFile:
         """Open a file. The name of a new one is at risk until its directory is synced."""
+        self._need_descriptor(path)
         parent, name = self._parent(path)
         node = parent.entries.get(name)
         if node is None:
@@ -234,6 +245,7 @@ class VirtualDisk:
 
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
+        self._need_descriptor(path)
         return sorted(self._directory(path).entries)
 
     def mkdir(self, path: str) -> None:
@@ -276,6 +288,7 @@ class VirtualDisk:
 
     def rmtree(self, path: str) -> None:
         """Remove a directory and all below it, as one change of its parent."""
+        self._need_descriptor(path)
         parent, name = self._parent(path)
         self._directory(path)
         parent.change(Change({name: None}))
@@ -283,6 +296,7 @@ class VirtualDisk:
 
     def sync_directory(self, path: str) -> None:
         """Make the directory's entries durable (not the content of its files)."""
+        self._need_descriptor(path)
         directory = self._directory(path)
         self.count("sync_directory")
         self.faults.check("sync_directory")

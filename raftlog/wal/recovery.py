@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
+from raftlog.wal.closed_file import OPEN_PARTS, close_part
 from raftlog.wal.format import (
     PART_HEADER_BYTES,
     ROUND_HEADER_BYTES,
@@ -125,6 +126,8 @@ def list_files(fs: FileSystem, directory: str) -> Listing:
         size = part.capacity = file.size()
         _check_size(f"{directory}/{name}", size, header.size)
         listing.found.append(Found(part, header, size))
+        if len(listing.found) > OPEN_PARTS:
+            close_part(fs, directory, listing.found[-1 - OPEN_PARTS].part)
     return listing
 
 

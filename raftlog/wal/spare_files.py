@@ -16,6 +16,7 @@ from collections.abc import Callable
 from typing import Final
 
 from raftlog.seams import File, FileSystem
+from raftlog.wal.closed_file import close_part
 from raftlog.wal.format import SPARE, encode_part_header
 from raftlog.wal.recovery import file_name
 from raftlog.wal.state import Part
@@ -69,6 +70,7 @@ class Spares:
 
     def retire(self, part: Part, release_round: int) -> None:
         """Recycle `part` once round `release_round` is durable, the first that does not need it."""
+        close_part(self._fs, self._directory, part)
         self._retired.append((release_round, part))
 
     def job(self, durable: int) -> Callable[[], None] | None:
@@ -99,6 +101,7 @@ class Spares:
 
     def _release(self, part: Part) -> None:
         if len(self._ready) < self._wanted and part.capacity <= self._part_bytes:
+            part.file = self._fs.open(f"{self._directory}/{part.name}")
             try:
                 self._fill(part.file, part.file.size())
             except OSError as error:

@@ -34,6 +34,7 @@ from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint
 from raftlog.types import Buffer, Entry, HardState, SnapshotMeta
 from raftlog.wal import opening
+from raftlog.wal.closed_file import OPEN_PARTS, close_part
 from raftlog.wal.format import (
     FLAG_CLEAN,
     FLAG_HAS_CHECKPOINT,
@@ -424,6 +425,9 @@ class Wal:
             raise self._refuse(error) from error
         previous, self._previous_epoch = self._previous_epoch, part.epoch
         self._contents.parts.append(part)
+        for old in self._contents.parts[:-OPEN_PARTS]:
+            if old.last_round <= self._durable:
+                close_part(self._fs, self._directory, old)
         self._sealed = False
         self._rolls += 1
         self._next_sequence += 1

@@ -14,7 +14,6 @@ from typing import NamedTuple, Protocol
 import structlog
 
 from partitions.security.quotas import ConnectionRates, Quotas
-from partitions.server.host.descriptors import LIMIT_MAX, for_clients
 from partitions.server.statistics import SessionStatistics
 from raftlog.seams import Reactor, Timer
 
@@ -50,8 +49,8 @@ class ConnectionLimits:
     """max.connections.per.ip"""
     idle_us: int
     """connections.max.idle.ms"""
-    descriptors: int = LIMIT_MAX
-    """Open files allowed for the process (`ulimit -n`), see `descriptors`."""
+    descriptors: Callable[[int], str | None] = lambda connections: None
+    """See `Descriptors.refusal`."""
     per_second: int | None = None
     """max.connection.creation.rate; None: no limit."""
     quotas: Quotas = field(default_factory=dict)
@@ -129,9 +128,8 @@ class Connections:
         """The limit that another connection from `address` would exceed, or None."""
         if self._present >= self._limits.total:
             return f"max.connections ({self._limits.total})"
-        descriptors = self._limits.descriptors
-        if self._present >= for_clients(descriptors):
-            return f"half of the {descriptors} file descriptors of this process (ulimit -n)"
+        if (limit := self._limits.descriptors(self._present)) is not None:
+            return limit
         if self._by_address.get(address, 0) >= self._limits.per_address:
             return f"max.connections.per.ip ({self._limits.per_address})"
         if self._rates.is_over(address, self._reactor.now_us()):

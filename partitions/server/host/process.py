@@ -8,6 +8,8 @@ import signal
 import socket
 import sys
 from collections.abc import Mapping
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -29,7 +31,7 @@ from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, Connections
-from partitions.server.host.descriptors import raise_limit
+from partitions.server.host.descriptors import Descriptors, ReserveFileSystem
 from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.login_threads import run_checks
@@ -41,6 +43,7 @@ from partitions.server.host.tls import BrokerTls
 from partitions.server.host.tls_context import TlsContext
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
+from partitions.storage import FileLimits
 from raftlog.addresses import split
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
@@ -64,9 +67,8 @@ def run_broker(settings: BrokerSettings) -> None:
             f"log.dirs {root}: there is no such directory. Is its disk mounted? A new broker's "
             "is made by `quorate storage format`"
         )
-    fs = OsFileSystem(root, sync=not settings.switch("unsafe.no.fsync"))
     try:
-        properties = read_properties(fs)
+        properties = read_properties(OsFileSystem(root))
     except Misconfigured as error:
         raise Misconfigured(f"log.dirs {root}: {error}") from error
     if properties.node_id != settings.integer("node.id"):
@@ -74,8 +76,14 @@ def run_broker(settings: BrokerSettings) -> None:
             f"{root} was formatted for node.id {properties.node_id}, "
             f"the settings say {settings.integer('node.id')}"
         )
-    with DirectoryLock(root), structlog.contextvars.bound_contextvars(node=properties.node_id):
-        process = _Process(settings, fs)
+    files = FileLimits()
+    with (
+        closing(Descriptors(settings, len(properties.voters), files)) as descriptors,
+        DirectoryLock(root),
+        structlog.contextvars.bound_contextvars(node=properties.node_id),
+    ):
+        fs = ReserveFileSystem(root, descriptors, sync=not settings.switch("unsafe.no.fsync"))
+        process = _Process(settings, fs, descriptors, files)
         try:
             trio.run(process.run)
         except ExceptionGroup as error:  # from a task: expected errors are raised before
@@ -83,7 +91,15 @@ def run_broker(settings: BrokerSettings) -> None:
 
 
 class _Process:
-    def __init__(self, settings: BrokerSettings, fs: OsFileSystem) -> None:
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        fs: OsFileSystem,
+        descriptors: Descriptors,
+        files: FileLimits,
+    ) -> None:
+        self._descriptors = descriptors
+        self._files = files
         self._settings = settings
         self._fs = fs
         self._properties = read_properties(fs)
@@ -101,17 +117,10 @@ class _Process:
         mesh = self._make_mesh(peer_socket, reactor, lines)
         sync = not settings.switch("unsafe.no.fsync")
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
-        addresses = self._addresses(sockets, peer_socket)
-        broker = Broker(
-            settings, properties, addresses, self._fs, reactor, mesh, compactor, self.die
-        )
-        mesh.events = broker
-        LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
-        broker.on_peers_changed = lambda: mesh.set_peers(_peer_addresses(broker))
-        broker.on_peers_changed()
+        broker = self._make_broker(self._addresses(sockets, peer_socket), reactor, mesh, compactor)
         limits = SessionLimits(request_bytes_max=settings.integer("socket.request.max.bytes"))
         room = RequestBudget(settings.integer("queued.max.request.bytes"))
-        descriptors = raise_limit()
+        descriptors = self._descriptors
         connections = Connections(reactor, _connection_limits(broker, descriptors))
         broker.on_reconfigured = lambda: connections.set_limits(
             _connection_limits(broker, descriptors)
@@ -134,10 +143,12 @@ class _Process:
                 await nursery.start(compactor.run)
                 nursery.start_soon(mesh.run)
                 nursery.start_soon(self._tls.follow_files)
+                nursery.start_soon(descriptors.follow, partial(_peers_and_compactions, broker))
                 if (sock := optional["admin"]) is not None:
                     nursery.start_soon(_admin_port(sock, sources, lines, self._tls.admin).run)
                 about = (broker.store, properties.cluster_id, settings, mesh, lines, self._tls.etcd)
-                nursery.start_soon(serve_store, optional["store"], optional["etcd"], *about)
+                serve = partial(serve_store, connections_max=descriptors.budget.store_clients)
+                nursery.start_soon(serve, optional["store"], optional["etcd"], *about)
                 broker.start()
                 notifier.watch(reactor, lambda: broker.watchdog.is_stuck)
                 nursery.start_soon(_listen_when_ready, broker, reactor, mesh, listeners, notifier)
@@ -148,6 +159,17 @@ class _Process:
                 nursery.cancel_scope.cancel()
         broker.close()
         log.info("broker stopped", node=properties.node_id)
+
+    def _make_broker(
+        self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
+    ) -> Broker:
+        about = self._settings, self._properties, addresses
+        broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, self._files)
+        mesh.events = broker
+        LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
+        broker.on_peers_changed = lambda: mesh.set_peers(_peer_addresses(broker))
+        broker.on_peers_changed()
+        return broker
 
     def _make_mesh(
         self, peer_socket: socket.socket, reactor: TrioReactor, lines: Complaints
@@ -163,6 +185,7 @@ class _Process:
             tls=self._tls.peers,
         )
         mesh.bootstrap = [PeerAddress(*split(each)) for each in self._settings.bootstrap]
+        mesh.limit_handshakes(self._descriptors.budget.handshakes)
         return mesh
 
     def _addresses(
@@ -227,14 +250,18 @@ def _admin_port(
     return AdminPort(sock, respond, lines, tls=tls)
 
 
-def _connection_limits(broker: Broker, descriptors: int) -> ConnectionLimits:
+def _peers_and_compactions(broker: Broker) -> tuple[int, int]:
+    return len(broker.peers.known), broker.live.integer("log.cleaner.threads")
+
+
+def _connection_limits(broker: Broker, descriptors: Descriptors) -> ConnectionLimits:
     settings = broker.live
     per_second = settings.integer("max.connection.creation.rate")
     return ConnectionLimits(
         settings.integer("max.connections"),
         settings.integer("max.connections.per.ip"),
         settings.integer("connections.max.idle.ms") * 1000,
-        descriptors,
+        descriptors.refusal,
         None if per_second == INT32 else per_second,
         broker.metadata.image.quotas,
         quota_windows(settings).clients_us,

@@ -24,8 +24,11 @@ async def serve_store(
     mesh: Mesh,
     complaints: Complaints,
     tls: TlsContext | None,
+    *,
+    connections_max: int,
 ) -> None:
-    """Serve until cancelled. Without a store the ports are closed. `tls` is for etcd's API."""
+    """Serve until cancelled. Without a store the ports are closed. `tls` is for etcd's API,
+    `connections_max` for each port."""
     if store is None:
         for sock in filter(None, (own, etcd)):
             sock.close()
@@ -39,9 +42,9 @@ async def serve_store(
 
             secret = settings.optional_text("store.secret") or ""
             guests = guests_of(store, cluster_id, mesh.run_pass, complaints, secret)
-            nursery.start_soon(serve_guests, own, guests)
+            nursery.start_soon(serve_guests, own, guests, connections_max)
         if etcd is not None:
             from metadata.host.etcd import serve_etcd
 
-            about = (store, cluster_id, mesh.run_pass, complaints, tls)
+            about = (store, cluster_id, mesh.run_pass, complaints, tls, connections_max)
             nursery.start_soon(serve_etcd, etcd, *about)

@@ -99,8 +99,7 @@ class FileReceiver:
         path = f"{self._directory}/{name}"
         file = self._dirty.get(path)
         if file is None:
-            file = self._dirty[path] = self._cache.get(path, create=True)
-            self._cache.pin(file)
+            file = self._dirty[path] = self._cache.pin(path)
         file.pwrite([data], position)
         self._unsynced_bytes += len(data)
 

@@ -13,7 +13,7 @@ from partitions.records import (
     parse_header,
     stamp,
 )
-from partitions.storage import LogConfig, PartitionLog, reading
+from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog, reading
 from partitions.storage.states.log_states import LogStates
 from partitions.storage.states.trims import encode_trim
 from raftlog.core import encode_configuration
@@ -86,13 +86,16 @@ def states_of(entries: list[Entry], config: LogConfig) -> tuple[LogStates, list[
 class Modelled:
     """A PartitionLog driven together with the entries it must hold."""
 
-    def __init__(self, disk: VirtualDisk, config: LogConfig = TINY) -> None:
+    def __init__(
+        self, disk: VirtualDisk, config: LogConfig = TINY, limits: FileLimits | None = None
+    ) -> None:
         self.disk = disk
+        self.limits = limits
         self.config = config
         disk.mkdir("groups/7")
         disk.sync_directory("groups")
         disk.sync_directory("")
-        self.log = PartitionLog.create(disk, PATH, config, CREATION)
+        self.log = PartitionLog.create(disk, PATH, config, CREATION, files=FileCache(disk, limits))
         self.entries: list[Entry] = []
         self.floor = ZERO_POSITION
         self.checkpoint: Checkpoint | None = None
@@ -169,12 +172,13 @@ class Modelled:
 
     def reopen(self) -> None:
         """Open as after a stop, and replay."""
+        files = FileCache(self.disk, self.limits)
         if self.checkpoint is None:
             self.disk.mkdir("groups/7")
-            self.log = PartitionLog.create(self.disk, PATH, self.config, CREATION)
+            self.log = PartitionLog.create(self.disk, PATH, self.config, CREATION, files=files)
         else:
             self.log = PartitionLog.open(
-                self.disk, PATH, self.config, self.checkpoint, self.trusted
+                self.disk, PATH, self.config, self.checkpoint, self.trusted, files=files
             )
         reached = self.log.last().index
         self.log.append([entry for entry in self.entries if entry.index > reached])

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from partitions.storage.files import FileCache, PartitionFileSystem
+from partitions.storage.files import FileCache, FileLimits, PartitionFileSystem
 from raftlog.disk import OsFileSystem
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
@@ -102,11 +102,8 @@ def test_what_is_no_partitions_own_stays_an_error_of_the_disk(use: Use, code: in
 
 def test_pinned_files_come_on_top_of_the_limit() -> None:
     disk = VirtualDisk(Random(1))
-    cache = FileCache(disk, capacity=2)
-    pinned = []
-    for number in range(5):
-        pinned.append(cache.get(f"pinned{number}", create=True))
-        cache.pin(pinned[-1])
+    cache = FileCache(disk, FileLimits(idle=2))
+    pinned = [cache.pin(f"pinned{number}") for number in range(5)]
     idle = [cache.get(f"idle{number}", create=True) for number in range(3)]
     assert [cache.get(f"idle{number}") is idle[number] for number in (2, 1)] == [True, True]
     assert cache.get("idle0") is not idle[0]

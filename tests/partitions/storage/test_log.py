@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from partitions.storage import LogConfig, OffsetOutOfRange, PartitionLog, syncing
+from partitions.storage import FileLimits, LogConfig, OffsetOutOfRange, PartitionLog, syncing
 from raftlog.errors import Compacted, CorruptLog
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import Entry, EntryKind, LogPosition
@@ -25,7 +25,8 @@ from tests.partitions.storage.kit import (
 
 def fresh(seed: int = 1, config: LogConfig = TINY) -> Modelled:
     """An empty log on an empty disk."""
-    return Modelled(VirtualDisk(Random(seed)), config)
+    limits = FileLimits(idle=2, pinned=seed // 2 % 2) if seed % 2 else None
+    return Modelled(VirtualDisk(Random(seed)), config, limits)
 
 
 def filled(seed: int = 1, rounds: int = 12) -> Modelled:

@@ -10,7 +10,13 @@ import pytest
 
 from partitions.records.header import MAX_TIMESTAMP_AT
 from partitions.records.validation import write_crc
-from partitions.storage import LogConfig, OffsetOutOfRange, PartitionLog, decode_manifest
+from partitions.storage import (
+    FileLimits,
+    LogConfig,
+    OffsetOutOfRange,
+    PartitionLog,
+    decode_manifest,
+)
 from partitions.storage.reading import MISLEADING_MAX
 from raftlog.errors import Compacted, PeerFault
 from raftlog.testing.disk import PowerCut, VirtualDisk
@@ -269,8 +275,7 @@ def test_a_sync_that_was_overtaken_by_an_install_changes_nothing() -> None:
 
 def test_few_files_stay_open_and_unsynced_ones_do() -> None:
     disk = VirtualDisk(Random(1))
-    model = Modelled(disk)
-    model.log.files._capacity = 4
+    model = Modelled(disk, limits=FileLimits(idle=4))
     for _ in range(30):
         append_some(model, Random(2), 2)
     assert len(segment_files(model)) > 5

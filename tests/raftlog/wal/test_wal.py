@@ -336,3 +336,18 @@ def test_statistics() -> None:
     assert (written.staged_bytes, written.unsynced_bytes) == (0, 64 + 48 + 5)
     assert (written.rounds, written.last_round, written.durable_round) == (4, 4, 3)
     assert written.part_bytes_used == wal.part_used_bytes == 512 + written.bytes
+
+
+def test_parts_that_wait_for_recycling_need_no_descriptors() -> None:
+    fs = disk()
+    fs.descriptors_max = 12
+    wal, _ = Wal.open(fs, "wal", part_bytes=4096, random=Random(1))
+    wal.stage_create(7, b"")
+    entries = [entry(index, bytes(3000)) for index in range(1, 41)]
+    for each in entries:
+        wal.stage_entries(7, [each])
+        durable(wal)
+    assert wal.statistics().parts == len(entries)
+    fs.crash()
+    _, recovered = Wal.open(fs, "wal", part_bytes=4096, random=Random(2))
+    assert replayed(recovered, 7, position(0)) == entries

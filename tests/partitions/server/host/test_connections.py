@@ -223,7 +223,7 @@ def test_a_shorter_idle_time_counts_at_once() -> None:
     [
         (ConnectionLimits(2, 9, 10**10), "max.connections (2)"),
         (ConnectionLimits(9, 2, 10**10), "max.connections.per.ip (2)"),
-        (ConnectionLimits(9, 9, 10**10, 5), "half of the 5 file descriptors"),
+        (ConnectionLimits(9, 9, 10**10, {2: "ulimit -n"}.get), "ulimit -n"),
     ],
 )
 async def test_connections_beyond_a_limit_are_closed_at_once_and_others_serve_on(

@@ -1,0 +1,116 @@
+"""Unsynced writes to a file that does not stay open until it is synced.
+
+A sync through a new descriptor writes all dirty pages of the file, and reports a failed write-back
+that nobody has seen. But the kernel keeps that error with the cached inode, which it may drop once
+the file is closed. Then it has dropped the pages too, and a read returns what the disk has. So the
+bytes are read back after the sync, and compared with a checksum of what was written: a lost write
+is a failed sync either way.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Callable, Sequence
+from threading import Lock
+from typing import NamedTuple
+
+from crc32c import crc32c
+
+from raftlog.errors import CorruptLog
+from raftlog.seams import File, FileSystem
+from raftlog.types import Buffer
+
+READ_BYTES = 1024 * 1024
+
+
+class _Mark(NamedTuple):
+    """A position, and the running checksum of the bytes before it."""
+
+    position: int
+    crc: int
+
+
+class ClosedWrites:
+    """A File that has no descriptor of its own. `sync` may run on any thread."""
+
+    __slots__ = ("_borrow", "_fs", "_is_forgotten", "_lock", "_synced", "_written", "path")
+
+    def __init__(
+        self, fs: FileSystem, path: str, borrow: Callable[[str], File], recent_bytes: int
+    ) -> None:
+        """`borrow(path)` is the open file, for one call on the event loop. The last `recent_bytes`
+        of the file may have been written just now."""
+        self.path = path
+        self._fs = fs
+        self._borrow = borrow
+        self._lock = Lock()
+        """Held during a sync, so that the bytes that it checks do not change."""
+        self._is_forgotten = False
+        file = borrow(path)
+        size = file.size()
+        self._synced = _Mark(max(0, size - recent_bytes), 0)
+        self._written = _read(file, self._synced, size)
+
+    def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
+        if offset != self._written.position:  # the checksum is of one run of bytes
+            self.sync()
+            with self._lock:
+                self._synced = self._written = _Mark(offset, 0)
+        self._borrow(self.path).pwrite(buffers, offset)
+        crc = self._written.crc
+        for buffer in buffers:
+            crc = crc32c(buffer, crc)
+            offset += len(buffer)
+        self._written = _Mark(offset, crc)
+
+    def truncate(self, size: int) -> None:
+        file = self._borrow(self.path)
+        with self._lock:
+            if size <= self._synced.position:
+                self._synced = self._written = _Mark(size, 0)
+            elif size < self._written.position:
+                kept = _read(file, self._synced, size)
+                self._compare(file, kept, self._written)
+                self._written = kept
+            file.truncate(size)
+
+    def sync(self) -> None:
+        with self._lock:
+            written = self._written
+            try:
+                file = self._fs.open(self.path)
+            except CorruptLog:
+                if self._is_forgotten:
+                    return
+                raise
+            try:
+                file.sync()
+                if not self._is_forgotten:
+                    self._compare(file, self._synced, written)
+            finally:
+                file.close()
+            self._synced = written
+
+    def _compare(self, file: File, start: _Mark, end: _Mark) -> None:
+        if _read(file, start, end.position) != end:
+            text = f"bytes {start.position} to {end.position} differ from what was written"
+            raise OSError(errno.EIO, text, self.path)
+
+    def pread(self, length: int, offset: int) -> bytes:
+        return self._borrow(self.path).pread(length, offset)
+
+    def size(self) -> int:
+        return self._borrow(self.path).size()
+
+    def close(self) -> None:
+        """The file is about to be removed, and another one may get its name."""
+        with self._lock:
+            self._is_forgotten = True
+
+
+def _read(file: File, start: _Mark, end: int) -> _Mark:
+    """Continue a checksum with the file's bytes up to `end`, or up to its end."""
+    position, crc = start
+    while position < end and (data := file.pread(min(READ_BYTES, end - position), position)):
+        position, crc = position + len(data), crc32c(data, crc)
+    return _Mark(position, crc)

@@ -1,0 +1,50 @@
+"""Files of old parts, which are not kept open: there are many while recycling lags behind."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from typing import Final, NoReturn
+
+from raftlog.seams import FileSystem
+from raftlog.types import Buffer
+from raftlog.wal.state import Part
+
+OPEN_PARTS: Final = 4
+"""The newest parts stay open, and so do those with rounds that are not durable."""
+
+
+class ClosedFile:
+    """A File that is opened for each read, and cannot be changed."""
+
+    __slots__ = ("_fs", "_path")
+
+    def __init__(self, fs: FileSystem, path: str) -> None:
+        self._fs = fs
+        self._path = path
+
+    def pread(self, length: int, offset: int) -> bytes:
+        with closing(self._fs.open(self._path)) as file:
+            return file.pread(length, offset)
+
+    def size(self) -> int:
+        with closing(self._fs.open(self._path)) as file:
+            return file.size()
+
+    def pwrite(self, buffers: Sequence[Buffer], offset: int) -> NoReturn:
+        raise ValueError(f"{self._path} is closed")
+
+    def truncate(self, size: int) -> NoReturn:
+        raise ValueError(f"{self._path} is closed")
+
+    def sync(self) -> None:
+        """Does nothing: this process has no unsynced writes in it."""
+
+    def close(self) -> None:
+        """Does nothing."""
+
+
+def close_part(fs: FileSystem, directory: str, part: Part) -> None:
+    """Release the descriptor of a part that this process has no unsynced writes in."""
+    file, part.file = part.file, ClosedFile(fs, f"{directory}/{part.name}")
+    file.close()
