@@ -9,6 +9,7 @@ from cli.shared_options import Address
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from partitions import wire
 from partitions.client_connection import Connection
+from partitions.errors import ErrorCode
 
 METADATA_VERSION = 7
 OLD_METADATA_VERSION = 1
@@ -18,10 +19,19 @@ VERSIONS_VERSION, UPDATE_VERSION = 3, 1
 
 
 def metadata(connection: Connection) -> Any:
-    """The Metadata response with the running brokers and all topics."""
+    """The Metadata response with the running brokers and all topics, without the leaders that the
+    broker has only guessed: those without an epoch."""
     types = wire.messages(wire.ApiKey.METADATA)
     question = types.MetadataRequest(topics=None, allow_auto_topic_creation=False)
-    return connection.call(wire.ApiKey.METADATA, METADATA_VERSION, question)
+    answer = connection.call(wire.ApiKey.METADATA, METADATA_VERSION, question)
+    parts = [part for topic in answer.topics for part in topic.partitions]
+    guessed = [part for part in parts if part.leader_epoch < 0 <= part.leader_id]
+    for part in guessed:
+        part.leader_id, part.error_code = -1, ErrorCode.LEADER_NOT_AVAILABLE.value
+    if guessed:
+        up = running(connection) | {part.leader_id for part in parts}
+        answer.brokers = [broker for broker in answer.brokers if broker.node_id in up]
+    return answer
 
 
 def running(connection: Connection) -> frozenset[int]:

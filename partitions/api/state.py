@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.refused_batches import RefusedBatches
 from partitions.api.data.transactional_batches import WaitingBatches
@@ -14,6 +16,7 @@ from partitions.api.framework.coordinator_topic import (
 from partitions.api.framework.topic_creation import TopicCreation
 from partitions.api.share_groups.sessions import ShareSessions
 from partitions.api.streams_groups.internal_topics import StreamsTopics
+from raftlog.types import ReplicaId
 
 
 class HandlerState:
@@ -27,6 +30,9 @@ class HandlerState:
         self.share_sessions = ShareSessions()
         self.metadata_cache = MetadataCache()
         """Encoded Metadata responses."""
+        self.has_ended: Callable[[ReplicaId], bool] = lambda replica: True
+        """Is it known that the process of a broker that is not connected has ended?"""
+        self.has_controller: Callable[[], bool] = lambda: True
         self.auto_creation = TopicCreation("cannot create a topic that clients request")
         self.streams_topics = StreamsTopics()
         """Creates topics that streams applications need."""

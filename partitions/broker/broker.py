@@ -112,17 +112,13 @@ class Broker:
         """Called when `peers` has changed."""
         self.on_reconfigured: Callable[[], None] = lambda: None
         """Called when this broker's settings or the quotas have changed."""
+        self.refuses: Callable[[int], bool] = lambda node: True
+        """Does a node's machine refuse connections to its peer listener?"""
         self._quotas: Quotas = {}
         """Those that are applied."""
         self._when_ready: list[Callable[[], None]] = []
         self._recovered = False
-        part_bytes = settings.integer("wal.part.bytes")
-        self._wal, recovered = Wal.open(
-            fs, WAL_DIRECTORY, part_bytes=part_bytes, random=reactor.random
-        )
-        if not recovered.last_round:
-            refuse_lost_log(fs)
-        self._allocate_wal()
+        self._wal, recovered = self._open_wal(fs)
         self.engine = self._make_engine(transport)
         self.watchdog = Watchdog(
             reactor, lambda: self.engine.turns, self.engine.timing.heartbeat_us, fail
@@ -146,6 +142,8 @@ class Broker:
         self._source = self._make_source()
         self._placement = ControllerPlacement(reactor, self.rpc, self.engine, self.metadata)
         self.services = self._make_services(properties)
+        self.services.state.has_ended = self._has_ended
+        self.services.state.has_controller = lambda: self._client.controller() is not None
         serve_mutations(self.rpc, reactor, self.services.quotas, self.is_controller)
         self._recover(fs, properties, recovered)
         # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
@@ -154,12 +152,17 @@ class Broker:
 
     # --- building
 
-    def _allocate_wal(self) -> None:
-        """Preallocate before the first round: a sync that also grows its file takes twice as
+    def _open_wal(self, fs: FileSystem) -> tuple[Wal, Recovered]:
+        """Preallocates before the first round: a sync that also grows its file takes twice as
         long."""
-        allocate = self._wal.prepare_spare_job()
+        part_bytes, random = self._settings.integer("wal.part.bytes"), self._reactor.random
+        wal, recovered = Wal.open(fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random)
+        if not recovered.last_round:
+            refuse_lost_log(fs)
+        allocate = wal.prepare_spare_job()
         if allocate is not None:
             allocate()
+        return wal, recovered
 
     def _make_live(self, properties: Properties) -> LiveSettings:
         static = live_static(self._settings, properties)
@@ -346,6 +349,10 @@ class Broker:
     def is_controller(self) -> bool:
         """Is this broker the controller?"""
         return self._controller.active
+
+    def _has_ended(self, replica: ReplicaId) -> bool:
+        """A firewall may refuse connections too, but then the last one ended in silence."""
+        return self.refuses(replica.node) and not self.engine.reachability.fell_silent(replica)
 
     def _drain_if_wanted(self) -> None:
         """Drain if an operator wants it, or if the disk is nearly full or slow: other brokers can

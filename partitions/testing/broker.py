@@ -149,7 +149,7 @@ class SimBroker:
             self._failed,
             self._limit_descriptors(settings, len(properties.voters)),
         )
-        mesh.events = broker
+        mesh.events, broker.refuses = broker, mesh.refuses
         broker.on_peers_changed = lambda: mesh.set_peers(_nodes(broker))
         broker.leader_notices.watch(self._leaders_changed)
         broker.metadata.watch_leadership(self._controller_changed)

@@ -407,8 +407,8 @@ class SimClient:
             self._topic_ids[topic] = found.topic_id
             for part in found.partitions:
                 where = (topic, part.partition_index)
-                # a partitioned broker may return an old leader (KIP-320)
-                if not part.error_code and part.leader_epoch >= self._epochs.get(where, -1):
+                # a partitioned broker may return an old leader (KIP-320); -1 is no epoch at all
+                if not part.error_code and not 0 <= part.leader_epoch < self._epochs.get(where, -1):
                     self._epochs[where] = part.leader_epoch
                     self._leaders[where] = nodes[part.leader_id]
 

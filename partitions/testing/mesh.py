@@ -132,6 +132,10 @@ class SimMesh:
         is_cut = self._world.network.is_cut
         return not (is_cut(self._address, node) or is_cut(node, self._address))
 
+    def refuses(self, node: int) -> bool:
+        """Does the peer's kernel refuse connections?"""
+        return self.answers(node) and not self._world.streams.is_listening(node, PEER_PORT)
+
     # --- dialling and accepting
 
     def _dial(self, dial: _Dial) -> None:

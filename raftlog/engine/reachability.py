@@ -54,6 +54,11 @@ class Reachability:
         peer = self.peers.get(replica.node)
         return self.is_up(replica) and (peer is None or peer.unheard <= self.unheard_max)
 
+    def fell_silent(self, replica: ReplicaId) -> bool:
+        """`replica` has long been silent on its connection, or was when that ended."""
+        peer = self.peers.get(replica.node)
+        return peer is not None and peer.replica == replica and peer.unheard > self.unheard_max
+
     def back_us(self, replica: ReplicaId) -> int | None:
         """When the peer `replica` last reconnected; None if it never did."""
         peer = self.peers.get(replica.node)

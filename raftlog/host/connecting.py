@@ -4,7 +4,7 @@ back-off, which could delay a connection long after a network cut has ended."""
 from __future__ import annotations
 
 import socket
-from errno import EINPROGRESS
+from errno import ECONNREFUSED, EINPROGRESS, ETIMEDOUT
 from typing import Any
 
 import trio
@@ -23,13 +23,24 @@ class Connector:
 
     def __init__(self) -> None:
         self._known: dict[tuple[str, int], _Found] = {}
+        self.refused: set[tuple[str, int]] = set()
+        """The hosts and ports that refused the latest attempt."""
 
     async def connect(self, host: str, port: int) -> socket.socket | None:
         """Open a non-blocking connection; None if none of the host's addresses answers in time."""
+        refusals = []
         for family, kind, protocol, _, address in await self._resolve(host, port):
-            sock = await _connect(socket.socket(family, kind, protocol), address)
-            if sock is not None:
+            try:
+                sock = await _connect(socket.socket(family, kind, protocol), address)
+            except OSError as error:  # also if there is no descriptor for the socket
+                refusals.append(error.errno == ECONNREFUSED)
+            else:
+                self.refused.discard((host, port))
                 return sock
+        if any(refusals):
+            self.refused.add((host, port))
+        else:
+            self.refused.discard((host, port))
         return None
 
     async def _resolve(self, host: str, port: int) -> _Found:
@@ -37,25 +48,28 @@ class Connector:
             try:
                 found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
                 self._known[host, port] = list(found)
-            except (OSError, UnicodeError):  # UnicodeError for an invalid name
-                pass
+            except (OSError, UnicodeError, RuntimeError):
+                pass  # UnicodeError for an invalid name, RuntimeError if no thread can be started
         return self._known.get((host, port), [])
 
 
-async def _connect(sock: socket.socket, address: Any) -> socket.socket | None:
+async def _connect(sock: socket.socket, address: Any) -> socket.socket:
+    """Raises OSError."""
     sock.setblocking(False)
     try:
-        if sock.connect_ex(address) in (0, EINPROGRESS):
+        code = sock.connect_ex(address)
+        if code in (0, EINPROGRESS):
             with trio.move_on_after(CONNECT_S):
                 await wait_writable(sock)
             # check the socket even after the time-out: this process may have been late
             if _is_connected(sock):
                 return sock
+            code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) or ETIMEDOUT
     except BaseException:
         sock.close()
         raise
     sock.close()
-    return None
+    raise OSError(code, "no connection")
 
 
 def _is_connected(sock: socket.socket) -> bool:

@@ -175,6 +175,7 @@ class Mesh:
         """The last logged reason for each dialled node, so that a repeated one is logged once."""
         self._breaks_since: dict[int, float] = {}
         """Node -> since when it has closed every connection that was dialled from here."""
+        self._not_refusing: set[int] = set()
         self._refuse_plain: set[int] = set()
         """Nodes that have closed a connection without TLS. If TLS is optional, it is tried next."""
         self.events: PeerEvents
@@ -211,6 +212,11 @@ class Mesh:
             and link.up
             and link.lanes[CONTROL].unacknowledged_s() < ACKNOWLEDGED_WITHIN_S
         )
+
+    def refuses(self, node: int) -> bool:
+        """True unless an attempt since the last connection to `node` had another result than a
+        refusal, and no later one was refused."""
+        return node not in self._not_refusing
 
     # --- who to talk to
 
@@ -309,6 +315,10 @@ class Mesh:
                     continue
             began, address = trio.current_time(), self._dialling[node]
             sock = await self._connector.connect(address.host, address.port)
+            if (address.host, address.port) in self._connector.refused:
+                self._not_refusing.discard(node)
+            else:
+                self._not_refusing.add(node)
             if sock is not None:
                 met = await self._exchange_hellos(
                     sock, node, lane, join(address.host, address.port)
@@ -465,6 +475,7 @@ class Mesh:
             del self._links[link.replica.node]
         if link.up:
             link.up = False
+            self._not_refusing.discard(link.replica.node)
             log.info("peer disconnected", peer=link.replica.node)
             self.events.peer_disconnected(link.replica)
 

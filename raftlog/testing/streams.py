@@ -165,6 +165,11 @@ class StreamNetwork(Generic[Item]):
         """Call `accept` with every new connection to `port`, while `process` is alive."""
         self._listeners[address, port] = (process, accept)
 
+    def is_listening(self, address: Address, port: int) -> bool:
+        """Does a running process accept connections there?"""
+        listener = self._listeners.get((address, port))
+        return listener is not None and listener[0].alive
+
     def connect(
         self,
         process: VirtualProcess,

@@ -168,7 +168,7 @@ def partition_rows(
         {
             "topic": name,
             "partition": number,
-            "leader": about.leader if about.leader >= 0 else None,
+            "leader": about.leader if about.leader in about.isrs else None,  # not a guess
             "replicas": list(about.replicas),
             "in_sync": list(about.isrs),
         }

@@ -2,7 +2,8 @@
 that keeps the state of a partition of a share group.
 
 It is the leader of its partition of `__consumer_offsets`, `__transaction_state` or
-`__share_group_state`. The first request creates that topic.
+`__share_group_state`. The first request creates that topic. A leader beyond a network cut is
+guessed (`leader_guesses`).
 """
 
 from __future__ import annotations
@@ -10,10 +11,12 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from metadata.cluster.image import Broker, Topic
 from partitions import wire
+from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.framework.authorization import is_allowed, require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.leadership import current_leader, reachable
+from partitions.api.framework.leadership import current_leader, endpoint, is_live
 from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import (
@@ -109,10 +112,8 @@ def _found(services: Services, context: RequestContext, name: str, kind: int) ->
             ErrorCode.COORDINATOR_NOT_AVAILABLE,
             f"{coordinators.topic} cannot be created yet; the broker's log says why",
         )
-    leader = current_leader(services, services.image().topic(coordinators.topic), partition)
-    node, address = (
-        (None, None) if leader is None else reachable(services, leader.node, context.listener)
-    )
+    node = _leader(services, services.image().topic(coordinators.topic), partition)
+    address = None if node is None else endpoint(node, context.listener)
     if node is None or address is None:
         raise KafkaError(
             ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -126,6 +127,17 @@ def _found(services: Services, context: RequestContext, name: str, kind: int) ->
         error_code=0,
         error_message=None,
     )
+
+
+def _leader(services: Services, topic: Topic | None, number: int) -> Broker | None:
+    brokers = services.image().brokers
+    leader = current_leader(services, topic, number)
+    broker = None if leader is None else brokers.get(leader.node)
+    if broker is None or not is_live(services, broker):
+        leader = None
+    if topic is not None:
+        leader = LeaderGuesses(services).leader(topic.partitions[number], leader)
+    return None if leader is None else brokers[leader.node]
 
 
 def _failed(key: str, error: KafkaError) -> Any:

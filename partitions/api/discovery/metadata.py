@@ -1,7 +1,8 @@
 """Metadata (key 3): brokers, topics, partitions and their leaders, as of this broker's image.
 
 Every leader is also in the response's list of brokers, with its address on the client's listener.
-Fenced brokers are omitted unless they lead. `isr_nodes` shows the online replicas on live brokers,
+Fenced brokers are omitted unless they lead, or may lead beyond a network cut (`leader_guesses`).
+`isr_nodes` shows the online replicas on live brokers,
 `offline_replicas` the others: Raft does not depend on a set of in-sync replicas.
 
 A topic that is requested repeatedly is answered once, as in Kafka.
@@ -20,6 +21,7 @@ from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
 from partitions import wire
 from partitions.api.discovery.auto_create_topics import missing
+from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.framework import authorized_operations
 from partitions.api.framework.authorization import is_allowed, may_access
 from partitions.api.framework.context import Answer, Body, RequestContext
@@ -88,6 +90,7 @@ class _View:
     __slots__ = (
         "_context",
         "_controller",
+        "_guesses",
         "_image",
         "_live",
         "_operations",
@@ -95,9 +98,12 @@ class _View:
         "brokers",
     )
 
-    def __init__(self, services: Services, context: RequestContext, operations: bool) -> None:
+    def __init__(
+        self, services: Services, context: RequestContext, guesses: LeaderGuesses, operations: bool
+    ) -> None:
         """`operations`: include the client's authorized operations on each topic."""
         self._operations = operations
+        self._guesses = guesses
         self._services = services
         self._context = context
         self._image: MetadataImage = services.image()
@@ -156,7 +162,12 @@ class _View:
 
     def _partition(self, number: int, partition: Partition) -> Any:
         state = partition_state(self._services, self._live, partition)
-        code, node, epoch = self._leader(state.leader)
+        leader = state.leader
+        if self._guesses.beyond:
+            leader = self._guesses.leader(partition, leader)
+            if state.leader is None:
+                self._list_candidates(partition)
+        code, node, epoch = self._leader(leader)
         return _Part(
             error_code=code.value,
             partition_index=number,
@@ -166,6 +177,19 @@ class _View:
             isr_nodes=state.in_service,
             offline_replicas=[node for node in state.nodes if node in state.offline],
         )
+
+    def _list_candidates(self, partition: Partition) -> None:
+        """Clients close their connections to brokers that are not listed."""
+        nodes = [node for node in self._guesses.candidates(partition) if node not in self.brokers]
+        unlisted = [self._image.brokers[node] for node in nodes]
+        self.brokers.update(reachable_brokers(unlisted, self._context.listener))
+
+    def _list_coordinators(self) -> None:
+        """Add the brokers that FindCoordinator may name."""
+        for name in sorted(INTERNAL_TOPICS):
+            topic = self._image.topic(name)
+            for partition in topic.partitions if topic is not None else ():
+                self._list_candidates(partition)
 
     def _leader(self, leader: Leader | None) -> tuple[ErrorCode, int, int]:
         if leader is None:
@@ -182,6 +206,8 @@ class _View:
     def response(self, topics: list[Any], operations: bool) -> Body:
         """The whole body; `operations`: include the client's authorized operations on the
         cluster."""
+        if topics and self._guesses.beyond:
+            self._list_coordinators()
         return _M.MetadataResponse(
             brokers=list(self.brokers.values()),
             cluster_id=self._services.cluster_id,
@@ -234,9 +260,10 @@ def _answer(
     refused: frozenset[str],
 ) -> Answer:
     """`refused`: topics that do not exist, and that the client may not create."""
+    guesses = LeaderGuesses(services)
 
     def make() -> Body:
-        view = _View(services, context, operations.topics)
+        view = _View(services, context, guesses, operations.topics)
         if wanted is None:
             return view.response(view.all_topics(), operations.cluster)
         topics = [
@@ -252,7 +279,8 @@ def _answer(
         return make()
     if any(services.state.auto_creation.is_making(name) for name, _ in asked or ()):
         return make()
-    generation = (services.image().position, services.partitions.leaders_version)
+    leaders = services.partitions.leaders_version, guesses.beyond, guesses.turn
+    generation = (services.image().position, leaders)
     scope = services.authorizer.scope(context)
     question = (context.api_version, context.listener, scope, operations, asked, refused)
     return services.state.metadata_cache.encoded(generation, question, context.api_version, make)

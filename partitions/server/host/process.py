@@ -165,7 +165,7 @@ class _Process:
     ) -> Broker:
         about = self._settings, self._properties, addresses
         broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, self._files)
-        mesh.events = broker
+        mesh.events, broker.refuses = broker, mesh.refuses
         LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
         broker.on_peers_changed = lambda: mesh.set_peers(_peer_addresses(broker))
         broker.on_peers_changed()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import socket
 import threading
 from collections.abc import Iterator
@@ -40,7 +41,22 @@ async def test_an_address_that_does_not_answer_is_given_up(
 async def test_a_refused_connection_is_none_at_once(listener: socket.socket) -> None:
     port = listener.getsockname()[1]
     listener.close()
-    assert await Connector().connect(LOOPBACK, port) is None
+    connector = Connector()
+    assert await connector.connect(LOOPBACK, port) is None
+    assert connector.refused == {(LOOPBACK, port)}
+
+
+async def test_without_a_descriptor_there_is_no_connection_and_no_refusal(
+    listener: socket.socket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object) -> None:
+        raise OSError(errno.EMFILE, "injected")
+
+    connector = Connector()
+    with monkeypatch.context() as patch:
+        patch.setattr(socket, "socket", fail)
+        assert await connector.connect(LOOPBACK, listener.getsockname()[1]) is None
+    assert not connector.refused
 
 
 async def test_a_late_process_takes_the_connection_that_it_has(
