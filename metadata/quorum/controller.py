@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from metadata.cluster import decisions as decide
-from metadata.cluster.decisions import Sessions, TopicDefaults
+from metadata.cluster.decisions import Capacity, Sessions, TopicDefaults
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
 from metadata.cluster.records import Acl, ConfigResource, FirstUser
@@ -72,6 +72,8 @@ class ControllerSettings(NamedTuple):
     """Those of a new cluster."""
     layers: Callable[[], BrokerLayers] = BrokerLayers
     """Returns the broker's current settings, which limit those of groups."""
+    capacity: Capacity | None = None
+    """That of this broker, which is taken for that of all."""
 
 
 class Controller:
@@ -225,6 +227,7 @@ class Controller:
                     topic_id,
                     self._settings.defaults(),
                     validate_only=validate_only,
+                    capacity=self._settings.capacity,
                 ),
                 lambda made: gather.done(
                     {
@@ -257,7 +260,9 @@ class Controller:
             given = enumerate(item["assignments"] or (), start=first)
             request = decide.NewPartitions(item["name"], item["count"], dict(given))
             self._deciding.decide(
-                lambda image: decide.create_partitions(image, request, validate_only=validate_only),
+                lambda image: decide.create_partitions(
+                    image, request, validate_only=validate_only, capacity=self._settings.capacity
+                ),
                 lambda total: gather.done({} if topic is None else {"topic_id": topic.topic_id}),
                 gather.failed,
             )

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Protocol
 
 import structlog
 
+from metadata.cluster.decisions import Capacity
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Listener, ResourceType
@@ -101,6 +102,7 @@ class Broker:
         compactor: Compactor,
         fail: Fail,
         file_limits: FileLimits,
+        capacity: Capacity | None = None,
     ) -> None:
         """Recover the data directory (blocking)."""
         self.me = properties.replica
@@ -138,12 +140,10 @@ class Broker:
         self._client = self._make_client()
         self._life = self._make_life(addresses)
         Reassignments(reactor, self.rpc, self.engine, self.manager, self._client)
-        self._controller = self._make_controller(fs, properties)
+        self._controller = self._make_controller(fs, properties, capacity)
         self._source = self._make_source()
         self._placement = ControllerPlacement(reactor, self.rpc, self.engine, self.metadata)
         self.services = self._make_services(properties)
-        self.services.state.has_ended = self._has_ended
-        self.services.state.has_controller = lambda: self._client.controller() is not None
         serve_mutations(self.rpc, reactor, self.services.quotas, self.is_controller)
         self._recover(fs, properties, recovered)
         # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
@@ -232,7 +232,7 @@ class Broker:
         return life
 
     def _make_services(self, properties: Properties) -> BrokerServices:
-        return BrokerServices(
+        services = BrokerServices(
             properties,
             self.live,
             self._reactor,
@@ -246,6 +246,9 @@ class Broker:
             self.rpc,
             login_rules(self._settings, self._reactor, lambda: self.metadata.image),
         )
+        services.state.has_ended = self._has_ended
+        services.state.has_controller = lambda: self._client.controller() is not None
+        return services
 
     def _make_visibility(self) -> TopicVisibility:
         hears = self.engine.reachability.hears
@@ -253,7 +256,9 @@ class Broker:
             self._reactor, self.rpc, self.me, self.metadata, self.leader_notices, hears
         )
 
-    def _make_controller(self, fs: FileSystem, properties: Properties) -> Controller:
+    def _make_controller(
+        self, fs: FileSystem, properties: Properties, capacity: Capacity | None
+    ) -> Controller:
         settings = self._settings
         session_us = settings.integer("broker.session.timeout.ms") * 1000
         wanted = ControllerSettings(
@@ -263,6 +268,7 @@ class Broker:
             properties.abandoned,
             read_first_users(fs),
             self.live.layers,
+            capacity,
         )
         settings_now = partial(balancer_settings, self.live)
         Balancer(self._reactor, self.metadata, self._client, settings_now)

@@ -91,6 +91,7 @@ class ReplicaManager:
         self._reactor = reactor
         self._me = me
         self._files = FileCache(fs, file_limits)
+        self._segment_bytes_max = file_limits.segment_bytes
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings
         self._guard = DiskGuard(
@@ -502,7 +503,7 @@ class ReplicaManager:
         return topic_config(image.topic_config(topic), self._layers())
 
     def _log_config(self, config: TopicConfig) -> LogConfig:
-        return _log_config(config, self._settings.producer_expiration_ms)
+        return _log_config(config, self._settings.producer_expiration_ms, self._segment_bytes_max)
 
     def _open_log(
         self, group: int, creation: Creation, known: RecoveredGroup | None, config: TopicConfig
@@ -568,9 +569,11 @@ class ReplicaManager:
 
 
 @lru_cache(maxsize=LOG_CONFIGS_KEPT)
-def _log_config(config: TopicConfig, producer_expiration_ms: int) -> LogConfig:
+def _log_config(
+    config: TopicConfig, producer_expiration_ms: int, segment_bytes_max: int
+) -> LogConfig:
     return LogConfig(
-        segment_bytes=config.segment_bytes,
+        segment_bytes=min(config.segment_bytes, segment_bytes_max),
         segment_ms=_segment_ms(config),
         retention_ms=config.retention_ms if config.deletes else -1,
         retention_bytes=config.retention_bytes if config.deletes else -1,

@@ -153,6 +153,8 @@ class FileLimits:
     """Files that stay open for their next use."""
     pinned: int = sys.maxsize
     """Further files that stay open until they are synced."""
+    segment_bytes: int = sys.maxsize
+    """The size at which a segment is rolled, whatever its topic allows."""
 
 
 class _Pin:

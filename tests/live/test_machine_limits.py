@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from cli.exits import ExitCode
@@ -102,7 +102,9 @@ def test_a_broker_whose_descriptors_run_out_goes_on(tmp_path: Path) -> None:
         assert broker.stop() == 0
 
 
-@pytest.mark.parametrize(("kind", "value", "name"), [("nofile", 64, "ulimit -n")])
+@pytest.mark.parametrize(
+    ("kind", "value", "name"), [("nofile", 64, "ulimit -n"), ("fsize", 10 * MIB, "ulimit -f")]
+)
 def test_a_limit_too_low_to_run_is_refused(
     tmp_path: Path, kind: str, value: int, name: str
 ) -> None:
@@ -110,3 +112,38 @@ def test_a_limit_too_low_to_run_is_refused(
         assert broker.launch().wait(WAIT_S) == ExitCode.PRECONDITION
         (line,) = broker.log.splitlines()
     assert name in line
+
+
+def test_segments_stay_below_the_limit_of_a_file(tmp_path: Path) -> None:
+    small = f"wal.part.bytes={MIB}", f"socket.request.max.bytes={2 * MIB}"
+    queued = f"queued.max.request.bytes={16 * MIB}"
+    values = [bytes(900_000)] * 25
+    with LimitedBroker(tmp_path, {"fsize": 16 * MIB}, *small, queued) as broker:
+        broker.start()
+        create(broker, 1)
+        producer = producer_of(broker)
+        for value in values:
+            write(producer, 1, value)
+        check_read(broker, 1, values)
+
+
+@pytest.mark.soak
+def test_a_broker_with_little_memory_serves_more_than_fits_in_it(tmp_path: Path) -> None:
+    partitions, value = 600, bytes(900_000)
+    with LimitedBroker(tmp_path, {"as": 512 * MIB}) as broker:
+        broker.start()
+        with pytest.raises(KafkaException, match="ulimit -v of 512 MiB"):
+            create(broker, 10_000)
+        create(broker, partitions)
+        producers = [producer_of(broker) for _ in range(10)]
+        errors = []
+        for number in range(partitions):
+            producers[number % 10].produce(
+                TOPIC, value, partition=number, on_delivery=lambda e, _: errors.append(e)
+            )
+        assert [producer.flush(WAIT_S) for producer in producers] == [0] * 10, broker.log
+        assert errors == [None] * partitions
+        broker.kill()
+        broker.start()
+        check_read(broker, partitions, [value])
+        assert broker.stop() == 0

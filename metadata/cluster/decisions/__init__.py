@@ -46,6 +46,7 @@ from metadata.cluster.decisions.producer_ids import BLOCK_SIZE, ProducerIdBlock,
 from metadata.cluster.decisions.quotas import alter_quotas
 from metadata.cluster.decisions.sessions import Sessions
 from metadata.cluster.decisions.topics import (
+    Capacity,
     CreatedTopic,
     NewTopic,
     TopicDefaults,
@@ -78,6 +79,7 @@ __all__ = [
     "ProducerIdBlock",
     "Registered",
     "Sessions",
+    "Capacity",
     "TopicDefaults",
     "add_voter",
     "allot_producer_ids",

@@ -9,8 +9,10 @@ from typing import NamedTuple
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.placement import Replicas
 from metadata.cluster.decisions.topics import (
+    Capacity,
     assigned,
     check_amount,
+    check_capacity,
     explicit,
     placed,
     require_topic,
@@ -33,7 +35,11 @@ class NewPartitions(NamedTuple):
 
 
 def create_partitions(
-    image: MetadataImage, request: NewPartitions, *, validate_only: bool = False
+    image: MetadataImage,
+    request: NewPartitions,
+    *,
+    validate_only: bool = False,
+    capacity: Capacity | None = None,
 ) -> Decision[int]:
     """Add partitions, with as many replicas as partition 0 has; the new total.
 
@@ -60,6 +66,7 @@ def create_partitions(
             )
     else:
         layout = placed(image, added, factor)
+    check_capacity(image, layout, capacity)
     records = tuple(assigned(image, topic.topic_id, present, layout))
     return Decision(() if validate_only else records, request.total)
 

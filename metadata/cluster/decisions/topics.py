@@ -13,6 +13,7 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import COMPACTION, DEAD_LETTERS, require_level
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.cluster.image.draft import collision_name
+from metadata.cluster.internal_topics import INTERNAL_TOPICS
 from metadata.cluster.records import (
     ConfigResource,
     ConfigSet,
@@ -58,6 +59,13 @@ class TopicDefaults(NamedTuple):
     replication_factor: int
 
 
+class Capacity(NamedTuple):
+    """The replicas that a broker has memory for, and the limit that this follows from."""
+
+    replicas: int
+    limit: str
+
+
 class CreatedTopic(NamedTuple):
     """The answer to a creation (or to `validate_only`, with the id it would have had)."""
 
@@ -76,6 +84,7 @@ def create_topic(
     defaults: TopicDefaults,
     *,
     validate_only: bool = False,
+    capacity: Capacity | None = None,
 ) -> Decision[CreatedTopic]:
     """Create a topic with `topic_id`, 16 random bytes that the caller drew.
 
@@ -89,6 +98,8 @@ def create_topic(
     configs = _checked_configs(request.configs)
     require_readable(image, configs)
     layout = _layout(image, request, defaults)
+    if request.name not in INTERNAL_TOPICS:
+        check_capacity(image, layout, capacity)
     created = CreatedTopic(topic_id, request.name, len(layout), len(layout[0]), configs)
     if validate_only:
         return Decision((), created)
@@ -196,6 +207,24 @@ def replicas_on(image: MetadataImage, number: int, nodes: tuple[int, ...]) -> Re
         if node not in image.brokers:
             raise _misassigned(f"partition {number}: there is no broker with node id {node}")
     return tuple([image.brokers[node].replica for node in nodes])
+
+
+def check_capacity(image: MetadataImage, layout: list[Replicas], capacity: Capacity | None) -> None:
+    """POLICY_VIOLATION if the average broker would have more replicas than `capacity`."""
+    if capacity is None:
+        return
+    added, most = sum(map(len, layout)), capacity.replicas * len(image.brokers)
+    if len(image.groups) * REPLICATION_FACTOR_MAX + added <= most:
+        return
+    topics = [topic.partitions for topic in image.topics.values() if topic.partitions]
+    present = sum(len(partitions) * len(partitions[0].replicas) for partitions in topics)
+    if present + added > most:
+        raise MetadataError(
+            ErrorCode.POLICY_VIOLATION,
+            f"{added} more replicas of partitions, beside the present {present}, need too much "
+            f"memory: with {capacity.limit}, a broker can have {capacity.replicas}. Raise that "
+            "limit, add brokers, or delete unused topics",
+        )
 
 
 def check_amount(image: MetadataImage, partitions: int) -> None:

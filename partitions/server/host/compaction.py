@@ -10,6 +10,7 @@ from functools import partial
 
 import trio
 
+from partitions.server.host.threads import in_thread
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
 from partitions.storage.compaction.process import NO_FSYNC
@@ -51,7 +52,7 @@ class CompactionProcesses:
     async def _serve(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
         try:
             # a hundred thousand aborted transactions take half a second
-            message = await trio.to_thread.run_sync(encode_job, job)
+            message = await in_thread(partial(encode_job, job))
             process = self._idle.pop() if self._idle else await self._open()
             result = await _ask(process, message, _limit_s(job))
         except (OSError, ValueError) as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from functools import partial
 from http.client import HTTPException
 from typing import IO, TYPE_CHECKING, Any, Final, NoReturn
 from urllib.error import HTTPError
@@ -11,6 +12,8 @@ from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 import structlog
 import trio
+
+from partitions.server.host.threads import in_thread
 
 if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import Keys
@@ -65,7 +68,7 @@ async def _refresh(keys: Keys) -> NoReturn:
     retry_ms = keys.retry_ms
     while True:
         try:
-            text = await trio.to_thread.run_sync(fetch, keys.url, abandon_on_cancel=True)
+            text = await in_thread(partial(fetch, keys.url))
             count = keys.replace(text)
         except (OSError, HTTPException, ValueError) as error:
             reason = f"HTTP status {error.code}" if isinstance(error, HTTPError) else str(error)

@@ -10,6 +10,7 @@ import trio
 
 from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
 from partitions.security.sasl.logins import Done, Logins
+from partitions.server.host.threads import in_thread
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -27,9 +28,10 @@ async def run_checks(logins: Logins, reactor: Reactor) -> NoReturn:
         result: bytes | Accepted | LoginFailed | NotReady
         result = NotReady(f"the login could not be checked within {CHECK_S:g} s")
         with trio.move_on_after(CHECK_S):
-            result = await trio.to_thread.run_sync(
-                _result, check, abandon_on_cancel=True, limiter=threads
-            )
+            try:
+                result = await in_thread(partial(_result, check), threads)
+            except OSError as error:
+                result = NotReady(f"the login could not be checked: {error.strerror}")
         reactor.call_soon(partial(done, result))
 
     async with trio.open_nursery() as nursery:

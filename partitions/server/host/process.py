@@ -16,6 +16,7 @@ from typing import NoReturn
 import structlog
 import trio
 
+from metadata.cluster.decisions import Capacity
 from metadata.cluster.records import Listener as ListenerRecord
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
@@ -35,6 +36,7 @@ from partitions.server.host.descriptors import Descriptors, ReserveFileSystem
 from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.login_threads import run_checks
+from partitions.server.host.machine_limits import memory_limit, segment_bytes_max
 from partitions.server.host.shutdown import end, end_at_next
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import serve_store
@@ -76,7 +78,7 @@ def run_broker(settings: BrokerSettings) -> None:
             f"{root} was formatted for node.id {properties.node_id}, "
             f"the settings say {settings.integer('node.id')}"
         )
-    files = FileLimits()
+    files = FileLimits(segment_bytes=segment_bytes_max(settings))
     with (
         closing(Descriptors(settings, len(properties.voters), files)) as descriptors,
         DirectoryLock(root),
@@ -100,6 +102,7 @@ class _Process:
     ) -> None:
         self._descriptors = descriptors
         self._files = files
+        self._memory = memory_limit()
         self._settings = settings
         self._fs = fs
         self._properties = read_properties(fs)
@@ -118,8 +121,7 @@ class _Process:
         sync = not settings.switch("unsafe.no.fsync")
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
         broker = self._make_broker(self._addresses(sockets, peer_socket), reactor, mesh, compactor)
-        limits = SessionLimits(request_bytes_max=settings.integer("socket.request.max.bytes"))
-        room = RequestBudget(settings.integer("queued.max.request.bytes"))
+        limits, room = self._limit_memory(broker)
         descriptors = self._descriptors
         connections = Connections(reactor, _connection_limits(broker, descriptors))
         broker.on_reconfigured = lambda: connections.set_limits(
@@ -164,12 +166,26 @@ class _Process:
         self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
     ) -> Broker:
         about = self._settings, self._properties, addresses
-        broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, self._files)
+        limits = self._files, Capacity(self._memory.replicas, self._memory.name)
+        broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, *limits)
         mesh.events, broker.refuses = broker, mesh.refuses
         LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
         broker.on_peers_changed = lambda: mesh.set_peers(_peer_addresses(broker))
         broker.on_peers_changed()
         return broker
+
+    def _limit_memory(self, broker: Broker) -> tuple[SessionLimits, RequestBudget]:
+        """The settings for requests and responses, as far as there is memory for them."""
+        most, name = self._memory.budget_bytes, self._memory.name
+        for budget in (broker.services.response_budget, broker.services.poll_budget):
+            budget.limit = min(budget.limit, most)
+        limits = SessionLimits(self._settings.integer("socket.request.max.bytes"))
+        if most < limits.request_bytes_max:
+            limits = SessionLimits(most, request_bytes_setting=f"what {name} allows")
+        queued = self._settings.integer("queued.max.request.bytes")
+        if most < queued:
+            log.info("requests and responses get less memory", limit=name, bytes_each=most)
+        return limits, RequestBudget(min(queued, most))
 
     def _make_mesh(
         self, peer_socket: socket.socket, reactor: TrioReactor, lines: Complaints

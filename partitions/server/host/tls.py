@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import socket
 import ssl
+from contextlib import suppress
 from typing import Final, NoReturn
 
 import trio
@@ -16,6 +17,7 @@ from metadata.settings.consistency import ADMIN, ETCD, TLS_PROTOCOLS
 from metadata.settings.security import client_auth
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.security.certificates import PrincipalRules
+from partitions.server.host.threads import in_thread
 from partitions.server.host.tls_context import TlsContext
 from raftlog.errors import PeerFault
 from raftlog.host.tls_session import NotTls
@@ -60,7 +62,8 @@ class BrokerTls:
         while contexts:
             await trio.sleep(READ_AGAIN_S)
             for context in contexts:
-                await trio.to_thread.run_sync(context.refresh, abandon_on_cancel=True)
+                with suppress(OSError):  # no thread or descriptor now: the next time
+                    await in_thread(context.refresh)
         await trio.sleep_forever()
 
 

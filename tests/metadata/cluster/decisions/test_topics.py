@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from metadata.cluster import records as r
 from metadata.cluster.codec import ENTRY_BYTES_MAX, encode_entry
 from metadata.cluster.decisions import (
+    Capacity,
     ConfigChange,
     ConfigOperation,
     NewPartitions,
@@ -40,6 +41,18 @@ def refused(code: ErrorCode, match: str = "") -> Any:
 def create(image: MetadataImage, name: str, number: int = 1, **fields: Any) -> MetadataImage:
     decision = create_topic(image, NewTopic(name, **fields), uuid(number), DEFAULTS)
     return after(image, decision.records)
+
+
+def test_no_more_replicas_are_created_than_the_brokers_have_memory_for() -> None:
+    capacity = Capacity(4, "a small limit")
+    image = create(cluster([None] * 3), "t")  # 6 of 12
+    create_topic(image, NewTopic("fits"), uuid(2), DEFAULTS, capacity=capacity)
+    create_topic(image, NewTopic("__consumer_offsets", 50), uuid(2), DEFAULTS, capacity=capacity)
+    create_partitions(image, NewPartitions("t", 6), capacity=capacity)
+    with refused(ErrorCode.POLICY_VIOLATION, "with a small limit, a broker can have 4"):
+        create_topic(image, NewTopic("more", 4), uuid(2), DEFAULTS, capacity=capacity)
+    with refused(ErrorCode.POLICY_VIOLATION, "with a small limit"):
+        create_partitions(image, NewPartitions("t", 7), validate_only=True, capacity=capacity)
 
 
 def test_defaults_are_used() -> None:

@@ -1,0 +1,101 @@
+"""The limits of this process for memory and for the size of a file, and what follows from them."""
+
+from __future__ import annotations
+
+import resource
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from metadata.settings import BrokerSettings
+from raftlog.errors import Misconfigured
+
+MIB = 1024 * 1024
+MEMORY_MIN = 64 * MIB
+THREADS_ADDRESS_BYTES = 256 * MIB
+"""Address space that the stacks and heaps of threads take without using it."""
+BUDGET_PARTS = 16
+"""Each budget of requests or responses gets at most this part of the memory: their bytes are
+copied, and may be overdrawn."""
+REPLICA_BYTES = 64 * 1024
+"""Memory to allow for a replica. An idle one takes a third of that."""
+
+
+class MemoryLimit(NamedTuple):
+    """The memory that the broker may use."""
+
+    size: int = sys.maxsize
+    name: str = ""
+
+    @property
+    def budget_bytes(self) -> int:
+        """The most for one budget, and for one request."""
+        return self.size // BUDGET_PARTS
+
+    @property
+    def replicas(self) -> int:
+        """The most replicas of partitions."""
+        return self.size // REPLICA_BYTES
+
+
+def memory_limit(root: Path = Path("/")) -> MemoryLimit:
+    """The lowest limit of this process. Raises Misconfigured if it is too low to run."""
+    limit = min([MemoryLimit(), *_of_cgroups(root), *_of_address_space(root)])
+    if limit.size < MEMORY_MIN:
+        raise Misconfigured(
+            f"{limit.name} is too low for a broker: raise it by at least "
+            f"{-((limit.size - MEMORY_MIN) // MIB)} MiB"
+        )
+    return limit
+
+
+def _of_cgroups(root: Path) -> Iterator[MemoryLimit]:
+    """Those of the process's cgroup and of its ancestors, in version 1 or 2."""
+    try:
+        lines = (root / "proc/self/cgroup").read_text("utf-8").splitlines()
+    except OSError:
+        return
+    for line in lines:
+        _, controllers, path = line.split(":", 2)
+        if controllers not in ("", "memory"):
+            continue
+        name = "memory.limit_in_bytes" if controllers else "memory.max"
+        own = Path(path.lstrip("/"))
+        for group in (own, *own.parents):
+            with suppress(OSError, ValueError):  # not mounted here, or "max"
+                size = int((root / "sys/fs/cgroup" / controllers / group / name).read_text("ascii"))
+                yield MemoryLimit(size, f"the cgroup's {name} of {size // MIB} MiB")
+
+
+def _of_address_space(root: Path) -> Iterator[MemoryLimit]:
+    for kind, name, column, unused in (
+        (resource.RLIMIT_AS, "ulimit -v", 0, THREADS_ADDRESS_BYTES),
+        (resource.RLIMIT_DATA, "ulimit -d", 5, 0),
+    ):
+        size, _ = resource.getrlimit(kind)
+        if size != resource.RLIM_INFINITY:
+            used = 0
+            with suppress(OSError):
+                pages = (root / "proc/self/statm").read_text("ascii").split()[column]
+                used = int(pages) * resource.getpagesize()
+            yield MemoryLimit(size - used - unused, f"{name} of {size // MIB} MiB")
+
+
+def segment_bytes_max(settings: BrokerSettings) -> int:
+    """The largest segment that `ulimit -f` allows, with room for one more batch. Raises
+    Misconfigured if the write-ahead log may not fit."""
+    size, _ = resource.getrlimit(resource.RLIMIT_FSIZE)
+    if size == resource.RLIM_INFINITY:
+        return sys.maxsize
+    needed = max(
+        2 * settings.integer("wal.part.bytes"), settings.integer("queued.max.request.bytes")
+    )
+    if size < needed:
+        raise Misconfigured(
+            f"this process may write files of {size} bytes (ulimit -f), and needs {needed}, for "
+            "twice wal.part.bytes and for queued.max.request.bytes: raise the limit (LimitFSIZE "
+            "with systemd), or lower these settings"
+        )
+    return size // 2
