@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from metadata.cluster.decisions.topics import name_fault
 from partitions import wire
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
@@ -71,6 +72,8 @@ class _Listing:
 
     def _replica(self, name: str, number: int) -> Replica:
         services = self._services
+        if fault := name_fault(name):
+            raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"a topic's name {fault}")
         require(services, self._context, Operation.READ, topic_resource(name))
         topic = services.image().topic(name)
         if topic is None or not 0 <= number < len(topic.partitions):

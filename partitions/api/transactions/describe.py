@@ -14,6 +14,8 @@ from partitions.coordinators.transactions.transaction import Status, Transaction
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
 
+UNUSED_STATES = ("Dead", "PrepareEpochFence")
+"""Kafka's states that no transactional id has here."""
 _D = wire.messages(wire.ApiKey.DESCRIBE_TRANSACTIONS)
 _L = wire.messages(wire.ApiKey.LIST_TRANSACTIONS)
 
@@ -56,9 +58,9 @@ def _failed(name: str, error: KafkaError) -> Any:
         transactional_id=name,
         transaction_state="",
         transaction_timeout=0,
-        transaction_start_time=-1,
-        producer_id=-1,
-        producer_epoch=-1,
+        transaction_start_time=0,
+        producer_id=0,
+        producer_epoch=0,
         topics=[],
     )
 
@@ -85,7 +87,9 @@ def list_transactions(services: Services, context: RequestContext, request: Any)
     ]
     return _L.ListTransactionsResponse(
         error_code=0,
-        unknown_state_filters=[label for label in request.state_filters if label not in by_label],
+        unknown_state_filters=[
+            label for label in request.state_filters if label not in (*by_label, *UNUSED_STATES)
+        ],
         transaction_states=found,
     )
 
@@ -102,10 +106,8 @@ def _matching(services: Services, request: Any) -> Iterator[tuple[str, Transacti
         for name, known in coordinator.all():
             if producers and known.producer_id not in producers:
                 continue
-            if open_ms >= 0 and (
-                known.status is not Status.ONGOING or now_ms - known.started_ms <= open_ms
-            ):
-                continue
+            if open_ms >= 0 and now_ms - known.started_ms <= open_ms:
+                continue  # as in Kafka, ids without an open transaction may be old enough too
             yield name, known
 
 

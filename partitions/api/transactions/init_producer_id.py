@@ -58,14 +58,18 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     id too: that is as safe as a higher epoch.
     """
     allocation = _Allocation(context.api_version)
-    if request.transactional_id is None:
+    name, timeout_ms = request.transactional_id, request.transaction_timeout
+    if name is not None:
+        require(services, context, Operation.WRITE, transaction_resource(name))
+    elif not services.authorizer.authorize_any(context, Operation.WRITE, ResourceKind.TOPIC):
         # Who may write to any topic may do so idempotently, the default of most clients (KIP-679).
-        if not services.authorizer.authorize_any(context, Operation.WRITE, ResourceKind.TOPIC):
-            require(services, context, Operation.IDEMPOTENT_WRITE, CLUSTER)
+        require(services, context, Operation.IDEMPOTENT_WRITE, CLUSTER)
+    expected = Producer(request.producer_id, request.producer_epoch)
+    if (expected.id < 0) != (expected.epoch < 0):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "producer_id and producer_epoch do not match")
+    if name is None:
         services.controller.allocate_producer_id(allocation.allocated)
         return allocation
-    name, timeout_ms = request.transactional_id, request.transaction_timeout
-    require(services, context, Operation.WRITE, transaction_resource(name))
     if not name:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "transactional_id is empty")
     if not 0 < timeout_ms <= services.settings.transaction_timeout_ms_max:
@@ -74,9 +78,6 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
             f"transaction.timeout.ms is {timeout_ms}; the broker's transaction.max.timeout.ms is "
             f"{services.settings.transaction_timeout_ms_max}",
         )
-    expected = Producer(request.producer_id, request.producer_epoch)
-    if (expected.id < 0) != (expected.epoch < 0):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "producer_id and producer_epoch do not match")
     coordinator = services.transactions.find(name)
     coordinator.init_producer(name, timeout_ms, expected, allocation.answered)
     return allocation

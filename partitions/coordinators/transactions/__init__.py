@@ -16,6 +16,7 @@ status and partitions.
   (`admission`): are they part of an open transaction? So records that were delayed cannot open a
   transaction that nobody ends. Producers that follow KIP-890 register their partitions this way.
 - A transaction that is open for too long is aborted with a new epoch, which excludes its producer.
+  The producer may ask for that epoch and go on, unless another instance has started.
 
 Start reading at `transaction`, which has the rules, then `coordinator`.
 """

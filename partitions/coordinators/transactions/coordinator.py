@@ -292,7 +292,7 @@ class TransactionCoordinator(PartitionCoordinator):
             else:
                 done(error, NO_PRODUCER)
 
-        aborted = transaction.fence(known, self._reactor.wall_ms(), expected.epoch)
+        aborted = transaction.fence(known, self._reactor.wall_ms())
         self._write(name, aborted, aborting)
 
     def _with_fresh_id(

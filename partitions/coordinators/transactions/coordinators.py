@@ -16,6 +16,7 @@ from partitions.coordinators.transactions.coordinator import (
 )
 from partitions.coordinators.transactions.markers import MarkerSender
 from partitions.coordinators.transactions.transaction import Status
+from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.replicas.interface import Replica
 from raftlog.seams import Reactor
@@ -52,6 +53,12 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
         self._allocate = allocate
         self._unheard = unheard
         self._timed_out = 0
+
+    def find(self, name: str) -> TransactionCoordinator:
+        """Also raises KafkaError INVALID_REQUEST for the empty id."""
+        if not name:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "transactional_id is empty")
+        return super().find(name)
 
     def _make(self, replica: Replica) -> TransactionCoordinator:
         return TransactionCoordinator(

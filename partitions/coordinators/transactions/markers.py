@@ -254,7 +254,10 @@ class MarkerWriter:
                 self._groups.at(number).end_transaction(end, done)
                 return
             found = self._image().topic(topic)
-            replica = None if found is None else self._replica(found.topic_id, number)
+            if found is None or not 0 <= number < len(found.partitions):
+                done(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+                return
+            replica = self._replica(found.topic_id, number)
             if replica is None:
                 done(ErrorCode.NOT_LEADER_OR_FOLLOWER)
                 return

@@ -62,6 +62,11 @@ class Transaction(NamedTuple):
         return self.status in (Status.PREPARE_COMMIT, Status.PREPARE_ABORT)
 
     @property
+    def is_complete(self) -> bool:
+        """Has its last transaction ended in all partitions?"""
+        return self.status in (Status.COMPLETE_COMMIT, Status.COMPLETE_ABORT)
+
+    @property
     def commits(self) -> bool:
         """Is or was its last transaction committed?"""
         return self.status in (Status.PREPARE_COMMIT, Status.COMPLETE_COMMIT)
@@ -82,11 +87,20 @@ def begin_producer(
     """
     if known is None:
         return Transaction(fresh_id, 0, timeout_ms, updated_ms=now_ms)
-    if expected.id != NONE:
-        if expected.epoch == known.last_epoch and _may_repeat(known, expected):
-            return known
-        if expected != (known.producer_id, known.epoch) and not _was_aborted_for(known, expected):
+    if expected.id != NONE and expected != (known.producer_id, known.epoch):
+        if not _had_last_epoch(known, expected):
             raise _fenced(known, expected)
+        if known.status is Status.EMPTY and known.timeout_ms == timeout_ms:
+            return known
+        if known.epoch <= LAST_EPOCH:
+            return Transaction(
+                known.producer_id,
+                known.epoch,
+                timeout_ms,
+                updated_ms=now_ms,
+                previous_producer_id=known.previous_producer_id,
+                last_epoch=expected.epoch,
+            )
     if needs_producer_id(known):
         return Transaction(
             fresh_id,
@@ -106,17 +120,22 @@ def begin_producer(
     )
 
 
-def _may_repeat(known: Transaction, expected: Producer) -> bool:
-    """Was the answer to the same request lost?"""
-    if known.status is not Status.EMPTY or expected.epoch == NONE:
+def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
+    """Was the present epoch begun for this producer, who has not learned it? Either the response
+    was lost, or its transaction timed out. No other instance has started since."""
+    if _ended_with_new_epoch(known, producer):
+        return True
+    is_own = producer.id in (known.producer_id, known.previous_producer_id)
+    return is_own and producer.epoch == known.last_epoch != NONE
+
+
+def _ended_with_new_epoch(known: Transaction, producer: Producer) -> bool:
+    """Is this the producer of the last transaction, whose end began the present epoch?"""
+    if not known.is_complete or known.version < BUMPS_EPOCH:
         return False
-    return expected.id in (known.producer_id, known.previous_producer_id)
-
-
-def _was_aborted_for(known: Transaction, expected: Producer) -> bool:
-    """Has the same request aborted the transaction, before the client was told to repeat it?"""
-    aborted = known.status is Status.COMPLETE_ABORT and known.last_epoch == known.epoch - 1
-    return aborted and expected == (known.producer_id, known.last_epoch)
+    if producer.epoch == LAST_EPOCH and known.epoch == 0:
+        return producer.id == known.previous_producer_id
+    return producer == (known.producer_id, known.epoch - 1)
 
 
 def check_producer(known: Transaction | None, producer: Producer) -> Transaction:
@@ -150,11 +169,7 @@ def add_partitions(
     known = check_producer(known, producer)
     if known.status is not Status.ONGOING:
         return known._replace(
-            status=Status.ONGOING,
-            partitions=partitions,
-            started_ms=now_ms,
-            updated_ms=now_ms,
-            last_epoch=NONE,
+            status=Status.ONGOING, partitions=partitions, started_ms=now_ms, updated_ms=now_ms
         )
     if partitions <= known.partitions:
         return known
@@ -182,7 +197,10 @@ def end(
     now_ms: int,
 ) -> Transaction:
     """EndTxn. The same object if the transaction ended before: the client repeats its request."""
-    if known is not None and _is_repeated(known, producer, commits, version):
+    if known is not None and _is_repeated(known, producer, version):
+        if known.commits is not commits:
+            text = f"the transaction has ended: the state is {known.status.label}"
+            raise KafkaError(ErrorCode.INVALID_TXN_STATE, text)
         return known
     known = check_producer(known, producer)
     if known.status is Status.ONGOING:
@@ -196,40 +214,35 @@ def end(
             f"there is no transaction to end: the state is {known.status.label}",
         )
     # Such a client may have begun a transaction that has no partitions yet.
-    empty = known._replace(status=Status.PREPARE_ABORT, version=version)
+    empty = known._replace(status=Status.PREPARE_ABORT, version=version, started_ms=now_ms)
     return finish(_with_next_epoch(empty, version, fresh_id), now_ms)
 
 
-def _is_repeated(known: Transaction, producer: Producer, commits: bool, version: int) -> bool:
-    if known.status not in (Status.COMPLETE_COMMIT, Status.COMPLETE_ABORT):
-        return False
-    if known.epoch > LAST_EPOCH:
-        return False  # the client must not go on with this epoch
-    if known.commits is not commits or known.version != version:
-        return False
+def _is_repeated(known: Transaction, producer: Producer, version: int) -> bool:
+    """Is the request about the transaction that ended last?"""
+    if not known.is_complete or known.epoch > LAST_EPOCH:
+        return False  # in the second case, the client must not go on with this epoch
     if version < BUMPS_EPOCH:
         return producer == (known.producer_id, known.epoch)
-    if producer.epoch == LAST_EPOCH and known.epoch == 0:
-        return producer.id == known.previous_producer_id
-    return producer == (known.producer_id, known.epoch - 1)
+    return _ended_with_new_epoch(known, producer)
 
 
 def _with_next_epoch(known: Transaction, version: int, fresh_id: int) -> Transaction:
     if version < BUMPS_EPOCH:
         return known
     next_id = fresh_id if needs_producer_id(known) else NONE
-    return known._replace(epoch=known.epoch + 1, next_producer_id=next_id)
+    return known._replace(epoch=known.epoch + 1, next_producer_id=next_id, last_epoch=NONE)
 
 
-def fence(known: Transaction, now_ms: int, last_epoch: int = NONE) -> Transaction:
-    """Abort the open transaction with a new epoch, which excludes its producer. `last_epoch`: its
-    epoch, if it asked for that itself."""
+def fence(known: Transaction, now_ms: int) -> Transaction:
+    """Abort the open transaction with a new epoch, which excludes its producer until that asks for
+    the epoch with InitProducerId."""
     return known._replace(
         epoch=known.epoch + 1,
         status=Status.PREPARE_ABORT,
         version=BUMPS_EPOCH,
         updated_ms=now_ms,
-        last_epoch=last_epoch,
+        last_epoch=NONE,
     )
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome
@@ -46,4 +48,10 @@ def test_a_client_whose_transaction_ends_slowly_is_not_excluded_by_its_own_reque
             written(AppendOutcome(ErrorCode.NONE, 0, -1, 0))
         go_on(services)
     assert codes == [ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.NONE]
-    assert epochs == [-1, EPOCH + 2]
+    assert epochs == [-1, EPOCH + 1]
+
+
+@pytest.mark.parametrize("name", [None, NAME])
+def test_an_old_id_without_its_epoch_is_refused_first(name: str | None) -> None:
+    body = M.InitProducerIdRequest(transactional_id=name, transaction_timeout=0, producer_id=5)
+    assert Client(FakeServices()).ask(22, 4, body).error_code == ErrorCode.INVALID_REQUEST

@@ -89,8 +89,8 @@ async def too_late(cluster: SimCluster, producer: TransactionalProducer) -> None
     await write(producer, b"slow")
     await cluster.sleep(2_000 * TIMEOUT_MS)
     assert await committed(cluster) == []
-    fenced = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.PRODUCER_FENCED)
-    assert await refusal(producer.end(commits=True)) in fenced
+    refusals = (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_TXN_STATE)  # by transaction version
+    assert await refusal(producer.end(commits=True)) in refusals
     successor = cluster.transactional_producer("x", 1, TIMEOUT_MS)
     await successor.start()
     await write(successor, b"again")

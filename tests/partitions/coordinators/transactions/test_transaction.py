@@ -69,15 +69,19 @@ def test_a_repeated_request_for_the_next_epoch_gets_the_same() -> None:
     assert refused(lambda: begin_producer(other, 60_000, ME, -1, 12)) is ErrorCode.PRODUCER_FENCED
 
 
-def test_a_client_that_aborted_its_transaction_with_a_new_epoch_may_repeat_that() -> None:
-    """The markers may take long; meanwhile it is told to repeat its request."""
-    aborted = finish(fence(ONGOING, 20, ME.epoch), 30)
-    bumped = begin_producer(aborted, 60_000, ME, -1, 40)
-    assert (bumped.epoch, begin_producer(bumped, 60_000, ME, -1, 41)) == (5, bumped)
-    timed_out = finish(fence(ONGOING, 20), 30)
-    begun = add_partitions(bumped, Producer(7, 5), PLACES, 50)
-    for other in (timed_out, begun, ended(begun, commits=False), ended(begun, False, BUMPS_EPOCH)):
-        late = partial(begin_producer, other, 60_000, ME, -1, 60)
+@pytest.mark.parametrize(
+    "known",
+    [finish(fence(ONGOING, 20), 30), ended(ONGOING, True, BUMPS_EPOCH)],
+    ids=["timed out, or aborted by its request", "the response to EndTxn was lost"],
+)
+def test_a_producer_gets_the_epoch_that_the_end_of_its_transaction_began(known) -> None:
+    again = begin_producer(known, 5_000, ME, -1, 40)
+    assert (again.epoch, again.status, again.timeout_ms) == (4, Status.EMPTY, 5_000)
+    assert begin_producer(again, 5_000, ME, -1, 41) is again
+    successor = begin_producer(known, 5_000, NOBODY, -1, 40)
+    later = ended(add_partitions(again, Producer(7, 4), PLACES, 50), False, BUMPS_EPOCH)
+    for other in (successor, later):
+        late = partial(begin_producer, other, 5_000, ME, -1, 60)
         assert refused(late) is ErrorCode.PRODUCER_FENCED
 
 
@@ -116,6 +120,7 @@ def test_with_kip_890_every_transaction_has_its_own_epoch() -> None:
     assert refused(late) is ErrorCode.PRODUCER_FENCED, "a delayed request of the transaction before"
     aborted = end(done, Producer(7, 4), False, BUMPS_EPOCH, -1, 41)
     assert (aborted.status, aborted.epoch) == (Status.COMPLETE_ABORT, 5), "nothing was written yet"
+    assert aborted.started_ms == 41
     nothing = partial(end, done, Producer(7, 4), True, BUMPS_EPOCH, -1, 41)
     assert refused(nothing) is ErrorCode.INVALID_TXN_STATE
 
@@ -132,8 +137,8 @@ def test_with_kip_890_the_last_epoch_leads_to_a_new_id() -> None:
 def test_a_transaction_that_timed_out_cannot_be_committed() -> None:
     done = finish(fence(ONGOING, 20), 30)
     assert (done.status, done.epoch) == (Status.COMPLETE_ABORT, 4)
-    for version in (0, BUMPS_EPOCH):
-        assert refused(partial(end, done, ME, True, version, -1, 40)) is ErrorCode.PRODUCER_FENCED
+    assert refused(partial(end, done, ME, True, 0, -1, 40)) is ErrorCode.PRODUCER_FENCED
+    assert refused(partial(end, done, ME, True, BUMPS_EPOCH, -1, 40)) is ErrorCode.INVALID_TXN_STATE
 
 
 @pytest.mark.parametrize("version", [0, BUMPS_EPOCH])
@@ -146,7 +151,8 @@ def test_nobody_goes_on_with_the_epoch_that_excluded_the_last_one(version: int) 
         assert refused(repeated) is ErrorCode.PRODUCER_FENCED
         begins = partial(add_partitions, done, producer, PLACES, 40)
         assert refused(begins) is ErrorCode.PRODUCER_FENCED
-    assert begin_producer(done, 60_000, NOBODY, 99, 40)[:2] == (99, 0)
+    for expected in (NOBODY, Producer(7, LAST_EPOCH)):
+        assert begin_producer(done, 60_000, expected, 99, 40)[:2] == (99, 0)
 
 
 TRANSACTIONS = st.builds(
