@@ -1,7 +1,9 @@
 """A Fetch request, resolved once into targets that can be read repeatedly.
 
-Each request of a connection starts reading at another target, so that a large partition cannot use
-up the response's byte limit every time. Records are not copied.
+Partitions are read in the order of the request, which clients vary so that a large partition cannot
+use up the response's byte limit every time (KIP-74). Where they cannot, each request of a
+connection starts at another target: within a session, and under the broker's own limits. Records
+are not copied.
 
 A consumer with a rack may be redirected to the replica there, since followers serve reads
 (KIP-392). They learn the high watermark a little later than the leader. A follower whose high
@@ -49,6 +51,12 @@ _NO_BYTES = b""
 _M = wire.messages(wire.ApiKey.FETCH)
 _Part, _Topic, _FetchResponse = _M.PartitionData, _M.FetchableTopicResponse, _M.FetchResponse
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+_NOT_READ = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+)
+"""With these errors Kafka sends an empty list of aborted transactions, with others none."""
 
 
 def readable_end(replica: Replica, isolation: int) -> int:
@@ -77,7 +85,7 @@ class Target:
         self.index: int = part.partition
         self.offset: int = part.fetch_offset
         self.max_bytes: int = part.partition_max_bytes
-        self.epoch: int = part.current_leader_epoch
+        self.epoch: int = max(NO_EPOCH, part.current_leader_epoch)
         self.last_epoch: int = part.last_fetched_epoch
         self.topic: Topic | None = None
         self.replica: Replica | None = None
@@ -94,7 +102,7 @@ class Target:
         return (
             replica is not None
             and sent is not None
-            and self.offset >= readable_end(replica, isolation)
+            and readable_end(replica, isolation) <= self.offset <= replica.end_offset
             and replica.high_watermark == sent[0]
             and replica.last_stable_offset == sent[1]
             and replica.log_start_offset == sent[2]
@@ -119,10 +127,10 @@ class FetchPlan:
     __slots__ = (
         "_context",
         "_rack",
+        "_rotates",
         "_services",
         "_session",
         "_shape",
-        "_start",
         "isolation",
         "max_bytes",
         "targets",
@@ -137,7 +145,7 @@ class FetchPlan:
     ) -> None:
         self._services = services
         self._context = context
-        self._start = context.sequence
+        self._rotates = request.session_epoch > 0
         self._rack = request.rack_id if len(request.rack_id) <= RACK_CHARACTERS_MAX else ""
         self.isolation = request.isolation_level
         self.max_bytes = max(0, min(request.max_bytes, services.settings.fetch_max_bytes))
@@ -267,9 +275,10 @@ class FetchPlan:
         if allowed is not None:
             available = min(available, allowed)
         room = min(self.max_bytes, available)
+        start = self._context.sequence if self._rotates or room < self.max_bytes else 0
         total, failed = 0, False
         for step in range(count):
-            at = (self._start + step) % count
+            at = (start + step) % count
             answer = answers[at] = self._read_target(
                 targets[at], room - total, not total and available > 0
             )
@@ -340,7 +349,7 @@ class FetchPlan:
         if self.isolation != READ_COMMITTED:
             return None
         if not len(records):
-            return ()
+            return () if target.offset >= replica.last_stable_offset else None
         return [
             _M.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
             for each in replica.aborted_transactions(target.offset, records)
@@ -348,35 +357,33 @@ class FetchPlan:
 
     def _diverged(self, target: Target, replica: Replica) -> Any | None:
         """KIP-595: the answer if the consumer's last batch is from a diverging epoch."""
+        if replica.is_leader and target.last_epoch > replica.leader_epoch:
+            text = f"last_fetched_epoch {target.last_epoch} has not begun"
+            raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, text)
         end = replica.end_of_epoch(target.last_epoch)
         if end is None or (end.epoch == target.last_epoch and end.end_offset >= target.offset):
             return None
-        answer = self._empty(target, ErrorCode.NONE)
+        answer = self._found(target, replica, _NO_BYTES)
+        answer.aborted_transactions = None
         answer.diverging_epoch = _M.EpochEndOffset(epoch=end.epoch, end_offset=end.end_offset)
         return answer
 
-    def _empty(self, target: Target, code: ErrorCode) -> Any:
-        return _Part(
+    def _failed(self, target: Target, error: KafkaError) -> Any:
+        answer = _Part(
             partition_index=target.index,
-            error_code=code.value,
+            error_code=error.code.value,
             high_watermark=NO_OFFSET,
             last_stable_offset=NO_OFFSET,
             log_start_offset=NO_OFFSET,
-            aborted_transactions=() if self.isolation == READ_COMMITTED else None,
+            aborted_transactions=() if error.code in _NOT_READ else None,
             records=_NO_BYTES,
         )
-
-    def _failed(self, target: Target, error: KafkaError) -> Any:
-        answer = self._empty(target, error.code)
         if error.code in _HINTED and self._context.api_version >= LEADER_HINT_VERSION:
             leader = current_leader(self._services, target.topic, target.index)
             if leader is not None:
                 answer.current_leader = _M.LeaderIdAndEpoch(
                     leader_id=leader.node, leader_epoch=leader.term
                 )
-        elif error.code is ErrorCode.OFFSET_OUT_OF_RANGE and target.replica is not None:
-            answer.high_watermark = target.replica.high_watermark
-            answer.log_start_offset = target.replica.log_start_offset
         return answer
 
     def body(self, answers: list[Any]) -> Body:

@@ -2,7 +2,8 @@
 
 A session has the partitions of a client, and what the last responses said about them. A request
 names the partitions to add, to change or to remove, and a response omits those without news. After
-an error, the client sends a full request, which begins a new session.
+an error, the client sends a full request, which begins a new session. A session ends with its last
+partition.
 """
 
 from __future__ import annotations
@@ -93,6 +94,9 @@ class FetchSessions:
             ):
                 self._end(session.id)
                 raise _unknown(session.id)
+            if not session.size and request.session_epoch != FIRST_EPOCH:
+                self._end(session.id)
+                return None
         return session
 
     def _end(self, number: int) -> None:

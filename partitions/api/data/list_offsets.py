@@ -174,8 +174,9 @@ def _offset_at(
     if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
         return nothing  # there is no tiered storage
     if timestamp == MAX_TIMESTAMP:
-        return replica.max_timestamp() or nothing
-    found = replica.offset_for_timestamp(timestamp)
+        found = replica.max_timestamp()
+    else:
+        found = replica.offset_for_timestamp(timestamp)
     return found if found is not None and found.offset < end else nothing
 
 

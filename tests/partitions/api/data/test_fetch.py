@@ -223,18 +223,20 @@ def test_the_brokers_limit_holds(services: FakeServices, replica: FakeReplica) -
     assert sizes(Client(services).ask(1, 12, fetch(("t", 0, 0)))) == [2 * size]
 
 
-def test_the_start_rotates(services: FakeServices) -> None:
-    """With room for one partition's data only, each gets its turn."""
-    replicas = services.add_topic("t", 3)
-    for replica in replicas:
+@pytest.mark.parametrize(
+    ("max_bytes", "memory", "served"), [(10, 100_000, [2, 2, 2]), (100_000, 10, [0, 1, 2])]
+)
+def test_the_start_rotates_only_under_a_limit_that_the_client_does_not_know(
+    services: FakeServices, max_bytes: int, memory: int, served: list[int]
+) -> None:
+    for replica in services.add_topic("t", 3):
         replica.store(1, value=bytes(1000))
-    client = Client(services)
-    parts = [("t", n, 0) for n in range(3)]
-    served = []
+    services.response_budget = ByteBudget(memory)
+    client, order, found = Client(services), (2, 0, 1), []
     for _ in range(3):
-        found = sizes(client.ask(1, 12, fetch(*parts, max_bytes=10)))
-        served += [n for n, size in enumerate(found) if size]
-    assert sorted(served) == [0, 1, 2]
+        body = client.ask(1, 12, fetch(*[("t", n, 0) for n in order], max_bytes=max_bytes))
+        found += [n for n, size in zip(order, sizes(body), strict=True) if size]
+    assert sorted(found) == served
 
 
 def test_without_response_memory_it_waits(services: FakeServices, replica: FakeReplica) -> None:
@@ -275,12 +277,18 @@ def test_out_of_range(services: FakeServices, replica: FakeReplica, offset: int)
     replica.log_start_offset = 3
     part = only(Client(services).ask(1, 12, fetch(("t", 0, offset))))
     assert part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-    assert (part.high_watermark, part.log_start_offset) == (5, 3)
+    assert (part.high_watermark, part.log_start_offset, part.aborted_transactions) == (-1, -1, None)
 
 
 @pytest.mark.parametrize(
     "epoch, code",
-    [(-1, 0), (5, 0), (4, ErrorCode.FENCED_LEADER_EPOCH), (6, ErrorCode.UNKNOWN_LEADER_EPOCH)],
+    [
+        (-1, 0),
+        (-2, 0),
+        (5, 0),
+        (4, ErrorCode.FENCED_LEADER_EPOCH),
+        (6, ErrorCode.UNKNOWN_LEADER_EPOCH),
+    ],
 )
 def test_leader_epochs(services: FakeServices, replica: FakeReplica, epoch: int, code: int) -> None:
     replica.store(1)
@@ -292,10 +300,21 @@ def test_divergence_is_told(services: FakeServices, replica: FakeReplica) -> Non
     replica.epoch_ends = {4: EpochEnd(3, 2)}
     part = only(Client(services).ask(1, 12, fetch(("t", 0, 7), last_epoch=4, max_wait=0)))
     assert (part.diverging_epoch.epoch, part.diverging_epoch.end_offset) == (3, 2)
-    assert len(part.records) == 0
+    assert (len(part.records), part.high_watermark) == (0, 9)
     replica.epoch_ends = {4: EpochEnd(4, 8)}
     part = only(Client(services).ask(1, 12, fetch(("t", 0, 7), last_epoch=4, max_wait=0)))
     assert part.diverging_epoch is None
+    part = only(Client(services).ask(1, 12, fetch(("t", 0, 7), last_epoch=6, max_wait=0)))
+    assert part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+
+
+def test_the_list_of_aborted_transactions_without_records(services: FakeServices) -> None:
+    for replica in services.add_topic("t", 3):
+        replica.store(1)
+    parts = [("t", 0, 0), ("t", 1, 0), ("t", 2, 1), ("t", 3, 0)]
+    body = Client(services).ask(1, 12, fetch(*parts, max_bytes=1, isolation_level=1))
+    _, no_room, at_the_end, unknown = (p.aborted_transactions for p in body.responses[0].partitions)
+    assert (no_room, list(at_the_end), list(unknown)) == (None, [], [])
 
 
 def test_divergence_at_the_end_of_the_log_does_not_wait(

@@ -159,3 +159,21 @@ def test_a_session_cannot_grow_above_a_limit(
     assert consumer.poll((name, 2, 0)).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
     sessions = services.state.fetch_sessions
     assert len(sessions) == sessions.partitions == 0
+
+
+def test_an_offset_beyond_the_end_is_news(consumer: Consumer) -> None:
+    (topic,) = consumer.poll(("t", 1, 99)).responses
+    assert [each.error_code for each in topic.partitions] == [ErrorCode.OFFSET_OUT_OF_RANGE]
+
+
+def test_a_session_ends_with_its_last_partition(services: FakeServices, consumer: Consumer) -> None:
+    forgotten = wire.messages(1).ForgottenTopic(topic="t", partitions=[0, 1])
+    assert told(consumer.poll(forgotten_topics_data=[forgotten])) == {}
+    assert (consumer.session, len(services.state.fetch_sessions)) == (0, 0)
+
+
+def test_partitions_take_turns_when_there_is_room_for_one(services, consumer: Consumer) -> None:
+    for replica in services.replicas.values():
+        replica.store(1)
+    polls = [told(consumer.poll(max_bytes=1)) for _ in range(2)]
+    assert sorted(index for each in polls for index, size in each.items() if size) == [0, 1]

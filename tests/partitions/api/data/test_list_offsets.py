@@ -209,3 +209,12 @@ def test_delete_records_times_out(services: FakeServices, replica: FakeReplica) 
     assert trimmed(client.receive()[0][1]) == [(ErrorCode.REQUEST_TIMED_OUT, -1)]
     replica.trims[0][1](TrimOutcome(ErrorCode.NONE, 5))
     assert client.receive() == []
+
+
+def test_the_largest_timestamp_of_an_open_transaction_is_hidden_from_read_committed(
+    services: FakeServices, replica: FakeReplica
+) -> None:
+    replica.stable = 9
+    request = listing((0, -3))
+    request.isolation_level = 1
+    assert Client(services).ask(2, 7, request).topics[0].partitions[0].offset == -1
