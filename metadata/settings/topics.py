@@ -195,7 +195,8 @@ TOPICS: tuple[ConfigDef, ...] = (
         Scope.BOTH,
         Whole(1, INT32),
         "Replicas that must have a batch on disk before acks=all is answered. A majority is "
-        "always required, so a value at or below the majority has no effect.",
+        "always required, so a value at or below the majority has no effect. A value above the "
+        "replication factor means all replicas.",
         dynamic=True,
     ),
     ConfigDef(

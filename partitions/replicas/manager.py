@@ -31,7 +31,7 @@ from partitions.replicas.directories import remove_directory, remove_orphans, sy
 from partitions.replicas.disk_usage import disk_usage, segments_bytes
 from partitions.replicas.full_disk import DiskGuard
 from partitions.replicas.interface import DiskUsage
-from partitions.replicas.min_insync import InsyncGate
+from partitions.replicas.min_insync import InsyncGate, with_reachable_minimum
 from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.replica import PartitionReplica
@@ -283,9 +283,9 @@ class ReplicaManager:
                 self._remove(partition.group)
         for change in delta.partitions_assigned:
             self._consider(image, change.topic, change.number, change.after)
-        for resource in delta.configs_changed:
-            if resource.type is ResourceType.TOPIC:
-                self._configure(image, resource.name)
+        changed = {each.name for each in delta.configs_changed if each.type is ResourceType.TOPIC}
+        for name in sorted(changed | {change.topic.name for change in delta.partitions_assigned}):
+            self._configure(image, name)
 
     def reconfigure(self, image: MetadataImage, settings: ReplicaSettings) -> None:
         """This broker's settings have changed, and with them the defaults of topics."""
@@ -500,7 +500,8 @@ class ReplicaManager:
     # --- helpers
 
     def _config(self, image: MetadataImage, topic: str) -> TopicConfig:
-        return topic_config(image.topic_config(topic), self._layers())
+        config = topic_config(image.topic_config(topic), self._layers())
+        return with_reachable_minimum(config, image.topic(topic))
 
     def _log_config(self, config: TopicConfig) -> LogConfig:
         return _log_config(config, self._settings.producer_expiration_ms, self._segment_bytes_max)

@@ -8,7 +8,10 @@ NOT_ENOUGH_REPLICAS_AFTER_APPEND when too few of them are connected.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
+from metadata.cluster.image import Topic
+from metadata.settings import TopicConfig
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.engine import Group
 from raftlog.seams import Reactor
@@ -16,6 +19,19 @@ from raftlog.types import ReplicaId, Role
 
 LAG_TIME_US = 30_000_000
 """Kafka's `replica.lag.time.max.ms`: a replica that needs longer is not in sync."""
+
+
+def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicConfig:
+    """A minimum above the replication factor means all replicas, as in Kafka. During a reassignment
+    the former replicas count."""
+    if topic is None:
+        return config
+    factor = 1
+    for partition in topic.partitions:
+        factor = max(factor, len(partition.former or partition.replicas))
+        if factor >= config.min_insync_replicas:
+            return config
+    return replace(config, min_insync_replicas=factor)
 
 
 class InsyncGate:

@@ -49,6 +49,20 @@ def test_a_batch_sent_again_waits_for_as_many_replicas() -> None:
     cluster.run(story())
 
 
+def test_a_minimum_above_the_replication_factor_means_all_replicas() -> None:
+    cluster, client = started(7)
+
+    async def story() -> None:
+        await client.create_topic(TOPIC, 1, 1, {"min.insync.replicas": "2"})
+        assert await client.produce(TOPIC, 0, batch_of(b"alone")) == 0
+        await client.reassign(TOPIC, 0, [each.node for each in cluster.running()])
+        await cluster.sleep(10 * SECOND_US)
+        replicas = cluster.replicas(TOPIC, 0).values()
+        assert [each.config.min_insync_replicas for each in replicas] == [2, 2, 2]
+
+    cluster.run(story())
+
+
 def test_waiting_for_a_replica_that_does_not_come_costs_little() -> None:
     """Clients try again and again, and each time somebody waits."""
     cluster, client = started(7)
