@@ -9,7 +9,14 @@ import time
 from typing import Any
 
 from partitions.errors import ErrorCode
-from partitions.records import HEADER_BYTES, iter_records, parse_header
+from partitions.internal_topics import CONSUMER_OFFSETS
+from partitions.records import (
+    HEADER_BYTES,
+    end_of,
+    iter_records,
+    parse_end_txn_marker,
+    parse_header,
+)
 from partitions.wire.schema import Field, Schema
 
 FREE_TEXT = {"error_message", "batch_index_error_message"}
@@ -42,7 +49,7 @@ OWN = {
     *("describe_quorum.log_end_offset", "last_fetch_timestamp", "last_caught_up_timestamp"),
 }
 """Wording, and measures of the broker's own files: only whether there is a value."""
-LEADER_EPOCHS = {"leader_epoch", "fetch.epoch"}
+LEADER_EPOCHS = {"leader_epoch", "coordinator_epoch", "fetch.epoch"}
 """Counted from the epoch of a new partition, which is 0 in Kafka and a Raft term here."""
 KEYS = (
     *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index"),
@@ -75,6 +82,15 @@ class Normalizer:
         return f"{kind} {numbers.setdefault(value, len(numbers) + 1)}"
 
     def _struct(self, schema: Schema, version: int, kind: str, value: Any) -> dict[str, Any]:
+        if getattr(value, "topic", None) == CONSUMER_OFFSETS and kind == "TopicData":
+            # DescribeTransactions: the systems map some group ids to different partitions.
+            return {"topic": value.topic, "partitions": len(value.partitions)}
+        if getattr(value, "aborted_transactions", None):
+            # Kafka adds those that begin after the returned records, which clients ignore.
+            end = end_of(value.records) if value.records else 0
+            value.aborted_transactions[:] = [
+                each for each in value.aborted_transactions if each.first_offset < end
+            ]
         return {
             each.name: self._field(schema, version, each, getattr(value, each.name))
             for each in schema.fields(kind, version)
@@ -124,6 +140,10 @@ class Normalizer:
                 tuple(each._replace(timestamp=self._plain({"timestamp"}, "", each.timestamp)))
                 for each in iter_records(data[: header.size])
             ]
+            if header.control:
+                marker = parse_end_txn_marker(data[: header.size])
+                epoch = self._plain({"coordinator_epoch"}, "", marker.coordinator_epoch)
+                batch["records"] = [(*each[:3], epoch) for each in batch["records"]]
             batches[f"[{len(batches)}]"] = batch
             data = data[header.size :]
         return batches

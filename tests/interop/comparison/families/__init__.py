@@ -2,6 +2,6 @@
 
 from __future__ import annotations
 
-from tests.interop.comparison.families import idempotence
+from tests.interop.comparison.families import fetch, idempotence, offsets, produce, transactions
 
-FAMILIES = (idempotence.FAMILY,)
+FAMILIES = (produce.FAMILY, fetch.FAMILY, offsets.FAMILY, idempotence.FAMILY, transactions.FAMILY)
