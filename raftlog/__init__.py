@@ -5,9 +5,9 @@ command, save and restore the state), or an `Application` with a `GroupLog` if i
 control. It gets elections, replication, durable votes, linearizable reads, snapshots, membership
 changes and leadership transfer.
 
-The public API is `__all__` here and in `raftlog.host`, `raftlog.disk`, `raftlog.wal` and
-`raftlog.testing`. Everything else may change without notice. `docs/embed/raftlog.md` is the
-guide, `docs/examples/counter.py` a minimal service.
+The public API is `__all__` here and in `raftlog.host`, `raftlog.engine`, `raftlog.disk`,
+`raftlog.wal` and `raftlog.testing`. Everything else may change without notice.
+`docs/embed/raftlog.md` is the guide, `docs/examples/counter.py` a minimal service.
 
 - A service: `StateMachine`, given to `raftlog.host.RaftHost` (trio, real sockets and files).
 - The same on another event loop or in a simulation: `Engine`, `open_groups`, `StateMachines` of

@@ -22,7 +22,7 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
-from tests.interop import franz
+from tests.interop import franz, moving
 from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
@@ -154,6 +154,7 @@ def main() -> int:
     go = is_installed("the tests of franz-go", franz.install)
     wanted = [each for each in PROGRAMS if given.only in each.name]
     programs = [each for each in wanted if is_installed(each.name, each.install)]
+    moves = given.only in moving.NAME and is_installed(moving.NAME, moving.install)
     for_etcd = installed(etcd_parts.PARTS, given.only)
     systems = (Quorate, Kafka) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
@@ -161,6 +162,7 @@ def main() -> int:
     for called, results in chain(
         table(systems, call_and_test(given.only, java, go)),
         run_programs(programs, systems),
+        moving.run() if moves else (),
         table(stores, etcd_parts.run(for_etcd, stores)),
     ):
         show(called, results, given.verbose)
@@ -169,6 +171,8 @@ def main() -> int:
     if given.only:
         return 0
     not_run = {each.name for each in PROGRAMS if each not in programs}
+    if not moves:
+        not_run.add(moving.NAME)
     if not java:
         not_run.update(call.name for call in CALLS)
     listed = set(PASSING.read_text().splitlines()) - not_run

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.test_testbroker import GUIDE, PATIENCE_S, examples, left, project, run
+from tests.live.test_testbroker import PATIENCE_S, left, project, run
 from tests.live.waiting import wait_for
+from tests.pages.blocks import DOCS, files
 
 pytestmark = pytest.mark.live
 __all__ = ["project"]
@@ -95,14 +96,14 @@ def test_killed(kafka):
 
 
 def test_bad_days_by_hand_and_by_a_seed(project: Path) -> None:
-    files = {
-        "test_election.py": examples(GUIDE)["test_election.py"],
+    tests = {
+        "test_election.py": files(DOCS / "start/testing.md")["test_election.py"],
         "test_by_hand.py": BY_HAND,
         "test_by_seed.py": BY_SEED,
     }
-    for name, text in files.items():
+    for name, text in tests.items():
         (project / name).write_text(text, encoding="utf-8")
-    done = run(project, *files)
+    done = run(project, *tests)
     assert "2 failed, 6 passed, 1 warning" in done.stdout, done.stdout + done.stderr
     assert "test_too_short" in done.stdout.partition("warnings summary")[2]
     assert re.search(r"\d s  kill \[.*\n +\d.* s  healed\n", done.stdout), done.stdout

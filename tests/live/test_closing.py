@@ -15,22 +15,23 @@ import trustme
 from confluent_kafka import Producer
 
 from raftlog import free_ports
-from tests.live.cluster import ROOT, Cluster, running
+from tests.live.cluster import Cluster, running
 from tests.live.conftest import Result, command
 from tests.live.waiting import wait_for
 from tests.node_certificates import issue
+from tests.pages.blocks import DOCS, blocks
 
 pytestmark = pytest.mark.live
 
-PAGE: Final = ROOT / "docs/operate/closing-a-cluster.md"
+SETTING: Final = re.compile(r'^(\S+) = "(.*)"$', re.MULTILINE)
 PATIENCE_S: Final = 30.0
 TOPIC: Final = "orders"
 
 
-def blocks() -> list[dict[str, str]]:
+def changes() -> list[dict[str, str]]:
     """The changes to the brokers' settings on the page, in its order."""
-    found = re.findall(r"(?:^    [a-z.]+ = \".*\"\n)+", PAGE.read_text(), re.MULTILINE)
-    return [dict(re.findall(r"^    (\S+) = \"(.*)\"$", each, re.MULTILINE)) for each in found]
+    found = [dict(SETTING.findall(block.text)) for block in blocks(DOCS / "operate/security.md")]
+    return [settings for settings in found if settings]
 
 
 class Closing:
@@ -76,6 +77,8 @@ class Closing:
             for name, value in settings.items():
                 variable = f"QUORATE_{name.replace('.', '_').upper()}"
                 self.environment[node][variable] = self._here(value, node)
+            own = self.environment[node]
+            own["QUORATE_ADVERTISED_LISTENERS"] = own["QUORATE_LISTENERS"]  # its file has one
             self.cluster.terminate(node)
             self.cluster.start(node, self.environment[node])
             wait_for(
@@ -120,7 +123,7 @@ def producing(bootstrap: str, client: Mapping[str, Any]) -> Iterator[list[Any]]:
 
 
 def test_clients_write_while_the_cluster_is_closed(tmp_path: Path) -> None:
-    second_listener, without_open_one = blocks()
+    second_listener, without_open_one = changes()
     with running(tmp_path / "cluster") as cluster:
         closing = Closing(cluster, tmp_path)
         made = closing.quorate("topic", "create", TOPIC, "--replication-factor", "3")

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import os
-import re
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from textwrap import dedent
 
 import pytest
 
@@ -19,9 +17,6 @@ from tests.live.waiting import wait_for
 pytestmark = pytest.mark.live
 
 PATIENCE_S = 60.0
-GUIDE = ROOT / "docs/start/testing.md"
-EXAMPLE = re.compile(r"`(\w+\.py)`.*:\n\n((?: {4}.*\n|\n)+)")
-"""A file's name at the end of a paragraph, then its text."""
 PROJECT = {
     "cli.py": "NAME = 'a module of the program that is tested'",
     "test_fresh.py": """
@@ -101,26 +96,11 @@ def left(project: Path) -> list[object]:
     return [*of_project(project), *(project / "temporary").glob("quorate-*")]
 
 
-def examples(page: Path) -> dict[str, str]:
-    """The files that a page shows."""
-    return {name: dedent(text) for name, text in EXAMPLE.findall(page.read_text(encoding="utf-8"))}
-
-
 @pytest.mark.parametrize("workers", [0, 2])
 def test_each_test_finds_a_broker_without_the_topics_of_others(project: Path, workers: int) -> None:
     done = run(project, "test_fresh.py", "-n", str(workers))
     assert done.returncode == 0, done.stdout + done.stderr
     assert left(project) == []
-
-
-def test_the_examples_of_the_guide_work(project: Path) -> None:
-    """Those with a client that is installed here: FastStream's is tried by hand."""
-    shown = examples(GUIDE)
-    for name in ("test_orders.py", "test_orders_async.py"):
-        (project / name).write_text(shown[name], encoding="utf-8")
-    done = run(project, "test_orders.py", "test_orders_async.py")
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "2 passed" in done.stdout
 
 
 def test_nothing_is_left_when_the_tests_are_killed(project: Path) -> None:

@@ -15,7 +15,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from partitions.testbroker import Kafka
 from tests.live.cluster import ROOT
-from tests.live.test_testbroker import examples, project, run
+from tests.live.test_testbroker import project, run
+from tests.pages.blocks import files
 
 pytestmark = pytest.mark.soak
 __all__ = ["project"]
@@ -28,7 +29,7 @@ KILLED_S = 30.0
 
 def jepsen(directory: Path, page: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run `quorate jepsen run` with the files of a page."""
-    for name, text in examples(PAGES / page).items():
+    for name, text in files(PAGES / page).items():
         (directory / name).write_text(text, encoding="utf-8")
     return subprocess.run(
         [sys.executable, "-P", "-m", "cli.main", "jepsen", "run", "--seed=1", *arguments],
@@ -43,7 +44,7 @@ def jepsen(directory: Path, page: str, *arguments: str) -> subprocess.CompletedP
 
 def test_lost_orders(project: Path) -> None:
     page = PAGES / "lost-orders.md"
-    for name, text in examples(page).items():
+    for name, text in files(page).items():
         (project / name).write_text(text, encoding="utf-8")
     found = run(project, "test_billing.py")
     assert "assert {'pears'} == {'apples', 'pears'}" in found.stdout, found.stdout + found.stderr
@@ -58,7 +59,7 @@ def test_lost_orders(project: Path) -> None:
 
 
 def test_a_copier_that_is_killed_continues_at_once(kafka: Kafka, tmp_path: Path) -> None:
-    (text,) = examples(ROOT / "docs/use/transactions.md").values()
+    (text,) = files(ROOT / "docs/use/transactions.md").values()
     program = tmp_path / "copier.py"
     program.write_text(text.replace("127.0.0.1:9092", kafka.bootstrap), encoding="utf-8")
     settings = {"bootstrap.servers": kafka.bootstrap}

@@ -17,7 +17,6 @@ from raftlog.errors import RaftError
 
 ROOT = Path(__file__).resolve().parents[2]
 GUIDE = ROOT / "docs/embed/raftlog.md"
-EXAMPLE = ROOT / "docs" / "examples" / "counter.py"
 PUBLIC = (
     "raftlog",
     "raftlog.engine",
@@ -78,14 +77,7 @@ def test_the_guide_speaks_only_of_names_that_exist() -> None:
             assert hasattr(importlib.import_module(module), name), f"{path} does not exist"
 
 
-def test_the_guide_names_every_error_and_shows_the_state_machine_of_the_example() -> None:
+def test_the_guide_names_every_error() -> None:
     text = GUIDE.read_text()
     for error in RaftError.__subclasses__():
         assert f"`{error.__name__}`" in text, f"{error.__name__} is not in the guide"
-    tree = ast.parse(EXAMPLE.read_text())
-    (machine,) = [node for node in tree.body if isinstance(node, ast.ClassDef)]
-    for method in ("apply", "snapshot", "restore"):
-        (node,) = [n for n in machine.body if isinstance(n, ast.FunctionDef) and n.name == method]
-        source = ast.get_source_segment(EXAMPLE.read_text(), node, padded=True)
-        assert source is not None
-        assert source in text, f"the guide shows another `{method}` than the example"

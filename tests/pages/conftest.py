@@ -1,0 +1,11 @@
+from __future__ import annotations
+
+import pytest
+
+from tests.pages.machines import open_site
+
+
+@pytest.fixture
+def site(tmp_path):
+    with open_site(tmp_path) as opened:
+        yield opened

@@ -1,0 +1,52 @@
+from __future__ import annotations
+
+import pytest
+
+from tests.live.cluster import ROOT
+from tests.metadata.store import etcd
+from tests.pages.cluster import DESK
+from tests.pages.reader import reading
+
+pytestmark = pytest.mark.soak
+
+
+@pytest.fixture
+def desk(site):
+    machine = site.machine(DESK)
+    machine.run(f"ln -s {ROOT / 'docs'} docs")
+    return machine
+
+
+def test_store(site, desk):
+    members = [site.machine(number) for number in (1, 2, 3)]
+    with reading("embed/store.md", desk) as page:
+        page.on_each("member.py", members)
+        page.start("python member.py", members)
+        page.start("quorate dev")
+
+
+def test_etcd(site, desk):
+    site.environment["PATH"] = f"{etcd.PROGRAM.parent}:{site.environment['PATH']}"
+    url = "http://10.0.0.1:2379"
+    site.machine(1).start(f"etcd --listen-client-urls {url} --advertise-client-urls {url}")
+    with reading("embed/etcd.md", desk) as page:
+        page.start("meta serve")
+        page.follow("etcdctl put")
+        desk.run("until etcdctl --endpoints 10.0.0.1:2379 put origin etcd; do sleep 1; done")
+        page.machine = site.machine(2)
+        page.start("moving.db")
+        desk.run("etcdctl --endpoints 10.0.0.2:2379 put detour store")
+        page.machine = site.machine(3)
+        page.start("back.db")
+    moved = page.machine.run("etcdctl get --prefix ''")
+    assert moved.split() == ["detour", "store", "origin", "etcd"]
+
+
+def test_pysyncobj(desk):
+    with reading("embed/pysyncobj.md", desk):
+        pass
+
+
+def test_raftlog(desk):
+    with reading("embed/raftlog.md", desk):
+        pass

@@ -1,0 +1,64 @@
+from __future__ import annotations
+
+import re
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.live.waiting import wait_for
+from tests.pages.cluster import DESK, checkout
+from tests.pages.machines import open_site
+from tests.pages.reader import SOON_S, reading
+
+pytestmark = pytest.mark.soak
+
+
+def test_install(tmp_path):
+    """pip takes the dependencies from the package index."""
+    with open_site(tmp_path, online=True) as site:
+        machine, source = site.machine(DESK), checkout(tmp_path / "checkout")
+        machine.run(
+            f"cd {source}; git init -q; git add .; export REPOSITORY=file://{source}\n"
+            "git -c user.name=test -c user.email=test@example.org commit -qm test"
+        )
+        with reading("start/install.md", machine) as page:
+            for way in ("quorate --version", "pip wheel", "git+"):
+                page.follow(way)
+                machine.run("~/quorate-env/bin/quorate --version; pip uninstall -y quorate")
+        machine.run("cd; ~/quorate-env/bin/python -c 'import cryptography, hpack'")
+        machine.run("/usr/local/bin/quorate --version")
+        machine.run("~/store-env/bin/python -c 'import metadata.blocking'")
+
+
+@pytest.mark.skipif(shutil.which("kcat") is None, reason="kcat is not installed")
+def test_getting_started(site):
+    machine, source = site.machine(DESK), checkout(site.directory / "checkout")
+    (source / ".venv").mkdir()
+    (source / ".venv/bin").symlink_to(Path(sys.executable).parent)
+    (source / ".venv/pyvenv.cfg").symlink_to(Path(sys.prefix) / "pyvenv.cfg")
+    (source / ".venv/lib").symlink_to(Path(sys.prefix) / "lib")
+    (source / ".venv/.installed").touch()
+    machine.run(f"cd {source}")
+    with reading("start/getting-started.md", machine) as page:
+        page.own = {"/tmp/quorate-dev-6m1k0gxt": "[...]", "23419": "[...]"}
+        (cluster,) = page.start("make quorum")
+        page.own = {"23419": re.search(r"kill -9 (\d+)", cluster.output)[1]}
+        (member,) = page.start("--group workers")
+        page.follow("kill -9")
+        written = {str(number) for number in range(1, 2001)}
+        wait_for(lambda: written <= set(member.output.split()), SOON_S, "all records")
+        wait_for(lambda: "broker 3 restarts" in cluster.output, SOON_S, "a restart")
+        page.repeat("healthy:")
+        page.repeat("/readyz")
+        member.interrupt()
+        cluster.interrupt()
+        (cluster,) = page.start("--data ./cluster")
+        cluster.interrupt()
+        page.start("--secure")
+
+
+def test_the_fixture(site):
+    with reading("start/testing.md", site.machine(DESK)):
+        pass

@@ -1,0 +1,27 @@
+from __future__ import annotations
+
+import pytest
+
+from tests.pages.cluster import DESK
+from tests.pages.reader import reading
+
+pytestmark = pytest.mark.soak
+
+
+@pytest.fixture
+def desk(site):
+    """With a cluster at the default address."""
+    machine = site.machine(DESK)
+    machine.start("quorate dev --ready-file ready")
+    machine.run("until [ -e ready ]; do sleep 0.1; done")
+    return machine
+
+
+def test_topics(desk):
+    with reading("use/topics.md", desk):
+        pass
+
+
+def test_queues(desk):
+    with reading("use/queues.md", desk):
+        pass
