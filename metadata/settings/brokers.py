@@ -355,6 +355,18 @@ LIMITS: tuple[ConfigDef, ...] = (
         dynamic=True,
     ),
     ConfigDef(
+        "log.record.validation",
+        ConfigType.STRING,
+        "header",
+        Scope.BROKER,
+        OneOf(("header", "records")),
+        "What is checked of a produced batch. `header`: its header and CRC; a batch with broken "
+        "records is stored, and stops its consumers. `records`: every record too, which takes "
+        "the broker's time. Records for compacted topics are always checked.",
+        dynamic=True,
+        kafka_note="Kafka has no such setting, and always checks the records.",
+    ),
+    ConfigDef(
         "producer.id.expiration.ms",
         ConfigType.INT,
         "86400000",

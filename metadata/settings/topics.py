@@ -154,7 +154,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         "How far a record's timestamp may be behind the broker's clock (CreateTime only).",
         dynamic=True,
         synonym="log.message.timestamp.before.max.ms",
-        kafka_note="Only the first record of a batch is checked.",
+        kafka_note="With `log.record.validation=header`, only a batch's first record is checked.",
     ),
     ConfigDef(
         "message.timestamp.type",

@@ -146,7 +146,7 @@ MEANINGS: dict[E, Meaning] = {
     E.INVALID_TIMESTAMP: Meaning(
         "A record's timestamp is further from the broker's clock than the topic allows.",
         "Correct the clocks, or change `message.timestamp.before.max.ms` or "
-        "`message.timestamp.after.max.ms`. A timestamp below -1 is a bug in the client.",
+        "`message.timestamp.after.max.ms`.",
     ),
     E.UNSUPPORTED_VERSION: Meaning(
         "ApiVersions in an unsupported version (the response lists the supported ones); "

@@ -255,6 +255,7 @@ class BrokerServices:
             fetch_max_bytes=self._live.integer("fetch.max.bytes"),
             fetch_sessions_max=self._live.integer("max.incremental.fetch.session.cache.slots"),
             rack_aware=self._live.optional_text("replica.selector.class") is not None,
+            validates_records=self._live.text("log.record.validation") == "records",
             offsets_topic_partitions=self._live.integer("offsets.topic.num.partitions"),
             offsets_topic_replication_factor=self._live.integer("offsets.topic.replication.factor"),
             offsets_topic_segment_bytes=self._live.integer("offsets.topic.segment.bytes"),

@@ -2,7 +2,7 @@
 
 On the produce path a batch is cut out of the request (`split_batches`), checked by its header
 and CRC (`validate_batch`) and stamped in place (`stamp`): cost per batch, never per record.
-Single records are read only where the protocol leaves no choice (`iter_records`, `last_values`),
+Single records are read only where the protocol leaves no choice (`iter_records`, `scan`),
 and then with a bound on what compressed data may expand to.
 
 Rules: bytes are hostile; every error is a KafkaError whose code goes to the client and whose text
@@ -30,6 +30,7 @@ from partitions.records.record import Record
 from partitions.records.validation import (
     crc_matches,
     set_append_time,
+    set_create_time,
     stamp,
     validate_batch,
     write_crc,
@@ -58,6 +59,7 @@ __all__ = [
     "parse_header",
     "read_columns",
     "set_append_time",
+    "set_create_time",
     "split_batches",
     "stamp",
     "validate_batch",

@@ -42,8 +42,7 @@ def validate_batch(batch: memoryview, header: BatchHeader, *, from_client: bool 
 
     `from_client` also refuses batches that only brokers may write: control batches, and those with
     a delete horizon of compaction. Records are not decoded. Raises KafkaError: CORRUPT_MESSAGE,
-    INVALID_RECORD, INVALID_TIMESTAMP, UNSUPPORTED_FOR_MESSAGE_FORMAT or
-    UNSUPPORTED_COMPRESSION_TYPE.
+    INVALID_RECORD, UNSUPPORTED_FOR_MESSAGE_FORMAT or UNSUPPORTED_COMPRESSION_TYPE.
     """
     if header.magic != MAGIC:
         check_magic(header.magic)
@@ -56,12 +55,6 @@ def validate_batch(batch: memoryview, header: BatchHeader, *, from_client: bool 
         raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "the batch's CRC does not match its content")
     _check_attributes(header.attributes, from_client)
     _check_counts(header, size)
-    if header.base_timestamp < -1 or header.max_timestamp < -1:
-        raise KafkaError(
-            ErrorCode.INVALID_TIMESTAMP,
-            f"base timestamp {header.base_timestamp} or max timestamp {header.max_timestamp}"
-            " is negative",
-        )
     _check_producer(header)
 
 
@@ -120,6 +113,14 @@ def set_append_time(batch: bytearray | memoryview, timestamp_ms: int) -> None:
     (attributes,) = _GET_ATTRIBUTES(batch, ATTRIBUTES_AT)
     _PUT_ATTRIBUTES(batch, ATTRIBUTES_AT, attributes | APPEND_TIME)
     _PUT_OFFSET(batch, MAX_TIMESTAMP_AT, timestamp_ms)
+    write_crc(batch)
+
+
+def set_create_time(batch: bytearray | memoryview, max_timestamp_ms: int) -> None:
+    """Mark the batch as having its producer's times, and write the largest, with the CRC."""
+    (attributes,) = _GET_ATTRIBUTES(batch, ATTRIBUTES_AT)
+    _PUT_ATTRIBUTES(batch, ATTRIBUTES_AT, attributes & ~APPEND_TIME)
+    _PUT_OFFSET(batch, MAX_TIMESTAMP_AT, max_timestamp_ms)
     write_crc(batch)
 
 

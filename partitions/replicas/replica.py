@@ -176,6 +176,7 @@ class PartitionReplica:
         if self.config.message_timestamp_type == "LogAppendTime":
             append_time = self._reactor.wall_ms()
             set_append_time(batch, append_time)
+            header = parse_header(batch)
         outcome = self._write(batch, header, append_time, wanted, on_done if waits else None)
         self.traffic.came(header.last_offset_delta + 1, len(batch))
         return None if waits else outcome
@@ -273,13 +274,10 @@ class PartitionReplica:
     def _answer_duplicate(
         self, duplicate: Duplicate, wanted: int, on_done: OnAppend | None
     ) -> AppendOutcome | None:
-        """A duplicate batch: answer as the first time, with `on_done` when that is committed."""
-        stamped = self.config.message_timestamp_type == "LogAppendTime"
+        """A duplicate batch: answer as the first time, with `on_done` when that is committed. As in
+        Kafka, the append time is the stored batch's largest timestamp, of whichever type."""
         outcome = AppendOutcome(
-            ErrorCode.NONE,
-            duplicate.base_offset,
-            duplicate.timestamp if stamped else NO_TIMESTAMP,
-            self.log.log_start_offset,
+            ErrorCode.NONE, duplicate.base_offset, duplicate.timestamp, self.log.log_start_offset
         )
         if on_done is None:
             return outcome

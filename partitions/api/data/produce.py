@@ -1,9 +1,9 @@
 """Produce (key 0): validate each batch's header and CRC, append, answer when durable enough.
 
-Cost is per batch: single records are only decoded if the topic is compacted, and batches only
-decompressed if its `compression.type` differs from the producer's. Batches of one connection are
-appended in order, without waiting for the response to an earlier request, so a client may pipeline.
-The frame's memory belongs to the connection: nothing here keeps a view of it.
+Cost is per batch: single records are only decoded where `record_checks` says so, and batches only
+recompressed if the topic's `compression.type` differs from the producer's. Batches of one
+connection are appended in order, without waiting for the response to an earlier request, so a
+client may pipeline. The frame's memory belongs to the connection: nothing here keeps a view of it.
 
 While a leadership moves away from here, a refused batch is answered when the new leader is known:
 the client then continues there at once, instead of retrying here after its back-off.
@@ -16,9 +16,8 @@ from typing import Any
 
 from metadata.cluster.image import Topic
 from partitions import wire
-from partitions.api.data.keys import KeyChecks
 from partitions.api.data.recompression import recompressed
-from partitions.api.data.timestamps import check_timestamps
+from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.transactional_batches import TransactionalBatches
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CloseConnection, RequestContext
@@ -88,9 +87,9 @@ class _Produce(Gather):
     """The state of one request."""
 
     __slots__ = (
+        "_checks",
         "_context",
         "_endpoints",
-        "_keys",
         "_late_us",
         "_leaders",
         "_moving",
@@ -112,7 +111,7 @@ class _Produce(Gather):
             )
         self._services = services
         self._context = context
-        self._keys = KeyChecks()
+        self._checks = RecordChecks(services.settings.validates_records)
         self._endpoints: dict[int, Any] = {}
         """NodeEndpoint by node id, for the leaders that the answers name."""
         self._moving: list[tuple[Topic, Any]] = []
@@ -145,6 +144,11 @@ class _Produce(Gather):
                 self._append(topic, replica, part.records, acks, answer)
             except KafkaError as error:
                 self._refuse(topic, answer, error.code, error.message)
+                if isinstance(error, RecordsRefused):
+                    answer.record_errors = [
+                        _M.BatchIndexAndErrorMessage(batch_index=at, batch_index_error_message=text)
+                        for at, text in error.records
+                    ]
                 header = _readable(part.records)
                 if header is not None:
                     self.note_refused(name, part.index, header, error.code)
@@ -173,7 +177,7 @@ class _Produce(Gather):
 
     def _append(self, topic: Topic, replica: Replica, records: Any, acks: int, answer: Any) -> None:
         now_ms = self._services.reactor.wall_ms()
-        records, header = accepted(replica, records, self._keys, now_ms, self._may_recompress)
+        records, header = accepted(replica, records, self._checks, now_ms, self._may_recompress)
         if header.transactional:
             if self.transactional is None:
                 text = "a transactional batch in a request without transactional_id"
@@ -376,20 +380,22 @@ def _follows_refused(code: ErrorCode, header: BatchHeader) -> KafkaError:
 def accepted(
     replica: Replica,
     records: memoryview | None,
-    keys: KeyChecks,
+    checks: RecordChecks,
     now_ms: int,
     may_recompress: Callable[[], bool],
 ) -> tuple[memoryview, BatchHeader]:
     """The one batch of `records` as the topic stores it. Raises KafkaError if it is refused."""
     header = _checked(replica, records)
     assert records is not None
+    sent = records
+    records, header = checks.check(sent, header, replica.config, now_ms)
+    if records is not sent:
+        header = _checked(replica, records)
     if replica.config.compression_type != "producer" and may_recompress():
         anew = recompressed(records, header, replica.config)
         if anew is not None:
             records = memoryview(anew)
             header = _checked(replica, records)
-    check_timestamps(header, replica.config, now_ms)
-    keys.check(records, header, replica.config)
     return records, header
 
 

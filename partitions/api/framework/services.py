@@ -52,6 +52,8 @@ class ApiSettings:
     """Partitions in one Fetch: limits the memory of a long poll (watches, targets)."""
     fetch_sessions_max: int = 1000
     """max.incremental.fetch.session.cache.slots: limits the sessions of all consumers."""
+    validates_records: bool = False
+    """log.record.validation: the records of every produced batch are decoded."""
     produce_timeout_ms_max: int = 120_000
     """Upper limit of a client's time-out for Produce and DeleteRecords."""
     offsets_topic_partitions: int = 50

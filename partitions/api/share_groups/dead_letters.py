@@ -11,8 +11,8 @@ from typing import Any
 
 from metadata.cluster.image import Topic
 from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
-from partitions.api.data.keys import KeyChecks
 from partitions.api.data.produce import ALL, accepted
+from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.leadership import asked_topic, current_leader, leading_replica
 from partitions.api.framework.services import Services
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
@@ -110,7 +110,7 @@ class DeadLetterAccess:
             replica = leading_replica(self._services, topic, number)
             now_ms = self._services.reactor.wall_ms()
             records = memoryview(bytearray(batch))
-            records, header = accepted(replica, records, KeyChecks(), now_ms, lambda: True)
+            records, header = accepted(replica, records, RecordChecks(), now_ms, lambda: True)
             replica.append(records, header, acks=ALL, on_done=written)
         except KafkaError as error:
             on_answer(Answer([int(error.code), error.message]))

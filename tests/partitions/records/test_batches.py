@@ -99,8 +99,6 @@ def test_any_changed_byte_under_the_crc_is_found(position: int) -> None:
         (57, ">i", -1, ErrorCode.INVALID_RECORD, "records count -1"),
         (57, ">i", 2, ErrorCode.INVALID_RECORD, "last offset delta 2"),
         (23, ">i", 3, ErrorCode.INVALID_RECORD, "last offset delta 3"),
-        (27, ">q", -2, ErrorCode.INVALID_TIMESTAMP, "base timestamp -2"),
-        (35, ">q", -2, ErrorCode.INVALID_TIMESTAMP, "max timestamp -2"),
         (51, ">h", -1, ErrorCode.INVALID_RECORD, "epoch -1"),
         (53, ">i", -1, ErrorCode.INVALID_RECORD, "base sequence -1"),
     ],

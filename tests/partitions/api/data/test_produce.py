@@ -92,7 +92,7 @@ def test_timestamps_out_of_range(
         assert (answer.error_code, answer.base_offset) == (0, 0)
     else:
         assert answer.error_code == ErrorCode.INVALID_TIMESTAMP.value
-        assert f"timestamp {refused} is out of range" in answer.error_message
+        assert f"timestamp {refused}, which is out of range" in answer.error_message
         assert not replica.batches
 
 

@@ -1,0 +1,196 @@
+"""The checks of a produced batch that need its records: their form, keys and timestamps.
+
+Usually the header is trusted, and no record is decoded. They are decoded if the topic is compacted,
+with `log.record.validation=records`, and if the header's timestamps are unset or out of the topic's
+range. The header then gets the true maximum, as in Kafka, and a refusal names the records
+(KIP-467).
+"""
+
+from __future__ import annotations
+
+from metadata.settings import TopicConfig
+from partitions.api.data.recompression import EXPANDED_BYTES_MAX
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import BatchHeader, encode_batch, parse_header, set_create_time
+from partitions.records.compression import decompress, has_linked_blocks
+from partitions.records.header import APPEND_TIME, HEADER_BYTES, NO_TIMESTAMP
+from partitions.records.record import invalid
+from partitions.records.scan import (
+    SCANNED_BYTES_MAX,
+    TIMESTAMP_MAX,
+    Scanned,
+    hides_time,
+    renumbered,
+    scan_records,
+)
+
+RECORDS_MAX = 100_000
+"""Records of one request that are decoded: that takes 0.1 s, on the event loop."""
+NAMED_MAX = 10_000
+"""Records that one response names."""
+_EXPANDED_RECORD_BYTES = 80
+"""Decompressed bytes that count as one record."""
+_TIMESTAMP_MIN = -(2**62)
+"""Compaction stores a timestamp as its distance from another one, in 64 bits."""
+_NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
+
+
+class RecordsRefused(KafkaError):
+    """A batch is refused because of some of its records."""
+
+    def __init__(self, code: ErrorCode, message: str, records: list[tuple[int, str]]) -> None:
+        super().__init__(code, message)
+        self.records = records
+        """(number in the batch, reason)."""
+
+
+class _TooMuchWork(KafkaError):
+    """The batch was not decoded."""
+
+
+class RecordChecks:
+    """The checks for one request. A few hundred bytes may expand to a million records, so their
+    number is limited."""
+
+    __slots__ = ("_always", "_left", "_names_left")
+
+    def __init__(self, always: bool = False) -> None:
+        """`always`: decode the records of every batch."""
+        self._always = always
+        self._left = RECORDS_MAX
+        self._names_left = NAMED_MAX
+
+    def check(
+        self, batch: memoryview, header: BatchHeader, config: TopicConfig, now_ms: int
+    ) -> tuple[memoryview, BatchHeader]:
+        """The batch as it is stored; it may be changed in place. Raises KafkaError: INVALID_RECORD,
+        INVALID_TIMESTAMP, CORRUPT_MESSAGE or MESSAGE_TOO_LARGE. Producers repeat a batch that gets
+        NOT_ENOUGH_REPLICAS: the ones before it took too long."""
+        needed = self._always or config.compacts
+        accepted = None
+        if config.message_timestamp_type == "CreateTime":
+            accepted = range(
+                max(now_ms - config.message_timestamp_before_max_ms, _TIMESTAMP_MIN),
+                min(now_ms + config.message_timestamp_after_max_ms, TIMESTAMP_MAX) + 1,
+            )
+            needed = needed or not _is_plausible(header, accepted)
+        elif header.attributes & APPEND_TIME:
+            text = "is marked LogAppendTime, which only brokers do"
+            numbers = range(min(header.records_count, self._names_left))
+            raise self._refused(ErrorCode.INVALID_TIMESTAMP, [(each, text) for each in numbers])
+        if not needed:
+            return batch, header
+        try:
+            data, found = self._decode(batch, header, config)
+        except _TooMuchWork:
+            if self._always or config.compacts or accepted is None:
+                raise
+            return _by_header(batch, header, accepted, now_ms)
+        self._check_records(header, found, config.compacts, accepted)
+        if found.misnumbered:
+            batch, header = _with_offsets_in_order(header, data, found)
+        if accepted is None:
+            return batch, header
+        return _with_latest(batch, header, header.base_timestamp + max(found.deltas))
+
+    def _decode(
+        self, batch: memoryview, header: BatchHeader, config: TopicConfig
+    ) -> tuple[bytes, Scanned]:
+        count, body = header.records_count, batch[HEADER_BYTES:]
+        if count > RECORDS_MAX:
+            text = f"the batch has {count} records; where they are checked, {RECORDS_MAX} at most"
+            raise _TooMuchWork(ErrorCode.MESSAGE_TOO_LARGE, text)
+        if count > self._left:
+            text = "the request has too many records to check; send the batch again"
+            raise _TooMuchWork(ErrorCode.NOT_ENOUGH_REPLICAS, text)
+        if has_linked_blocks(header.codec, body):
+            raise invalid("the batch's LZ4 blocks are linked, which Java's consumer cannot read")
+        limit = max(SCANNED_BYTES_MAX, config.max_message_bytes)
+        try:
+            data = bytes(decompress(header.codec, body, limit))
+        except KafkaError as error:
+            self._left = 0  # it may have taken as long as all others
+            if error.code is ErrorCode.MESSAGE_TOO_LARGE:
+                raise _TooMuchWork(error.code, error.message) from None
+            raise
+        self._left -= max(count, (len(data) - len(body)) // _EXPANDED_RECORD_BYTES)
+        return data, scan_records(data, count)
+
+    def _check_records(
+        self, header: BatchHeader, found: Scanned, needs_keys: bool, accepted: range | None
+    ) -> None:
+        reasons: dict[int, str] = {}
+        base, deltas = header.base_timestamp, found.deltas
+        if accepted is not None and not (
+            base + min(deltas) in accepted and base + max(deltas) in accepted
+        ):
+            reasons = {
+                number: _out_of_range(base + delta, accepted)
+                for number, delta in enumerate(deltas)
+                if base + delta not in accepted and base + delta != NO_TIMESTAMP
+            }
+        keyless = found.keyless if needs_keys else []
+        reasons.update(dict.fromkeys(keyless, _NO_KEY))
+        if reasons:
+            only_keys = len(reasons) == len(keyless)
+            code = ErrorCode.INVALID_RECORD if only_keys else ErrorCode.INVALID_TIMESTAMP
+            raise self._refused(code, sorted(reasons.items()))
+
+    def _refused(self, code: ErrorCode, reasons: list[tuple[int, str]]) -> RecordsRefused:
+        named = [
+            (number, f"record {number} of the batch {reason}")
+            for number, reason in reasons[: max(1, self._names_left)]
+        ]
+        self._names_left = max(1, self._names_left - len(named))
+        more = f"; {len(reasons) - 1} more records are refused" if len(reasons) > 1 else ""
+        return RecordsRefused(code, named[0][1] + more, named)
+
+
+def _is_plausible(header: BatchHeader, accepted: range) -> bool:
+    """Can the header's timestamps stand for those of the records?"""
+    first, latest = header.base_timestamp, header.max_timestamp
+    if header.attributes & APPEND_TIME:
+        return False
+    if latest == NO_TIMESTAMP:
+        return not hides_time(header)
+    return accepted.start <= first <= latest < accepted.stop and latest >= 0
+
+
+def _by_header(
+    batch: memoryview, header: BatchHeader, accepted: range, now_ms: int
+) -> tuple[memoryview, BatchHeader]:
+    """For a batch that is too large to be decoded. An unknown maximum counts as now, so that
+    retention does not come early."""
+    for timestamp in (header.base_timestamp, header.max_timestamp):
+        if timestamp != NO_TIMESTAMP and timestamp not in accepted:
+            text = f"a record of the batch {_out_of_range(timestamp, accepted)}"
+            raise KafkaError(ErrorCode.INVALID_TIMESTAMP, text)
+    return _with_latest(batch, header, max(header.base_timestamp, header.max_timestamp, now_ms))
+
+
+def _with_latest(
+    batch: memoryview, header: BatchHeader, latest: int
+) -> tuple[memoryview, BatchHeader]:
+    latest = max(latest, NO_TIMESTAMP)
+    if latest == header.max_timestamp and not header.attributes & APPEND_TIME:
+        return batch, header
+    set_create_time(batch, latest)
+    return batch, parse_header(batch)
+
+
+def _with_offsets_in_order(
+    header: BatchHeader, data: bytes, found: Scanned
+) -> tuple[memoryview, BatchHeader]:
+    """Consumers take a record's offset from its delta: they would skip records, or repeat them."""
+    if header.codec and len(data) > EXPANDED_BYTES_MAX:
+        raise invalid(f"record {found.misnumbered[0]} of the batch has the wrong offset delta")
+    batch = encode_batch(header, renumbered(data, header.records_count))
+    return memoryview(batch), parse_header(batch)
+
+
+def _out_of_range(timestamp: int, accepted: range) -> str:
+    return (
+        f"has the timestamp {timestamp}, which is out of range: the topic accepts "
+        f"{max(accepted.start, 0)} to {accepted.stop - 1} now "
+        "(message.timestamp.before.max.ms, message.timestamp.after.max.ms)"
+    )

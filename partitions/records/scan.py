@@ -1,0 +1,163 @@
+"""One pass over the records of a batch: are they well-formed, and what are their timestamps?
+
+Like `columns` it is one loop, because a function call would take as long as a record. Nothing is
+copied. Most numbers take one or two bytes; the lowest bit is the sign (zigzag).
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from partitions.errors import KafkaError
+from partitions.records.compression import decompress
+from partitions.records.header import (
+    APPEND_TIME,
+    DELETE_HORIZON,
+    HEADER_BYTES,
+    NO_TIMESTAMP,
+    BatchHeader,
+)
+from partitions.records.record import invalid, read_varint, write_varint
+from raftlog.types import Buffer
+
+SCANNED_BYTES_MAX = 8 * 1024 * 1024
+"""Decompressed bytes of a batch whose records are read on the event loop."""
+TIMESTAMP_MAX = 2**63 - 1
+_NULL = 1
+"""The length of a null key or value, -1, as it is encoded."""
+
+
+class Scanned(NamedTuple):
+    """What a pass over the records has found."""
+
+    deltas: list[int]
+    """The timestamp of each record, relative to the batch's base timestamp."""
+    keyless: list[int]
+    """The numbers of the records without a key."""
+    misnumbered: list[int]
+    """The numbers of the records whose offset delta is not their number."""
+
+
+def scan_records(data: bytes, count: int) -> Scanned:
+    """Check that `data` are exactly `count` records. Raises KafkaError(INVALID_RECORD), whose text
+    names the first broken one."""
+    found = Scanned([], [], [])
+    try:
+        end = _scan(data, count, found)
+    except IndexError:
+        reason = f"the data ends, and the batch counts {count} records"
+        raise _malformed(found, reason) from None
+    except KafkaError as error:
+        raise _malformed(found, error.message) from None
+    if end != len(data):
+        raise invalid(f"{len(data) - end} bytes follow the {count} records")
+    return found
+
+
+def _malformed(found: Scanned, reason: str) -> KafkaError:
+    return invalid(f"record {len(found.deltas)} of the batch is malformed: {reason}")
+
+
+def _scan(data: bytes, count: int, found: Scanned) -> int:  # noqa: C901 - calls would double its time
+    """Returns the position after the records."""
+    add_delta = found.deltas.append
+    end = 0
+    for number in range(count):
+        size, at = data[end], end + 1
+        if size > 0x7F:
+            size, at = size & 0x7F | data[at] << 7, at + 1
+            if size > 0x3FFF:
+                size, at = _long(data, end)
+        end = at + (size >> 1)
+        delta, at = data[at + 1], at + 2
+        if delta > 0x7F:
+            delta, at = _long(data, at - 1)
+        offset, at = data[at], at + 1
+        if offset > 0x7F:
+            offset, at = offset & 0x7F | data[at] << 7, at + 1
+            if offset > 0x3FFF:
+                offset, at = _long(data, at - 2)
+        if offset != number + number:
+            found.misnumbered.append(number)
+        length, at = data[at], at + 1
+        if length == _NULL:
+            found.keyless.append(number)
+        else:
+            at = at + (length >> 1) if not length & 0x81 else _skip(data, at - 1)
+        length = data[at]
+        if not length & 0x81:
+            at += 1 + (length >> 1)
+        elif not length & 1 and data[at + 1] < 0x80:
+            at += 2 + ((length & 0x7F | data[at + 1] << 7) >> 1)
+        else:
+            at = _skip(data, at)
+        at = _skip_headers(data, at, end) if data[at] else at + 1
+        if at != end or size & 1 or end > len(data):
+            raise invalid("its content does not fill its length")
+        add_delta(~(delta >> 1) if delta & 1 else delta >> 1)
+    return end
+
+
+def _long(data: bytes, at: int) -> tuple[int, int]:
+    """(a number of any size, still in zigzag; the position after it)."""
+    value, at = read_varint(data, at)
+    return value << 1 if value >= 0 else ~(value << 1), at
+
+
+def _skip(data: bytes, at: int, least: int = -1) -> int:
+    """The position after a byte string; the length -1 is null."""
+    length, at = read_varint(data, at)
+    if length < least:
+        raise invalid(f"it has the length {length} inside")
+    return at + max(length, 0)
+
+
+def _skip_headers(data: bytes, at: int, end: int) -> int:
+    count, at = read_varint(data, at)
+    if not 0 <= count <= end - at:
+        raise invalid(f"it counts {count} headers")
+    for _ in range(count):
+        length = data[at]
+        at = _skip(data, at, 0) if length & 0x81 else at + 1 + (length >> 1)
+        length = data[at]
+        at = _skip(data, at) if length & 0x81 else at + 1 + (length >> 1)
+    return at
+
+
+def renumbered(data: bytes, count: int) -> bytearray:
+    """Well-formed records, with the offset deltas 0 to `count` - 1."""
+    out = bytearray()
+    end = 0
+    for number in range(count):
+        size, start = read_varint(data, end)
+        end = start + size
+        at = read_varint(data, start + 1)[1]
+        record = bytearray(data[start:at])
+        write_varint(record, number)
+        record += data[read_varint(data, at)[1] : end]
+        write_varint(out, len(record))
+        out += record
+    return out
+
+
+def hides_time(header: BatchHeader) -> bool:
+    """May a record be later than the header says? Sarama before 1.45.1 leaves the maximum unset."""
+    if header.attributes & APPEND_TIME or not header.records_count:
+        return False
+    if header.max_timestamp == NO_TIMESTAMP:
+        return header.base_timestamp != NO_TIMESTAMP or header.last_offset_delta > 0
+    return header.max_timestamp < header.base_timestamp and not header.attributes & DELETE_HORIZON
+
+
+def latest_timestamp(batch: Buffer, header: BatchHeader) -> int:
+    """The largest timestamp of a stored batch that `hides_time`; that of its first record if the
+    others cannot be read."""
+    latest = header.base_timestamp
+    try:
+        body = memoryview(batch)[HEADER_BYTES : header.size]
+        data = bytes(decompress(header.codec, body, SCANNED_BYTES_MAX))
+        latest += max(scan_records(data, header.records_count).deltas)
+    except KafkaError:
+        if header.attributes & DELETE_HORIZON:
+            return header.max_timestamp
+    return min(max(latest, header.max_timestamp), TIMESTAMP_MAX)

@@ -1,0 +1,64 @@
+"""The quick pass over records agrees with decoding them one by one."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from partitions.errors import KafkaError
+from partitions.records import Record
+from partitions.records.record import decode_record, encode_record
+from partitions.records.scan import scan_records
+
+SIZES = (0, 1, 63, 64, 200, 8191, 8192, 20_000)
+
+
+def text(random):
+    return None if random.random() < 0.2 else b"x" * random.choice(SIZES[: random.randint(1, 8)])
+
+
+def records(random):
+    data, count = bytearray(), random.randint(1, 4)
+    for number in range(count):
+        headers = tuple(("h" * random.choice(SIZES[:5]), text(random)) for _ in range(number % 3))
+        record = Record(key=text(random), value=text(random), headers=headers)
+        offset = random.choice((number, number, number, -1, 64, 9000))
+        encode_record(data, record, offset, random.choice((0, -1, 63, -64, 64, 10**12, -(10**12))))
+    return data, count
+
+
+def decoded(data, count):
+    """What a scan must find; None if the records are malformed."""
+    found, at = [], 0
+    try:
+        for _ in range(count):
+            record, at = decode_record(data, at, 0, 0)
+            found.append(record)
+    except (KafkaError, IndexError) as error:
+        return "unknown" if "UTF-8" in str(error) else None  # Kafka does not look at that
+    if at != len(data):
+        return None
+    return (
+        [record.timestamp for record in found],
+        [number for number, record in enumerate(found) if record.key is None],
+        [number for number, record in enumerate(found) if record.offset != number],
+    )
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_scan_finds_what_decoding_finds_also_in_damaged_records(seed):
+    random, verdicts = Random(seed), set()
+    for _ in range(1500):
+        data, count = records(random)
+        for _ in range(random.randrange(3)):
+            at = random.randrange(min(len(data), random.choice((12, 300, 10**6))))
+            data[at : at + 1] = random.randbytes(random.randrange(3))
+        expected = decoded(bytes(data), count)
+        try:
+            found = scan_records(bytes(data), count)
+        except KafkaError:
+            found = None
+        assert expected in (found, "unknown")
+        verdicts.add(found is None)
+    assert verdicts == {True, False}
