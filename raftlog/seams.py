@@ -84,6 +84,9 @@ class FileSystem(Protocol):
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""
 
+    def modified_ms(self, path: str) -> int:
+        """The time of the last write to a file, in milliseconds since 1970."""
+
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
 

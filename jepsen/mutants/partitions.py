@@ -10,8 +10,8 @@ from partitions.api.framework.controller_calls import ControllerCall
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
+from partitions.storage.states.controls import PendingControls
 from partitions.storage.states.producers import ACCEPTED, ProducerTable
-from partitions.storage.states.trims import PendingTrims
 from raftlog.engine.reachability import Reachability
 from raftlog.host.mesh import Mesh
 
@@ -50,7 +50,7 @@ def trim_leaders_only(patch: Patch) -> None:
 
     def lazy(self: PartitionReplica, index: int, offset: int) -> None:
         if not self.is_leader:
-            self.log.states.trims = PendingTrims()
+            self.log.states.controls = PendingControls()
         committed(self, index, offset)
 
     patch.setattr(PartitionReplica, "committed", lazy)

@@ -12,7 +12,7 @@ from partitions.records import Record, build_batch
 from partitions.testing.client import GaveUp, ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster
 from partitions.testing.consumer import Consumer
-from raftlog.testing.reactor import EPOCH_MS
+from partitions.testing.timestamps import Timestamps
 
 TOPIC: Final = "words"
 PARTITIONS: Final = 6
@@ -53,6 +53,7 @@ class QueueClient:
             self._reader, self._consumer = former._reader, former._consumer
         self._padding_bytes_max = padding_bytes_max
         self._random = Random(f"padding/{cluster.seed}/{self._producer.address}")
+        self._timestamps = Random(f"times/{cluster.seed}/{number}").choice(list(Timestamps))
         self._identity = ProducerIdentity()
         self._sequences = dict.fromkeys(range(PARTITIONS), 0)
         self._keys: list[int] = []
@@ -148,10 +149,10 @@ class QueueClient:
     def _batch(self, key: int, values: list[int]) -> bytes:
         sequence = self._sequences[key] if self._idempotent else -1
         self._sequences[key] += len(values)
-        return bytes(
+        return self._timestamps.finish(
             build_batch(
                 [Record(value=b"%d" % value + self._padding()) for value in values],
-                base_timestamp=EPOCH_MS + self._cluster.reactor.now_us() // 1000,
+                base_timestamp=self._timestamps.of_records(self._cluster.reactor.wall_ms()),
                 producer_id=self._identity.producer_id,
                 producer_epoch=self._identity.epoch,
                 base_sequence=sequence,

@@ -9,6 +9,7 @@ Until then, brokers only write what the release of the present level reads.
 | 2 | `PartitionHistory` (reassignments), `VotersSet`, compacted files in snapshots |
 | 3 | `AclSet`, `ScramCredentialSet`, `QuotaSet`, groups of the new protocols |
 | 4 | streams groups, dead letters of share groups |
+| 5 | the leader's clock in partitions' logs, checked times in segments' sidecars |
 
 A new format belongs to a new level, unless the newest level was never in use.
 """
@@ -24,7 +25,7 @@ from metadata.cluster.records import FeatureRange
 LEVEL_FEATURE: Final = "quorate.version"
 """The feature whose level is the cluster's feature level."""
 LEVEL_MIN: Final = 1
-LEVEL_MAX: Final = 4
+LEVEL_MAX: Final = 5
 """The level of new clusters."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What this release supports."""
@@ -38,6 +39,7 @@ SECURITY: Final = 3
 CONSUMER_GROUPS: Final = 3
 STREAMS_GROUPS: Final = 4
 DEAD_LETTERS: Final = 4
+LEADER_CLOCK: Final = 5
 """The level from which on the cluster may use each of these."""
 
 

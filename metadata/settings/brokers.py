@@ -373,7 +373,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, INT32),
         "The state of an idempotent producer expires when it wrote nothing for this long, by the "
-        "timestamps of batches.",
+        "clock of the partition's leader; up to an eighth of it later, plus two "
+        "`log.retention.check.interval.ms`.",
     ),
     ConfigDef(
         "log.dirs.free.bytes.min",

@@ -41,9 +41,9 @@ from partitions.broker.component_settings import (
 )
 from partitions.broker.controller_access import serve_mutations
 from partitions.broker.directory import WAL_DIRECTORY, refuse_lost_log
+from partitions.broker.log_cleaning import LogCleaning
 from partitions.broker.login_rules import login_rules
 from partitions.broker.peer_addresses import PeerAddresses
-from partitions.broker.periodic_job import PeriodicJob
 from partitions.broker.services import BrokerServices
 from partitions.broker.store import make_store
 from partitions.broker.watchdog import Watchdog
@@ -134,9 +134,7 @@ class Broker:
         self.leader_notices = LeaderNotices(reactor, self.rpc, self.me, lambda: self.metadata.image)
         self.draining, self.slow_disk = self._make_draining()
         self.manager = self._make_manager(fs, file_limits)
-        self._retention = PeriodicJob(reactor, self._retention_interval_us, self._enforce_retention)
         self.compactions = self._make_compactions(compactor)
-        self._compaction = PeriodicJob(reactor, self._compaction_interval_us, self._compact)
         self._client = self._make_client()
         self._life = self._make_life(addresses)
         Reassignments(reactor, self.rpc, self.engine, self.manager, self._client)
@@ -144,6 +142,7 @@ class Broker:
         self._source = self._make_source()
         self._placement = ControllerPlacement(reactor, self.rpc, self.engine, self.metadata)
         self.services = self._make_services(properties)
+        self._cleaning = self._make_cleaning()
         serve_mutations(self.rpc, reactor, self.services.quotas, self.is_controller)
         self._recover(fs, properties, recovered)
         # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
@@ -197,6 +196,16 @@ class Broker:
             replica_settings(self._settings, self.live),
             self._fail,
             file_limits,
+        )
+
+    def _make_cleaning(self) -> LogCleaning:
+        return LogCleaning(
+            self._reactor,
+            self.live,
+            self.manager,
+            self.compactions,
+            self.services.catch_up,
+            lambda: self._life.caught_up,
         )
 
     def _make_compactions(self, compactor: Compactor) -> Compactions:
@@ -320,8 +329,7 @@ class Broker:
         self.manager.watch_disk(self._drain_if_wanted)
         self.slow_disk.start()
         self._at(PREFERRED_DELAY_US, self.manager.campaign_preferred)
-        self._retention.start()
-        self._compaction.start()
+        self._cleaning.start()
         self.services.start()
         self.manager.start_timers()
         self.watchdog.start()
@@ -369,30 +377,15 @@ class Broker:
     def _at(self, delay_us: int, callback: Callable[[], None]) -> None:
         self._reactor.call_at(self._reactor.now_us() + delay_us, callback)
 
-    def _enforce_retention(self) -> None:
-        if self._life.caught_up:  # an outdated image could have a shorter retention
-            self.manager.enforce_retention()
-
     def _sync_limit_us(self) -> int:
         return self.live.integer("log.dirs.sync.ms.max") * 1000
-
-    def _retention_interval_us(self) -> int:
-        return self.live.integer("log.retention.check.interval.ms") * 1000
-
-    def _compact(self) -> None:
-        if self._life.caught_up:  # as above
-            self.compactions.check()
-
-    def _compaction_interval_us(self) -> int:
-        return self.live.integer("log.cleaner.backoff.ms") * 1000
 
     def _reconfigure(self, image: MetadataImage) -> None:
         """Dynamic settings of this broker changed: apply them to all parts."""
         self.services.settings_changed()
         self.manager.reconfigure(image, replica_settings(self._settings, self.live))
-        self._retention.interval_changed()
         self.compactions.settings = compaction_settings(self._settings, self.live)
-        self._compaction.interval_changed()
+        self._cleaning.intervals_changed()
         self._drain_if_wanted()
         self.on_reconfigured()
 
@@ -401,7 +394,7 @@ class Broker:
             self._reconfigure(image)
         self.manager.image_changed(image, delta)
         if any(resource.type is ResourceType.TOPIC for resource in delta.configs_changed):
-            self._compact()  # somebody may want that now
+            self._cleaning.compact()  # somebody may want that now
         self.leader_notices.image_changed(delta)
         self.services.logins.image_changed(image)
         self.services.groups.image_changed(delta)

@@ -186,7 +186,8 @@ class Compactions:
     def _start(self) -> None:
         while self._due and len(self._at_work) < self.settings.jobs_max:
             each = self._due.pop()
-            if self._is_running(each.replica) and each.replica.group not in self._at_work:
+            is_free = self._is_running(each.replica) and each.replica.group not in self._at_work
+            if is_free and each.replica.config.compacts:
                 each.look(self._reactor.wall_ms())
                 if each.is_due and each.retry_us <= self._reactor.now_us():
                     self._compact(each)

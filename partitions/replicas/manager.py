@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import structlog
 
-from metadata.cluster.feature_levels import COMPACTION
+from metadata.cluster.feature_levels import COMPACTION, LEADER_CLOCK
 from metadata.cluster.image import ImageDelta, MetadataImage, Partition, Topic
 from metadata.cluster.records import ResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
@@ -269,6 +269,11 @@ class ReplicaManager:
     def may_compact(self) -> bool:
         """Can all brokers of the cluster read compacted files?"""
         return self._image().feature_level >= COMPACTION
+
+    @property
+    def has_leader_clock(self) -> bool:
+        """Can all brokers of the cluster read clock entries, and times in sidecars?"""
+        return self._image().feature_level >= LEADER_CLOCK
 
     # --- image
 

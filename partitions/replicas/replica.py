@@ -43,7 +43,7 @@ from partitions.replicas.watchers import Watchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
-from partitions.storage.states.trims import encode_trim
+from partitions.storage.states.controls import encode_clock, encode_trim
 from raftlog.core import ProgressState
 from raftlog.engine import Group, Outcome
 from raftlog.engine.group import SnapshotSink
@@ -354,9 +354,21 @@ class PartitionReplica:
 
     def trim_to(self, offset: int) -> None:
         """Propose a new log start for retention; ignored if this replica cannot."""
-        if self.is_leader and not self.log.states.trims:
+        self._offer(encode_trim(offset))
+
+    def expire_producers(self, now_ms: int) -> None:
+        """Propose a clock entry if one is due; ignored if this replica cannot."""
+        log = self.log
+        if len(log.producers):
+            clock = log.states.expiry.wanted(now_ms, log.end, log.config.producer_expiration_ms)
+            if clock is not None:
+                self._offer(encode_clock(clock))
+
+    def _offer(self, control: bytes) -> None:
+        """Propose a CONTROL entry that the next check would propose again."""
+        if self.is_leader and not self.log.states.controls:
             with suppress(NotLeader, Overloaded):
-                self.group_handle.propose(EntryKind.CONTROL, 0, encode_trim(offset))
+                self.group_handle.propose(EntryKind.CONTROL, 0, control)
 
     def trim_here(self, offset: int) -> None:
         """Delete this replica's records below `offset`, which are all committed."""

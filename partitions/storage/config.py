@@ -28,7 +28,7 @@ class LogConfig:
     """Limit of remembered idempotent producers; beyond it, the least recently active are
     dropped."""
     producer_expiration_ms: int = 24 * 3600 * 1000
-    """Inactivity, by batch timestamps, after which a producer is dropped."""
+    """Inactivity, by the leader's clock, after which a producer is dropped."""
     producers_save_bytes: int = 4 * 1024 * 1024
     """Batches appended after which a sync also saves the producer table."""
 

@@ -16,6 +16,7 @@ from partitions.storage.sidecar import (
     Seal,
     Start,
     Term,
+    Times,
     Truncate,
     ZeroEntry,
 )
@@ -42,6 +43,8 @@ def replay(segment: Segment, strict: int) -> Replayed:
             break
         if isinstance(record, Seal | Truncate):
             seal = record if isinstance(record, Seal) else None
+        elif isinstance(record, Times) and seal is not None:
+            seal = seal._replace(max_timestamp=record.max_timestamp)
         end = after
     if end < strict:
         raise CorruptLog(
@@ -61,11 +64,8 @@ def _take(segment: Segment, record: Record, terms: dict[int, tuple[int, int]]) -
             terms[record.index] = (record.term, record.base)
         case Term(index, term, offset):
             terms[index] = (term, offset)
-        case Points(columns):
-            try:
-                segment.points.extend(columns)
-            except ValueError:
-                return False
+        case Points() | Times():
+            return _take_index(segment, record)
         case Aborted():
             segment.aborted.append(record)
         case Truncate(first, _, _):
@@ -75,6 +75,18 @@ def _take(segment: Segment, record: Record, terms: dict[int, tuple[int, int]]) -
             return record == segment.start
         case Seal():
             pass
+    return True
+
+
+def _take_index(segment: Segment, record: Points | Times) -> bool:
+    try:
+        if isinstance(record, Points):
+            segment.points.extend(record.columns)
+        else:
+            segment.points.replace_times(record.max_before)
+            segment.times_saved = True
+    except ValueError:
+        return False
     return True
 
 
@@ -119,7 +131,8 @@ def settle(segment: Segment, said: Replayed, upto: int | None, interval: int) ->
     segment.next_point = segment.last_point + interval
     segment.reset_tail(segment.last_index + 1, Place(segment.size, segment.end_offset))
     first = next(_batches(segment, 0, segment.size), None)
-    segment.first_timestamp = first[1].max_timestamp if first else -1
+    segment.first_timestamp = _latest(segment, *first) if first else -1
+    segment.unchecked_bytes = 0 if segment.times_saved else segment.size
     return claims
 
 
@@ -153,14 +166,22 @@ def walk(segment: Segment, upto: int | None, file_size: int, interval: int) -> N
                     index - segment.first_index, offset - segment.base, position, latest
                 )
                 next_point = position + interval
+            latest = max(latest, _latest(segment, position, header))
             position += header.size
             offset = header.next_offset
-            latest = max(latest, header.max_timestamp)
         elif zero.position != position or zero.base != offset:
             break
         index += 1
     segment.last_index, segment.max_timestamp = index - 1, latest
     segment.size, segment.end_offset = position, offset
+
+
+def _latest(segment: Segment, position: int, header: BatchHeader) -> int:
+    """The time of a batch that may be torn."""
+    try:
+        return segment.latest_of(position, header)
+    except CorruptLog:
+        return header.max_timestamp
 
 
 def _intact(segment: Segment, position: int, header: BatchHeader) -> bool:

@@ -119,6 +119,10 @@ class PartitionFileSystem:
         with _ours(path, "cannot be read", _UNREADABLE):
             return self._fs.exists(path)
 
+    def modified_ms(self, path: str) -> int:
+        with _ours(path, "cannot be read", _UNREADABLE):
+            return self._fs.modified_ms(path)
+
     def listdir(self, path: str) -> list[str]:
         with _ours(path, "cannot be listed", _UNREADABLE):
             return self._fs.listdir(path)

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Self
 
 from partitions.records import BatchHeader, end_of, parse_header
+from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage import reading, retention
 from partitions.storage.compaction.adoption import Compactable, find_compactable, matches
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
@@ -30,6 +31,7 @@ from partitions.storage.sidecar import (
     Seal,
     Start,
     Term,
+    Times,
     Truncate,
     ZeroEntry,
     encode,
@@ -257,12 +259,15 @@ class PartitionLog:
                 raise self._diverged(entry, f"the next offset is {active.end_offset}")
             if entry.kind is _DATA:
                 header = self._checked_header(entry)
-                if self._must_roll(active, entry, header):
+                latest = header.max_timestamp
+                if (latest < header.base_timestamp or latest < 0) and hides_time(header):
+                    latest = latest_timestamp(entry.payload, header)
+                if self._must_roll(active, entry, latest):
                     self._write(active, written, data, side)
                     active, data, side, written = self._roll(), [], [], 0
                 if entry.term != self._runs.last_term:
                     side.append(self._new_term(entry))
-                active.note_batch(entry.index, header, self.config.index_interval_bytes)
+                active.note_batch(entry.index, header, latest, self.config.index_interval_bytes)
                 data.append(entry.payload)
                 aborted = self.states.batch_appended(header, entry.payload)
                 if aborted is not None:
@@ -292,16 +297,16 @@ class PartitionLog:
             f"{entry.span}) cannot be appended: {text}. This replica differs from its leader"
         )
 
-    def _must_roll(self, active: Segment, entry: Entry, header: BatchHeader) -> bool:
+    def _must_roll(self, active: Segment, entry: Entry, latest: int) -> bool:
         if not active.size:
             return False
         if max(entry.base + entry.span - active.base, entry.index - active.first_index) > SPAN_MAX:
             return True
         # Timestamps and sizes are the client's choice, so it must not choose the number of files.
-        config = self.config
+        config, first = self.config, active.first_timestamp
         return (
             active.size + len(entry.payload) > config.segment_bytes
-            or header.max_timestamp - active.first_timestamp > config.segment_ms >= 0
+            or (first >= 0 and latest - first > config.segment_ms >= 0)
         ) and self.sync.may_create()
 
     def _new_term(self, entry: Entry) -> Term:
@@ -413,8 +418,6 @@ class PartitionLog:
             self.sync.forget(segment)
         self.compacted.close()
 
-    # --- durability
-
     def sync_job(self) -> Callable[[], None]:
         """A job that makes all entries durable. It also removes trimmed segments, durably."""
         producers = self._recent_producers()
@@ -424,6 +427,13 @@ class PartitionLog:
         removed = [path for segment in self._garbage for path in segment.all_paths()]
         self._garbage = []
         return self.sync.job(manifest, [*removed, *self.compacted.take_garbage()], producers)
+
+    def save_times(self, segment: Segment) -> None:
+        """Record that the segment needs no `time_check` again; durable with the next job."""
+        count = segment.points_saved if segment.times_changed else 0
+        record = Times(segment.max_timestamp, segment.points.encode_times(count))
+        self._write_sidecar(segment, [record])
+        segment.times_saved = True
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
         """Save the producer table if opening the log would otherwise need many batch headers."""
@@ -444,14 +454,12 @@ class PartitionLog:
         """The log start after retention by age and size, to propose as a trim; None for no
         change."""
         return retention.retention_target(
-            self._batch_files(), self.config, self.log_start_offset, now_ms, high_watermark
+            self.batch_files(), self.config, self.log_start_offset, now_ms, high_watermark
         )
 
     def committed(self, index: int, offset: int) -> None:
         """Everything up to entry `index`, below `offset`, is committed: carry out trims."""
-        self.states.committed(offset)
-        while (trim := self.states.trims.due(index)) is not None:
-            at, log_start_offset = trim
+        for at, log_start_offset in self.states.committed(index, offset):
             self.apply_trim(log_start_offset, at)
 
     def apply_trim(self, offset: int, applied_index: int | None = None) -> None:
@@ -500,13 +508,18 @@ class PartitionLog:
         if self._segments[-1].size:
             self._roll()
 
+    @property
+    def begins_without_time(self) -> bool:
+        """Has the newest segment's first batch no timestamp? Appends do not close it by age."""
+        return self._segments[-1].first_timestamp < 0 < self._segments[-1].size
+
     def roll_after(self, age_ms: int, now_ms: int) -> None:
         """The same if the segment's first batch is older than `age_ms`: without new batches, no
         append would do it. Clients may send old timestamps, so it happens ten times in `age_ms` at
         most."""
         active = self._segments[-1]
-        is_old = 0 <= active.first_timestamp < now_ms - age_ms
-        if active.size and is_old and now_ms - self._rolled_ms >= age_ms // 10:
+        is_old = active.size and active.began_ms(now_ms) < now_ms - age_ms
+        if is_old and now_ms - self._rolled_ms >= age_ms // 10:
             self._rolled_ms = now_ms
             self._roll()
 
@@ -605,7 +618,8 @@ class PartitionLog:
         """Bytes of all batches."""
         return sum(segment.size for segment in self._segments) + self.compacted.size_bytes
 
-    def _batch_files(self) -> list[BatchFile]:
+    def batch_files(self) -> list[BatchFile]:
+        """The compacted files and the segments, oldest first; the last one grows."""
         return [*self.compacted.files, *self._segments]
 
     @property
@@ -636,7 +650,7 @@ class PartitionLog:
         if offset >= end_offset:
             return b""
         below = offset < self._meta.position.offset
-        segments = self._batch_files() if below else self._segments
+        segments = self.batch_files() if below else self._segments
         return reading.read_batches(
             segments, self._all_epochs(), offset, max_bytes, end_offset, at_least_one
         )
@@ -659,7 +673,7 @@ class PartitionLog:
 
         The only look-up that decodes records. Raises KafkaError if a batch cannot be decompressed.
         """
-        return reading.find_time(self._batch_files(), timestamp_ms, self.log_start_offset)
+        return reading.find_time(self.batch_files(), timestamp_ms, self.log_start_offset)
 
     def max_timestamp(self, end_offset: int | None = None) -> tuple[int, int] | None:
         """(timestamp, offset) of the first record with the largest timestamp (KIP-734).
@@ -667,4 +681,4 @@ class PartitionLog:
         With `end_offset`, which must be the end of a batch, only records before it count.
         """
         end = self.end if end_offset is None else end_offset
-        return reading.latest_time(self._batch_files(), self.log_start_offset, end)
+        return reading.latest_time(self.batch_files(), self.log_start_offset, end)

@@ -77,6 +77,28 @@ class SparseIndex:
         """
         return self.point(bisect_left(self._max_before, timestamp_ms) - 1)
 
+    def raise_times(self, low: int, high: int, timestamp_ms: int) -> None:
+        """The points after byte `low`, up to byte `high`, have a batch of this time before them."""
+        times = self._max_before
+        for at in range(bisect_right(self._position, low), bisect_right(self._position, high)):
+            times[at] = max(times[at], timestamp_ms)
+
+    def encode_times(self, count: int) -> bytes:
+        """The little-endian column `max_before` of the first `count` points."""
+        column = self._max_before[:count]
+        if _BIG:
+            column.byteswap()
+        return column.tobytes()
+
+    def replace_times(self, data: bytes) -> None:
+        """Take the result of `encode_times`. Raises ValueError if it does not fit."""
+        column = array("q", data)
+        if len(column) > len(self):
+            raise ValueError("there are more times than points")
+        if _BIG:
+            column.byteswap()
+        self._max_before[: len(column)] = column
+
     def cut(self, index: int) -> None:
         """Remove the points at or after relative raft index `index`."""
         at = bisect_left(self._index, index)

@@ -184,10 +184,13 @@ def find_time(segments: Sequence[BatchFile], timestamp_ms: int, low: int) -> tup
         point = segment.points.block_of_time(timestamp_ms)
         begin = segment.base + point.offset
         for position, header in segment.headers(point.position, segment.size, begin):
-            if header.max_timestamp < timestamp_ms or header.next_offset <= low:
+            if header.next_offset <= low:
+                continue
+            latest = segment.latest_of(position, header)
+            if latest < timestamp_ms:
                 continue
             batch = segment.check_batch(position, header)
-            start = header.max_timestamp, max(low, header.base_offset)
+            start = latest, max(low, header.base_offset)
             if misleading == MISLEADING_MAX or header.records_count > RECORDS_MAX:
                 return start
             found = find_record(batch, header, timestamp_ms, low)
@@ -221,7 +224,7 @@ def _latest_in(segment: BatchFile, low: int, high: int) -> int:
         if header.next_offset > high:
             break
         if header.base_offset >= low or header.records_count > RECORDS_MAX:
-            latest = max(latest, header.max_timestamp)
+            latest = max(latest, segment.latest_of(position, header))
         elif header.next_offset > low:
             batch = segment.check_batch(position, header)
             latest = max([latest, *(r.timestamp for r in iter_records(batch) if r.offset >= low)])

@@ -21,7 +21,7 @@ def retention_target(
     """The new log start by these limits, or None if there is no change.
 
     Only whole segments with committed entries are removed, oldest first. The newest segment is
-    removed by age only. A segment without timestamps does not age.
+    removed by age only.
     """
     excess = sum(segment.size for segment in segments) - config.retention_bytes
     target = log_start
@@ -40,6 +40,4 @@ def retention_target(
 
 
 def _too_old(segment: BatchFile, config: LogConfig, now_ms: int) -> bool:
-    if config.retention_ms < 0 or segment.max_timestamp < 0:
-        return False
-    return segment.max_timestamp < now_ms - config.retention_ms
+    return config.retention_ms >= 0 and segment.latest_ms() < now_ms - config.retention_ms

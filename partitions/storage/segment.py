@@ -16,6 +16,7 @@ from typing import ClassVar, NamedTuple
 
 from partitions.records import crc_matches
 from partitions.records.header import HEADER_BYTES, MAGIC, BatchHeader, parse_header
+from partitions.records.scan import TIMESTAMP_MAX, hides_time, latest_timestamp
 from partitions.storage.files import FileCache
 from partitions.storage.offset_index import SparseIndex
 from partitions.storage.sidecar import MAGIC as MAGIC_BYTES
@@ -46,7 +47,15 @@ def segment_name(base: int) -> str:
 class BatchFile(ABC):
     """A file of record batches in the order of their offsets, with a sparse index."""
 
-    __slots__ = ("base", "end_offset", "files", "log_path", "max_timestamp", "size")
+    __slots__ = (
+        "base",
+        "end_offset",
+        "files",
+        "log_path",
+        "max_timestamp",
+        "size",
+        "unchecked_bytes",
+    )
 
     has_gaps: ClassVar[bool]
     """Need a batch not begin where the one before it ends?"""
@@ -58,6 +67,8 @@ class BatchFile(ABC):
         self.end_offset = base
         self.size = 0
         self.max_timestamp = -1
+        self.unchecked_bytes = 0
+        """The batches up to this position may be later than the index says: see `time_check`."""
 
     @property
     @abstractmethod
@@ -87,6 +98,24 @@ class BatchFile(ABC):
         if not crc_matches(batch, header):
             raise self.corrupt(position, "the batch's CRC does not match its content")
         return batch
+
+    def latest_of(self, position: int, header: BatchHeader) -> int:
+        """The largest timestamp of a batch."""
+        if hides_time(header):
+            return latest_timestamp(self.check_batch(position, header), header)
+        return header.max_timestamp
+
+    def latest_ms(self) -> int:
+        """The time from which the file's age counts: its largest timestamp; without any, the last
+        write to it (KIP-33). While that is unknown, the file does not age."""
+        if self.unchecked_bytes:
+            return TIMESTAMP_MAX
+        if self.max_timestamp >= 0 or not self.size:
+            return self.max_timestamp
+        try:
+            return self.files.fs.modified_ms(self.log_path)
+        except CorruptLog:
+            return TIMESTAMP_MAX
 
     def headers(
         self, position: int, end: int, offset: int = -1
@@ -140,8 +169,11 @@ class Segment(BatchFile):
         "points_saved",
         "raft_path",
         "salt",
+        "seen_ms",
         "side_size",
         "start",
+        "times_changed",
+        "times_saved",
         "zeros",
         "_tail_first",
         "_tail_offset",
@@ -168,6 +200,12 @@ class Segment(BatchFile):
         self.side_size = 0
         self.first_timestamp = -1
         """Timestamp of the first batch (ms), for `segment_ms`."""
+        self.seen_ms = -1
+        """In its place if that batch has none: when the broker first looked at the segment."""
+        self.times_saved = False
+        """Does the sidecar say that the index has the true times?"""
+        self.times_changed = False
+        """Has a `time_check` corrected points of the index?"""
         self.next_point = 0
         """The first batch from this position on becomes the next index point."""
         self.reset_tail(self.first_index, Place(0, self.base))
@@ -190,6 +228,14 @@ class Segment(BatchFile):
         """The sidecar."""
         return self.files.get(self.raft_path, create=True)
 
+    def began_ms(self, now_ms: int) -> int:
+        """The time from which `segment.ms` counts, for a segment that has a batch."""
+        if self.first_timestamp >= 0:
+            return self.first_timestamp
+        if self.seen_ms < 0:
+            self.seen_ms = now_ms
+        return self.seen_ms
+
     # --- the tail
 
     def reset_tail(self, index: int, place: Place) -> None:
@@ -198,8 +244,9 @@ class Segment(BatchFile):
         self._tail_position = array("Q", (place.position,))
         self._tail_offset = array("Q", (place.offset,))
 
-    def note_batch(self, index: int, header: BatchHeader, interval: int) -> None:
-        """The batch of entry `index` is appended; `interval` is the index's, in bytes."""
+    def note_batch(self, index: int, header: BatchHeader, latest: int, interval: int) -> None:
+        """The batch of entry `index` is appended, whose largest timestamp is `latest`; `interval`
+        is the index's, in bytes."""
         position = self.size
         if position >= self.next_point:
             if position:
@@ -211,9 +258,9 @@ class Segment(BatchFile):
                 )
             self.next_point = position + interval
         if not position:
-            self.first_timestamp = header.max_timestamp
-        if header.max_timestamp > self.max_timestamp:
-            self.max_timestamp = header.max_timestamp
+            self.first_timestamp = latest
+        if latest > self.max_timestamp:
+            self.max_timestamp = latest
         self.extend(position + header.length + _LENGTH_BEFORE, header.next_offset)
 
     def extend(self, position: int, offset: int) -> None:
@@ -244,10 +291,8 @@ class Segment(BatchFile):
         self.size, self.end_offset = place
         point = self.points.point(len(self.points) - 1)
         behind = self.headers(point.position, self.size)
-        self.max_timestamp = max(
-            (header.max_timestamp for _, header in behind), default=point.max_before
-        )
-        self.max_timestamp = max(self.max_timestamp, point.max_before)
+        self.max_timestamp = max([point.max_before, *(self.latest_of(*each) for each in behind)])
+        self.unchecked_bytes = min(self.unchecked_bytes, self.size)
 
     # --- finding
 

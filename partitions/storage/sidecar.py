@@ -11,6 +11,7 @@ one of this one:
     TRUNCATE  entries from this index on are removed, and so are their records here
     SEAL      the segment is complete; its end
     ABORTED   the entry at this index is the marker of an aborted transaction
+    TIMES     the index has the true times of all batches, later ones too (feature level 5)
 
 A truncation of the log appends TRUNCATE instead of truncating the sidecar: synced bytes never
 change, and a wrong byte among them is corruption, not a torn write.
@@ -39,8 +40,9 @@ _TERM = Struct("<QIQ")
 _TRUNCATE = Struct("<QQI")
 _SEAL = Struct("<QQIq")
 _ABORTED = Struct("<QqQQQ")
+_TIMES = Struct("<q")
 
-START, ZERO, TERM, POINTS, TRUNCATE, SEAL, ABORTED = range(1, 8)
+START, ZERO, TERM, POINTS, TRUNCATE, SEAL, ABORTED, TIMES = range(1, 9)
 
 
 class Start(NamedTuple):
@@ -105,7 +107,15 @@ class Aborted(NamedTuple):
     transaction: AbortedTransaction
 
 
-Record = Start | ZeroEntry | Term | Points | Truncate | Seal | Aborted
+class Times(NamedTuple):
+    """The result of a `time_check`; it replaces the times in the records before it."""
+
+    max_timestamp: int
+    max_before: bytes
+    """The column of the index; empty if it is unchanged."""
+
+
+Record = Start | ZeroEntry | Term | Points | Truncate | Seal | Aborted | Times
 
 
 def salt_of(base: int) -> int:
@@ -134,6 +144,8 @@ def _body(record: Record) -> tuple[int, bytes]:
             return SEAL, _SEAL.pack(*record)
         case Aborted(index, transaction):
             return ABORTED, _ABORTED.pack(index, *transaction)
+        case Times(max_timestamp, max_before):
+            return TIMES, _TIMES.pack(max_timestamp) + max_before
         case Start(birth, base, index, term, configuration):
             return START, _START.pack(base, index, birth[0], term, birth[1]) + configuration
 
@@ -176,6 +188,8 @@ def _record(kind: int, body: bytes) -> Record | None:
         if kind == ABORTED:
             index, *transaction = _ABORTED.unpack(body)
             return Aborted(index, AbortedTransaction(*transaction))
+        if kind == TIMES:
+            return Times(_TIMES.unpack_from(body)[0], body[_TIMES.size :])
         if kind == START:
             base, index, birth_index, term, birth_term = _START.unpack_from(body)
             birth = (birth_index, birth_term)

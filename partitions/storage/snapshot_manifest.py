@@ -6,8 +6,8 @@ compacted files, if the topic is compacted. The manifest includes the state that
 left: producers and open transactions.
 
 Layout: 8 bytes of magic and version, u32 CRC32C and u32 length (little-endian) of a CBOR list
-whose schema is `_MANIFEST`. Version 2 has transactions. Where there are none, version 1 is written,
-so that the earlier release can still read it.
+whose schema is `_MANIFEST`. Version 2 has transactions, and version 3 the marks of the leader's
+clock. The lowest version that holds the data is written, so that earlier releases can read it.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from metadata.cluster.codec import decode_plain
 from metadata.cluster.errors import RecordError
 from partitions.storage.compaction.files import check_segments
 from partitions.storage.compaction.job import CompactedSegment
+from partitions.storage.states.expiry import MARKS_MAX, Mark
 from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
 from raftlog.cbor_schema import (
@@ -60,13 +61,13 @@ _PRODUCER = tuple_of(
     batches=Items(_BATCH, BATCHES_KEPT),
 )
 _TRANSACTION = tuple_of(producer=_INT, first_offset=_INT)
-_STATES_1 = tuple_of(offset=_INT, clock_ms=_INT, producers=Items(_PRODUCER, high=2**31))
-_STATES = tuple_of(
-    offset=_INT,
-    clock_ms=_INT,
-    producers=Items(_PRODUCER, high=2**31),
-    transactions=Items(_TRANSACTION, high=2**31),
-)
+_FIELDS_1: dict[str, Kind] = {
+    "offset": _INT,
+    "unused": _INT,
+    "producers": Items(_PRODUCER, high=2**31),
+}
+_FIELDS_2 = _FIELDS_1 | {"transactions": Items(_TRANSACTION, high=2**31)}
+_FIELDS_3 = _FIELDS_2 | {"marks": Items(tuple_of(offset=_INT, time_ms=_INT), MARKS_MAX)}
 _NOTHING = Items(ANYTHING, high=0)
 """Later releases may use the field."""
 _SEGMENT = Struct(
@@ -95,9 +96,9 @@ def _recent(states: Kind) -> Kind:
     return tuple_of(index=_INT, term=_INT, states=states)
 
 
-_MANIFEST = {1: _manifest(_STATES_1), 2: _manifest(_STATES)}
-_SAVED = {1: _STATES_1, 2: _STATES}
-_RECENT = {1: _recent(_STATES_1), 2: _recent(_STATES)}
+_SAVED = {1: tuple_of(**_FIELDS_1), 2: tuple_of(**_FIELDS_2), 3: tuple_of(**_FIELDS_3)}
+_MANIFEST = {version: _manifest(states) for version, states in _SAVED.items()}
+_RECENT = {version: _recent(states) for version, states in _SAVED.items()}
 """Schemas by version."""
 
 
@@ -216,17 +217,21 @@ def _pack(snapshot: StatesSnapshot) -> tuple[int, list[Any]]:
         ]
         for producer, state in producers
     ]
-    states = [snapshot.offset, snapshot.clock_ms, rows]
-    if not snapshot.transactions and not any(state.coordinator_epoch for _, state in producers):
-        return 1, states
-    return 2, [*states, [list(pair) for pair in sorted(snapshot.transactions.items())]]
+    states = [snapshot.offset, -1, rows]
+    transactions = [list(pair) for pair in sorted(snapshot.transactions.items())]
+    if snapshot.marks:
+        return 3, [*states, transactions, [list(mark) for mark in snapshot.marks]]
+    if transactions or any(state.coordinator_epoch for _, state in producers):
+        return 2, [*states, transactions]
+    return 1, states
 
 
 def _unpack(
     offset: int,
-    clock_ms: int,
+    _unused: int,
     rows: tuple[Any, ...],
     transactions: tuple[tuple[int, int], ...] | None = None,
+    marks: tuple[tuple[int, int], ...] = (),
 ) -> StatesSnapshot:
     """Version 1 has no `transactions`, and an unused number in place of coordinators' epochs."""
     first_offsets = dict(transactions or ())
@@ -241,4 +246,4 @@ def _unpack(
         )
         for producer, epoch, coordinator_epoch, timestamp, base, batches in rows
     }
-    return StatesSnapshot(offset, clock_ms, producers, first_offsets)
+    return StatesSnapshot(offset, producers, first_offsets, tuple([Mark(*each) for each in marks]))

@@ -128,6 +128,7 @@ class SimBroker:
             kind=self.process_kind,
         )
         world.note(self.node, "start", self.starts)
+        self.disk.wall_ms = world.reactor.wall_ms
         properties = read_properties(self.disk)
         mesh = self.mesh = SimMesh(
             world,

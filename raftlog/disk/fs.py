@@ -115,6 +115,10 @@ class OsFileSystem:
         """True for a file or a directory."""
         return Path(self._resolve(path)).exists()  # raises errors of the disk
 
+    def modified_ms(self, path: str) -> int:
+        """The time of the last write to a file, in milliseconds since 1970."""
+        return os.stat(self._resolve(path)).st_mtime_ns // 1_000_000
+
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
         return sorted(os.listdir(self._resolve(path)))

@@ -173,6 +173,10 @@ class OverlayFileSystem:
         path = _plain(path)
         return path in self._files or path in self._directories or self._seen_below(path)
 
+    def modified_ms(self, path: str) -> int:
+        """That of the underlying file."""
+        return self._below.modified_ms(path)
+
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
         path = _plain(path)

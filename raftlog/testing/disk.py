@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from random import Random
 from typing import NoReturn
@@ -90,6 +90,7 @@ class VirtualFile:
             self._inode.write(data, offset)
         else:
             self._write_within_capacity(data, offset)
+        self._inode.modified_ms = disk.wall_ms()
         disk.written_bytes += len(data)
         disk.calls += 1
         if disk.calls == disk.cut_at_call:
@@ -157,6 +158,8 @@ class VirtualDisk:
         self.calls = 0
         self.syncs = 0
         self.written_bytes = 0
+        self.wall_ms: Callable[[], int] = int
+        """The clock for `modified_ms`; always 0 unless it is set."""
         self.capacity_bytes: int | None = None
         """Sum of file lengths at which writes fail with ENOSPC; None: unlimited."""
         self.open_files = 0
@@ -242,6 +245,10 @@ class VirtualDisk:
         for name in _names(path):
             node = node.entries.get(name) if isinstance(node, Directory) else None
         return node is not None
+
+    def modified_ms(self, path: str) -> int:
+        """What `wall_ms` returned at the last write to a file."""
+        return self._inode(path).modified_ms
 
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""

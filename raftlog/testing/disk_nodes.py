@@ -24,6 +24,7 @@ class Inode:
         "durable_size",
         "forgotten",
         "forgotten_size",
+        "modified_ms",
         "page_bytes",
         "unreadable",
     )
@@ -32,6 +33,7 @@ class Inode:
         self.page_bytes = page_bytes
         self.content = bytearray()
         self.durable_size = 0
+        self.modified_ms = 0
         self.at_risk: dict[int, bytes] = {}
         self.forgotten: dict[int, bytes] = {}
         self.forgotten_size: int | None = None

@@ -66,6 +66,10 @@ class ReadOnlyFileSystem:
         """True for a file or a directory."""
         return (self.root / path).exists()
 
+    def modified_ms(self, path: str) -> int:
+        """The time of the last write to a file, in milliseconds since 1970."""
+        return (self.root / path).stat().st_mtime_ns // 1_000_000
+
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
         return sorted(os.listdir(self.root / path))

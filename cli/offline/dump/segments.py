@@ -13,7 +13,7 @@ from partitions.records import Codec, crc_matches, parse_header
 from partitions.records.header import HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, BatchHeader
 from partitions.storage import sidecar
 from partitions.storage.offset_index import POINT_BYTES
-from partitions.storage.states.trims import decode_trim
+from partitions.storage.states.controls import decode_control
 from raftlog.core.membership import decode_configuration
 from raftlog.errors import CorruptLog
 from raftlog.types import EntryKind
@@ -138,6 +138,8 @@ def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[L
 def _sidecar_facts(record: sidecar.Record) -> dict[str, Any]:
     if isinstance(record, sidecar.Points):
         return {"points": len(record.columns) // POINT_BYTES}
+    if isinstance(record, sidecar.Times):
+        return {"max_time": time_text(record.max_timestamp)}
     if isinstance(record, sidecar.Aborted):
         return {"index": record.index, **plain(record.transaction)}
     facts: dict[str, Any] = plain(record)
@@ -155,7 +157,7 @@ def zero_body(kind: EntryKind, payload: bytes) -> Any:
         return _configuration(payload)
     if kind is EntryKind.CONTROL:
         try:
-            return {"log_start": decode_trim(payload)}
+            return decode_control(payload)._asdict()
         except CorruptLog:
             return {"unknown": payload.hex()}
     return None

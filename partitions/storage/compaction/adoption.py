@@ -19,7 +19,7 @@ class Compactable(NamedTuple):
     clean_bytes: int
     dirty_bytes: int
     oldest_ms: int
-    """Timestamp of the first batch in the dirty part; -1 if there is none."""
+    """The earliest timestamp with which a segment of the dirty part begins; -1 if there is none."""
     is_blocked: bool = False
     """The next segment is replicated, but has young records or those of an open transaction."""
 
@@ -37,7 +37,7 @@ def find_compactable(
     for segment in segments[:-1]:
         if segment.last_index > index:
             break
-        is_blocked = segment.end_offset > end_offset or segment.max_timestamp > newest_ms
+        is_blocked = segment.end_offset > end_offset or segment.latest_ms() > newest_ms
         if is_blocked:
             break
         dirty.append(segment)
@@ -46,7 +46,7 @@ def find_compactable(
         segments[0].base,
         part.size_bytes,
         sum(segment.size for segment in dirty),
-        min([segment.first_timestamp for segment in dirty], default=-1),
+        min([each.first_timestamp for each in dirty if each.first_timestamp >= 0], default=-1),
         is_blocked,
     )
 

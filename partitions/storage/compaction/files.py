@@ -147,7 +147,7 @@ def open_compacted(
     """The files that a manifest lists. Raises CorruptLog if one is missing, or has another size."""
     found = [CompactedFile(files, directory, segment) for segment in segments]
     for each in found:
-        size = each.file.size()
+        size = each.unchecked_bytes = each.file.size()
         if size != each.size:
             raise CorruptLog(f"{each.log_path}: {size} bytes instead of {each.size}. {ADVICE}")
         if not files.fs.exists(each.index_path):

@@ -14,10 +14,18 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from partitions.errors import KafkaError
-from partitions.records import BatchHeader, Columns, encode_batch, read_columns
+from partitions.records import (
+    BatchHeader,
+    Columns,
+    encode_batch,
+    parse_header,
+    read_columns,
+    set_create_time,
+)
 from partitions.records.compression import decompress, has_linked_blocks
 from partitions.records.header import CODEC_MASK, DELETE_HORIZON, HEADER_BYTES, NO_TIMESTAMP
 from partitions.records.record import read_varint, write_varint
+from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage.compaction.latest_places import LatestPlaces
 from partitions.storage.compaction.transactions import AbortedTransactions, OpenTransactions
 from raftlog.types import Buffer
@@ -58,6 +66,10 @@ class Filter:
             or self._latest.outdate(header)
         ):
             return None
+        if hides_time(header):
+            batch = bytearray(batch)
+            set_create_time(batch, latest_timestamp(batch, header))
+            header = parse_header(batch)
         remains: Buffer | None = batch
         if header.base_offset < self._latest.end:
             try:

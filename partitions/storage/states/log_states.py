@@ -7,6 +7,8 @@ from typing import NamedTuple
 
 from partitions.records import BatchHeader
 from partitions.storage.config import LogConfig
+from partitions.storage.states.controls import PendingControls, Trim
+from partitions.storage.states.expiry import Mark, ProducerExpiry
 from partitions.storage.states.producers import ProducerState, ProducerTable
 from partitions.storage.states.transactions import (
     AbortedTransaction,
@@ -14,7 +16,6 @@ from partitions.storage.states.transactions import (
     is_abort,
     marker_of,
 )
-from partitions.storage.states.trims import PendingTrims
 from raftlog.types import Buffer, Entry, EntryKind
 
 
@@ -22,25 +23,28 @@ class StatesSnapshot(NamedTuple):
     """What the batches below `offset` have left: the rest follows from later ones."""
 
     offset: int
-    clock_ms: int
     producers: dict[int, ProducerState]
     transactions: dict[int, int]
     """`Transactions.open`."""
+    marks: tuple[Mark, ...] = ()
+    """`ProducerExpiry.marks`."""
 
 
 class LogStates:
     """Called for everything that happens to the log."""
 
     __slots__ = (
+        "controls",
+        "expiry",
         "producers",
         "transactions",
-        "trims",
     )
 
     def __init__(self, config: LogConfig) -> None:
         self.transactions = Transactions()
-        self.producers = ProducerTable(config.producers_max, config.producer_expiration_ms)
-        self.trims = PendingTrims()
+        self.producers = ProducerTable(config.producers_max)
+        self.expiry = ProducerExpiry()
+        self.controls = PendingControls()
 
     def batch_appended(self, header: BatchHeader, batch: Buffer) -> AbortedTransaction | None:
         """The log wrote a batch. Returns the transaction that it aborts."""
@@ -57,7 +61,7 @@ class LogStates:
     def other_appended(self, entry: Entry) -> None:
         """The log wrote an entry without offsets."""
         if entry.kind is EntryKind.CONTROL:
-            self.trims.appended(entry)
+            self.controls.appended(entry)
 
     def term_began(self) -> None:
         """The next entry has another term: what this replica proposed before was never written."""
@@ -66,18 +70,31 @@ class LogStates:
     def truncated(self, index: int, offset: int) -> bool:
         """Entries from `index` on are removed, and the log ends at `offset`. False: that is too far
         back, so the state there must be restored."""
-        self.trims.truncated(index)
+        self.controls.truncated(index)
         return self.producers.truncate(offset) and self.transactions.truncated(offset)
 
-    def committed(self, offset: int) -> None:
-        """Batches below `offset` will never be truncated."""
+    def committed(self, index: int, offset: int) -> list[tuple[int, int]]:
+        """Entries up to `index`, below `offset`, will never be truncated. Returns (index, new log
+        start) of the trims among them."""
         self.producers.settled(offset)
         self.transactions.committed(offset)
+        trims: list[tuple[int, int]] = []
+        expired_below = 0
+        while (due := self.controls.due(index)) is not None:
+            entry, control = due
+            if isinstance(control, Trim):
+                trims.append((entry.index, control.log_start))
+            else:
+                self.expiry.committed(control, entry.base)
+                expired_below = max(expired_below, control.expired_below)
+        if expired_below:
+            self.producers.expire(expired_below)
+        return trims
 
     def snapshot(self, offset: int) -> StatesSnapshot:
         """The states of a log that ends at `offset`."""
-        clock_ms, producers = self.producers.written()
-        return StatesSnapshot(offset, clock_ms, producers, self.transactions.open)
+        marks = tuple(self.expiry.marks)
+        return StatesSnapshot(offset, self.producers.written(), self.transactions.open, marks)
 
     def copy(self, offset: int) -> StatesSnapshot:
         """The same, unaffected by later changes."""
@@ -88,7 +105,8 @@ class LogStates:
 
     def restore(self, saved: StatesSnapshot, others: Iterable[Entry] = ()) -> None:
         """Restore the states; `others` are the CONTROL entries in the log."""
-        offset, clock_ms, producers, transactions = saved
-        self.producers.restore(offset, clock_ms, producers)
+        offset, producers, transactions, marks = saved
+        self.producers.restore(offset, producers)
         self.transactions.restore(offset, transactions)
-        self.trims = PendingTrims(others)
+        self.expiry = ProducerExpiry(marks)
+        self.controls = PendingControls(others)

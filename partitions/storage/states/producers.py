@@ -11,8 +11,8 @@ topic may be new, or the producer was inactive for too long. So an unknown produ
 batches in the log: the table always covers the log up to its end (also after recovery, truncation
 and snapshots), and trims do not change it.
 
-The table is limited by `producers_max`, and by inactivity measured in batch timestamps. Producers
-are dropped only at entries, never by a clock, so that all replicas agree.
+The table is limited by `producers_max`, and by inactivity (see `expiry`). Producers are dropped
+only at entries, never by a replica's own clock.
 """
 
 from __future__ import annotations
@@ -28,8 +28,6 @@ BATCHES_KEPT = 5
 """Kafka clients have at most five requests in flight (KIP-98)."""
 UNDO_MAX = 256
 """Batches that a truncation can revert without reading the log again."""
-SWEEP_OFFSETS = 4096
-"""Expired producers are dropped by the entry that crosses a multiple of this offset."""
 _SEQUENCE_MASK = 0x7FFF_FFFF
 
 
@@ -91,7 +89,6 @@ ACCEPTED = Accepted()
 class _Undo(NamedTuple):
     base: int
     end: int
-    clock: int
     was: tuple[tuple[int, ProducerState | None], ...]
     """States before the batch of every producer that it changed or dropped."""
 
@@ -101,26 +98,21 @@ class ProducerTable:
     batch."""
 
     __slots__ = (
-        "clock_ms",
         "_ahead",
-        "_expiration_ms",
         "_lost",
         "_max",
         "_states",
         "_undo",
     )
 
-    def __init__(self, producers_max: int, expiration_ms: int) -> None:
+    def __init__(self, producers_max: int) -> None:
         self._max = producers_max
-        self._expiration_ms = expiration_ms
         self._states: dict[int, ProducerState] = {}
         self._undo: list[_Undo] = []
         self._lost = 0
         """End offset up to which batches can no longer be reverted."""
         self._ahead: list[tuple[int, int, int, int]] = []
         """(base, producer, epoch, sequence) of batches that are proposed but not written yet."""
-        self.clock_ms = -1
-        """Largest timestamp of these producers' batches: the clock for inactivity."""
 
     def __len__(self) -> int:
         return len(self._states)
@@ -223,43 +215,35 @@ class ProducerTable:
         producer, end = header.producer_id, base + header.last_offset_delta + 1
         old = self._states.get(producer)
         was: list[tuple[int, ProducerState | None]] = [(producer, old)]
-        clock = self.clock_ms
-        self.clock_ms = max(clock, header.max_timestamp)
-        if base // SWEEP_OFFSETS != end // SWEEP_OFFSETS:
-            was += self._sweep(producer)
         if old is None and len(self._states) >= self._max:
             was += self._drop_silent()
         self._states[producer] = _after(old, header, base, end, coordinator_epoch)
-        self._push(_Undo(base, end, clock, tuple(was)))
+        self._push(_Undo(base, end, tuple(was)))
 
     def _push(self, undo: _Undo) -> None:
         self._undo.append(undo)
         if len(self._undo) > UNDO_MAX + len(self._ahead):
             self._lost = self._undo.pop(0).end
 
-    def _sweep(self, keep: int) -> list[tuple[int, ProducerState | None]]:
-        horizon = self.clock_ms - self._expiration_ms
-        gone = [
-            (producer, state)
-            for producer, state in self._states.items()
-            if state.timestamp < horizon and producer != keep and not state.in_transaction
-        ]
-        return self._drop(gone)
-
-    def _drop_silent(self) -> list[tuple[int, ProducerState | None]]:
+    def _drop_silent(self) -> list[tuple[int, ProducerState]]:
         """The table is full: drop the least recently active quarter, by offset; those with an open
         transaction last."""
         order = sorted(
             self._states.items(), key=lambda item: (item[1].in_transaction, item[1].offset)
         )
-        return self._drop(order[: max(1, self._max // 4)])
-
-    def _drop(
-        self, gone: list[tuple[int, ProducerState]]
-    ) -> list[tuple[int, ProducerState | None]]:
+        gone = order[: max(1, self._max // 4)]
         for producer, _ in gone:
             del self._states[producer]
-        return [(producer, state) for producer, state in gone]
+        return gone
+
+    def expire(self, offset: int) -> None:
+        """Drop the producers without an open transaction whose last batch is below `offset`, which
+        is committed."""
+        self._states = {
+            producer: state
+            for producer, state in self._states.items()
+            if state.offset >= offset or state.in_transaction
+        }
 
     # --- truncation
 
@@ -271,8 +255,7 @@ class ProducerTable:
         if offset < self._lost:
             return False
         while self._undo and self._undo[-1].base >= offset:
-            _take_back(self._states, undo := self._undo.pop())
-            self.clock_ms = undo.clock
+            _take_back(self._states, self._undo.pop())
         while self._ahead and self._ahead[-1][0] >= offset:
             self._ahead.pop()
         return True
@@ -285,22 +268,20 @@ class ProducerTable:
 
     # --- for snapshots
 
-    def written(self) -> tuple[int, dict[int, ProducerState]]:
-        """(clock, states) of the written log, without proposed batches."""
+    def written(self) -> dict[int, ProducerState]:
+        """The states of the written log, without proposed batches."""
         if not self._ahead:
-            return self.clock_ms, self._states
-        states, clock = dict(self._states), self.clock_ms
+            return self._states
+        states = dict(self._states)
         for undo in reversed(self._undo):
             if undo.base < self._ahead[0][0]:
                 break
             _take_back(states, undo)
-            clock = undo.clock
-        return clock, states
+        return states
 
-    def restore(self, offset: int, clock_ms: int, states: dict[int, ProducerState]) -> None:
+    def restore(self, offset: int, states: dict[int, ProducerState]) -> None:
         """Restore the table that `written` returned when the log ended at `offset`."""
         self._states = dict(states)
-        self.clock_ms = clock_ms
         self._undo.clear()
         self._ahead.clear()
         self._lost = offset

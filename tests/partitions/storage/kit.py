@@ -14,8 +14,8 @@ from partitions.records import (
     stamp,
 )
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog, reading
+from partitions.storage.states.controls import encode_trim
 from partitions.storage.states.log_states import LogStates
-from partitions.storage.states.trims import encode_trim
 from raftlog.core import encode_configuration
 from raftlog.storage import Checkpoint
 from raftlog.testing.disk import VirtualDisk

@@ -27,7 +27,6 @@ from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.requests import produce
 
-
 NOW = EPOCH_MS + 1000
 
 

@@ -17,9 +17,11 @@ from partitions.records import (
     ControlType,
     Record,
     build_batch,
+    crc_matches,
     encode_batch,
     iter_records,
     parse_header,
+    set_create_time,
 )
 from partitions.records.compression import has_linked_blocks
 from partitions.records.header import NO_TIMESTAMP
@@ -306,3 +308,20 @@ def test_the_brokers_reserve_of_disk_space_is_left_alone() -> None:
         compact(world.disk, job._replace(free_bytes_min=3_000), lambda seconds: None)
     assert failed.value.errno == errno.ENOSPC
     assert world.disk.listdir(DIRECTORY) == before
+
+
+@pytest.mark.parametrize("updated", [[], [b"a"]])
+def test_a_compaction_writes_the_max_timestamp_that_a_header_hid(updated):
+    records = [
+        Record(key=b"a", timestamp=900, value=b""),
+        Record(key=b"b", timestamp=800, value=b""),
+    ]
+    batch = build_batch(records, base_timestamp=700)
+    set_create_time(batch, NO_TIMESTAMP)
+    places = LatestPlaces(0)
+    later = [build_batch([Record(key=key)], base_timestamp=1, base_offset=2) for key in updated]
+    places.read([(parse_header(each), each) for each in (batch, *later)], 1 << 20)
+    rules = filtering.Filter(places, AbortedTransactions(()), filtering.Horizon(0, 0))
+    remains = rules.remains(parse_header(batch), batch)
+    assert parse_header(remains).max_timestamp == (800 if updated else 900)
+    assert crc_matches(remains, parse_header(remains))

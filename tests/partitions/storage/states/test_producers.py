@@ -80,7 +80,7 @@ def verdict(table: ProducerTable, batch: BatchHeader) -> object:
 
 def replayed(history: list[Sent]) -> ProducerTable:
     """A table that was told of these batches and nothing else."""
-    table = ProducerTable(100, 10**9)
+    table = ProducerTable(100)
     for sent in history:
         table.appended(sent.header, sent.base)
     return table
@@ -89,7 +89,7 @@ def replayed(history: list[Sent]) -> ProducerTable:
 @given(st.integers(0, 2**32))
 def test_agrees_with_the_oracle(seed: int) -> None:
     random = Random(seed)
-    table, history = ProducerTable(100, 10**9), list[Sent]()
+    table, history = ProducerTable(100), list[Sent]()
     end = 0
     for _ in range(60):
         if random.random() < 0.12 and history:
@@ -187,7 +187,7 @@ def test_what_a_producer_began_with_is_known_from_then_on() -> None:
 
 
 def test_sequences_wrap_around() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     table.appended(header(1, 0, WRAP - 2, 4), 0)
     assert table.check(header(1, 0, 2, 1)) == Accepted()
     assert table.check(header(1, 0, WRAP - 2, 4)) == Duplicate(0, 1000, 4)
@@ -196,7 +196,7 @@ def test_sequences_wrap_around() -> None:
 
 
 def test_what_was_proposed_and_never_written_is_forgotten() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     table.appended(header(1, 0, 0), 0)
     table.append(header(1, 0, 1), 1)
     table.append(header(2, 0, 0), 2)
@@ -210,7 +210,7 @@ def test_what_was_proposed_and_never_written_is_forgotten() -> None:
 
 
 def test_another_leaders_plain_batch_also_voids_proposals() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     table.append(header(1, 0, 0), 5)
     table.appended(header(-1, -1, -1), 5)
     assert table.state(1) is None
@@ -222,7 +222,7 @@ def test_another_leaders_plain_batch_also_voids_proposals() -> None:
 
 
 def test_a_truncation_too_far_back_is_said() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     for at in range(400):
         table.appended(header(1, 0, at), at)
     assert not table.truncate(3)
@@ -231,7 +231,7 @@ def test_a_truncation_too_far_back_is_said() -> None:
 
 
 def test_settled_batches_cannot_be_taken_back() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     for at in range(10):
         table.appended(header(1, 0, at), at)
     table.settled(6)
@@ -241,7 +241,7 @@ def test_settled_batches_cannot_be_taken_back() -> None:
 
 
 def test_markers_raise_the_epoch_and_take_no_sequence() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     table.appended(header(1, 0, 0, 3), 0)
     table.appended(header(1, 0, -1), 3)
     assert table.check(header(1, 0, 3)) == Accepted()
@@ -252,7 +252,7 @@ def test_markers_raise_the_epoch_and_take_no_sequence() -> None:
 
 def test_offsets_of_transactions_take_no_sequence_and_are_ended_by_their_marker() -> None:
     """Coordinators write them, so there are no duplicates to detect."""
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     offsets = header(1, 0, -1)._replace(attributes=TRANSACTIONAL)
     marker = offsets._replace(attributes=TRANSACTIONAL | CONTROL)
     for number in range(2):
@@ -266,39 +266,44 @@ def test_offsets_of_transactions_take_no_sequence_and_are_ended_by_their_marker(
 
 
 def test_full_table_forgets_the_most_silent() -> None:
-    table = ProducerTable(8, 10**9)
+    table = ProducerTable(8)
     for producer in range(8):
         table.appended(header(producer, 0, 0), producer)
     table.appended(header(0, 0, 1), 8)
-    before = table.written()[1].copy()
+    before = table.written().copy()
     table.appended(header(99, 0, 0), 9)
     assert len(table) == 7
     assert table.state(0) is not None
     assert table.state(1) is None
     assert table.state(2) is None
     assert table.truncate(9)
-    assert table.written()[1] == before
+    assert table.written() == before
 
 
-def test_silence_by_batch_timestamps() -> None:
-    table = ProducerTable(10, 5000)
-    table.appended(header(1, 0, 0, timestamp=1000), 4090)
-    table.appended(header(2, 0, 0, timestamp=6001), 4091)
-    assert table.state(1) is not None, "only the entry that crosses a mark forgets"
-    table.appended(header(2, 0, 1, 6, timestamp=2000), 4092)
-    assert table.state(1) is None
-    assert table.truncate(4092)
-    assert table.state(1) is not None
+def test_timestamps_of_batches_expire_no_producer() -> None:
+    table = ProducerTable(10)
+    table.appended(header(1, 0, 0, timestamp=1000), 0)
+    table.appended(header(2, 0, 0, 100_000, timestamp=10**13), 1)
+    assert table.check(header(1, 0, 0)) == Duplicate(0, 1000, 1)
+
+
+def test_expiry_spares_open_transactions_and_later_producers() -> None:
+    table = ProducerTable(10)
+    table.appended(header(1, 0, 0), 0)
+    table.appended(header(2, 0, 0)._replace(attributes=TRANSACTIONAL), 1)
+    table.appended(header(3, 0, 0), 2)
+    table.expire(2)
+    assert [producer for producer, _ in table.states()] == [2, 3]
 
 
 def test_survives_a_snapshot_and_refuses_a_damaged_one() -> None:
-    table = ProducerTable(10, 10**9)
+    table = ProducerTable(10)
     for at in range(9):
         table.appended(header(at % 3, 0, at // 3), at)
-    clock, states = table.written()
-    data = encode_states(StatesSnapshot(9, clock, states, {}))
-    other = ProducerTable(10, 10**9)
-    other.restore(*decode_states(data, "file")[:3])
+    states = table.written()
+    data = encode_states(StatesSnapshot(9, states, {}))
+    other = ProducerTable(10)
+    other.restore(*decode_states(data, "file")[:2])
     assert other.written() == table.written()
     assert verdict(other, header(1, 0, 2)) == verdict(table, header(1, 0, 2))
     for position in range(len(data)):

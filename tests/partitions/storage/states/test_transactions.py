@@ -80,7 +80,7 @@ def test_agrees_with_the_oracle(steps: list[object]) -> None:
             log.append(step)
         elif step[0] == "commit":  # type: ignore[index]
             committed = min(len(log), committed + step[1])  # type: ignore[index]
-            states.committed(committed)
+            states.committed(0, committed)
         else:
             end = max(committed, len(log) - step[1])  # type: ignore[index]
             assert states.truncated(end, end)

@@ -1,0 +1,97 @@
+"""Runs retention and compaction periodically, on settings that are known to be current.
+
+Both delete records for good. A broker whose image lags may not have seen that a topic's retention
+was raised, or that it is no longer compacted, so it first catches up with the controller. Without a
+controller nothing is deleted, unless the disk is nearly full.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from metadata.cluster.live_settings import LiveSettings
+from partitions.broker.periodic_job import PeriodicJob
+from partitions.replicas.compaction import Compactions
+from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.times import Times
+from raftlog.seams import Reactor
+
+CatchUp = Callable[[Callable[[bool], None]], None]
+
+
+class _AfterCatchUp:
+    """Work that waits for a current image. Calls during the wait share one more."""
+
+    def __init__(self, catch_up: CatchUp, work: Callable[[bool], None]) -> None:
+        """`work(is_current)` is also called if the controller did not respond."""
+        self._catch_up = catch_up
+        self._work = work
+        self._calls = 0
+
+    def __call__(self) -> None:
+        self._calls += 1
+        if self._calls == 1:
+            self._catch_up(self._caught_up)
+
+    def _caught_up(self, is_current: bool) -> None:
+        is_wanted_again, self._calls = self._calls > 1, 0
+        self._work(is_current)
+        if is_wanted_again:
+            self()
+
+
+class LogCleaning:
+    """The periodic jobs on a broker's partitions."""
+
+    def __init__(
+        self,
+        reactor: Reactor,
+        live: LiveSettings,
+        manager: ReplicaManager,
+        compactions: Compactions,
+        catch_up: CatchUp,
+        has_started: Callable[[], bool],
+    ) -> None:
+        """`has_started()`: does the image have everything from before this process began?"""
+        self._manager = manager
+        self._compactions = compactions
+        self._has_started = has_started
+        self._times = Times(reactor, manager)
+        self._retain = _AfterCatchUp(catch_up, self._enforce_retention)
+        self._compact = _AfterCatchUp(catch_up, self._check_compactions)
+        self._jobs = (
+            PeriodicJob(
+                reactor, lambda: live.integer("log.retention.check.interval.ms") * 1000, self._age
+            ),
+            PeriodicJob(
+                reactor, lambda: live.integer("log.cleaner.backoff.ms") * 1000, self.compact
+            ),
+        )
+
+    def start(self) -> None:
+        """Run the jobs now, and then periodically."""
+        for job in self._jobs:
+            job.start()
+
+    def intervals_changed(self) -> None:
+        """The broker's settings have changed."""
+        for job in self._jobs:
+            job.interval_changed()
+
+    def compact(self) -> None:
+        """Start the compactions that are due."""
+        if self._has_started():
+            self._compact()
+
+    def _age(self) -> None:
+        self._times.check()
+        if self._has_started():
+            self._retain()
+
+    def _enforce_retention(self, is_current: bool) -> None:
+        if is_current or self._manager.disk_nearly_full:
+            self._manager.enforce_retention()
+
+    def _check_compactions(self, is_current: bool) -> None:
+        if is_current:
+            self._compactions.check()

@@ -1,0 +1,119 @@
+"""The periodic work on this broker's partitions that clients' timestamps cannot be trusted with.
+
+Leaders put their clock into the log, by which producers expire. A segment that begins without a
+timestamp is closed by this broker's clock. Files whose times are not known to be true are checked
+(`partitions.storage.time_check`): in the background, one at a time, the oldest of each partition
+first, because retention waits for them.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+import structlog
+
+from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.segment import BatchFile, Segment
+from partitions.storage.time_check import TimeCheck
+from raftlog.errors import CorruptLog
+from raftlog.seams import Reactor
+
+log = structlog.get_logger()
+
+PAUSE_US = 1_000
+"""Between two steps of a check."""
+
+
+@contextmanager
+def _offline_if_corrupt(replica: PartitionReplica) -> Iterator[None]:
+    try:
+        yield
+    except CorruptLog as error:
+        replica.group_handle.take_offline(str(error))
+
+
+class Times:
+    """Keeps the times of a broker's replicas."""
+
+    def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
+        self._reactor = reactor
+        self._manager = manager
+        self._waiting: deque[PartitionReplica] = deque()
+        """Replicas that may have a file to check; the first one's turn is now."""
+
+    def check(self) -> None:
+        """To be called periodically."""
+        now_ms, replicas = self._reactor.wall_ms(), self._manager.running()
+        has_clock = self._manager.has_leader_clock
+        for replica in replicas:
+            if has_clock and replica.is_leader:
+                replica.expire_producers(now_ms)
+            if replica.log.begins_without_time and not replica.group_handle.installing:
+                with _offline_if_corrupt(replica):
+                    replica.log.roll_after(replica.log.config.segment_ms, now_ms)
+        if not self._waiting:
+            self._waiting.extend(each for each in replicas if self._next_file(each) is not None)
+            self._next()
+
+    def _next_file(self, replica: PartitionReplica) -> BatchFile | None:
+        """The result for a compacted file is not saved, so it is only checked before retention
+        would delete it. A compaction writes true times."""
+        if not self._may_change(replica):
+            return None
+        saves = self._manager.has_leader_clock and not self._manager.disk_nearly_full
+        retention_ms = replica.log.config.retention_ms
+        for file in replica.log.batch_files():
+            if isinstance(file, Segment):
+                if file.unchecked_bytes or (saves and file.size and not file.times_saved):
+                    return file
+            elif file.unchecked_bytes and retention_ms >= 0:
+                if file.max_timestamp < self._reactor.wall_ms() - retention_ms:
+                    return file
+        return None
+
+    def _may_change(self, replica: PartitionReplica) -> bool:
+        """It may have been deleted, be offline, or be replaced by a snapshot."""
+        is_running = self._manager.replicas.get(replica.group) is replica
+        return is_running and not replica.group_handle.installing
+
+    def _next(self) -> None:
+        while self._waiting:
+            replica = self._waiting[0]
+            file = self._next_file(replica)
+            if file is None:
+                self._waiting.popleft()
+            elif file.unchecked_bytes:
+                self._step(TimeCheck(file))
+                return
+            else:
+                assert isinstance(file, Segment)
+                with _offline_if_corrupt(replica):
+                    replica.log.save_times(file)
+                    self._manager.checkpoint(replica)
+                self._later(self._next)
+                return
+
+    def _step(self, check: TimeCheck) -> None:
+        self._reactor.offload(check.read, partial(self._stepped, check), background=True)
+
+    def _stepped(self, check: TimeCheck, error: BaseException | None) -> None:
+        if isinstance(error, OSError | CorruptLog):
+            # Usually the file was deleted meanwhile. Otherwise the next `check` tries again.
+            replica = self._waiting.popleft()
+            if self._next_file(replica) is check.file:
+                log.warning("a file's timestamps could not be checked", reason=str(error))
+            self._later(self._next)
+            return
+        if error is not None:
+            raise error
+        check.apply()
+        if check.is_over:
+            self._waiting.rotate(-1)
+        self._later(self._next if check.is_over else partial(self._step, check))
+
+    def _later(self, callback: Callable[[], None]) -> None:
+        self._reactor.call_at(self._reactor.now_us() + PAUSE_US, callback)

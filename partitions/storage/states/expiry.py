@@ -1,0 +1,53 @@
+"""The expiry of idempotent producers, by the clock of the partition's leader.
+
+Timestamps of batches are the clients' choice, and say nothing about when they were written. So the
+leader puts its own time into the log now and then, as a CONTROL entry: all batches before it were
+written by then. When such a mark is older than `producer.id.expiration.ms`, the next entry says so,
+and every replica forgets the producers whose last batch is before the mark. No replica looks at its
+own clock, and producing costs nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from partitions.storage.states.controls import Clock
+
+MARKS_PER_EXPIRATION = 8
+"""A producer is forgotten late by this part of its expiration. Every entry takes memory as long as
+its segment is kept."""
+MARKS_MAX = 64
+
+
+class Mark(NamedTuple):
+    """The batches below `offset` were written at or before `time_ms`."""
+
+    offset: int
+    time_ms: int
+
+
+class ProducerExpiry:
+    """The committed marks of one log that have not expired yet."""
+
+    __slots__ = ("marks",)
+
+    def __init__(self, marks: Iterable[Mark] = ()) -> None:
+        self.marks = list(marks)
+        """In the order of their offsets."""
+
+    def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> Clock | None:
+        """The entry that the leader of a log with producers should propose now."""
+        expired = [mark.offset for mark in self.marks if now_ms - mark.time_ms >= expiration_ms]
+        if expired or not self.marks:
+            return Clock(now_ms, max(expired, default=0))
+        last = self.marks[-1]
+        is_due = abs(now_ms - last.time_ms) >= expiration_ms // MARKS_PER_EXPIRATION
+        return Clock(now_ms, 0) if is_due and end_offset > last.offset else None
+
+    def committed(self, clock: Clock, offset: int) -> None:
+        """An entry at `offset` is committed. After a restart, that is repeated."""
+        marks = [mark for mark in self.marks if mark.offset > clock.expired_below]
+        if offset > (marks[-1].offset if marks else clock.expired_below):
+            marks.append(Mark(offset, clock.time_ms))
+        self.marks = marks[-MARKS_MAX:]

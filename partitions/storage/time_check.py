@@ -1,0 +1,78 @@
+"""Finds the times of records that a file's index does not know.
+
+Before feature level 5, brokers stored batches whose header hides the time of their records
+(`hides_time`), and indexed them by that header. So a file that was there at the start counts as
+young until its headers have been read once. From level 5 on, a segment's sidecar has the result.
+"""
+
+from __future__ import annotations
+
+from partitions.records import crc_matches, parse_header
+from partitions.records.header import HEADER_BYTES
+from partitions.records.scan import hides_time, latest_timestamp
+from partitions.storage.segment import BatchFile, Segment, plausible
+from raftlog.seams import File
+
+STEP_BYTES = 256 * 1024
+STEP_RECORDS = 20_000
+
+
+class TimeCheck:
+    """The check of one file, in steps: `read` on a storage thread, then `apply` on the loop."""
+
+    def __init__(self, file: BatchFile) -> None:
+        self.file = file
+        self._end = file.unchecked_bytes
+        self._position = self._reached = 0
+        self._latest = -1
+        """The largest hidden timestamp so far."""
+        self._found = [(0, -1)]
+        """(position, `_latest` from there on), for this step."""
+
+    @property
+    def is_over(self) -> bool:
+        """The file is checked; or it was truncated, and needs a new check."""
+        return self.file.unchecked_bytes != self._end or not self._end
+
+    def read(self) -> None:
+        """Read the next batches. Raises OSError, and CorruptLog if the file is gone."""
+        handle = self.file.files.fs.open(self.file.log_path)
+        try:
+            self._reached = self._read(handle, self._position)
+        finally:
+            handle.close()
+
+    def _read(self, handle: File, begin: int) -> int:
+        """Returns the position after the last batch read. Damage ends the check: it is reported
+        when the batch is served."""
+        data = handle.pread(min(STEP_BYTES, self._end - begin), begin)
+        at = records = 0
+        while at + HEADER_BYTES <= len(data) and records < STEP_RECORDS:
+            header = parse_header(data, at)
+            if not plausible(header) or begin + at + header.size > self._end:
+                return self._end
+            if hides_time(header):
+                batch = handle.pread(header.size, begin + at)
+                latest = latest_timestamp(batch, header) if crc_matches(batch, header) else -1
+                records += max(header.records_count, STEP_RECORDS // 100 if header.codec else 0)
+                if latest > self._latest:
+                    self._latest = latest
+                    self._found.append((begin + at, latest))
+            at += header.size
+        return begin + at if at else self._end
+
+    def apply(self) -> None:
+        """Correct the file's index by what `read` has found."""
+        if self.is_over:
+            return
+        file, is_last = self.file, self._reached >= self._end
+        if self._latest >= 0 and isinstance(file, Segment):
+            file.times_changed = True
+            stop = file.size if is_last else self._reached
+            ends = [*[position for position, _ in self._found[1:]], stop]
+            for (position, latest), end in zip(self._found, ends, strict=True):
+                file.points.raise_times(position, end, latest)
+        file.max_timestamp = max(file.max_timestamp, self._latest)
+        self._position, self._found = self._reached, [(self._reached, self._latest)]
+        if is_last:
+            file.unchecked_bytes = 0
