@@ -207,6 +207,7 @@ class SimBroker:
         process.crash()
         self.process = None
         self._world.note(self.node, how, self.starts)
+        self.disk.wall_ms = int  # a copy of the disk must not take the world with it
         return process
 
     def _failed(self, reason: str, cause: Exception | None = None) -> None:
