@@ -141,7 +141,11 @@ _OPTIONS: Final = (
     click.option("--prefix", is_flag=True, help="All names that begin with those given."),
     click.option("--deny", is_flag=True, help="Deny instead of allow."),
     click.option(
-        "--host", default="*", show_default="all", metavar="ADDRESS", help="From this IP address."
+        "--host",
+        default="*",
+        show_default="all",
+        metavar="ADDRESS",
+        help="From this IP address, or range such as 10.0.0.0/8.",
     ),
 )
 

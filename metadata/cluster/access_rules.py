@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from enum import IntEnum
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final, NamedTuple
 
 from metadata.cluster.records import Acl
@@ -14,6 +16,9 @@ MATCH: Final = 2
 """In a filter: patterns of any type that match the resource with the given name."""
 WILDCARD: Final = "*"
 """As a literal name: all resources of the type. As a host: all hosts."""
+_HOST: Final = re.compile(r"(?:([0-9.]+)|\[?([0-9A-Fa-f:.]+)(?:%[\w.-]+)?\]?)(/[0-9]{1,3})?")
+
+Network = IPv4Network | IPv6Network
 
 
 class ResourceType(IntEnum):
@@ -118,6 +123,22 @@ class AclFilter(NamedTuple):
         if rule.pattern_type == PatternType.PREFIXED:
             return self.resource_name.startswith(rule.resource_name)
         return rule.resource_name == WILDCARD
+
+
+def network_of(host: str) -> Network | None:
+    """The addresses that a rule's host names: one, or a range such as `10.0.0.0/8`. None if it is
+    neither. IPv4 that is written as IPv6 is IPv4, and the zone in `fe80::1%eth0` is left out."""
+    found = _HOST.fullmatch(host)
+    if found is None:
+        return None
+    decimal, address, length = found.groups("")
+    try:
+        network = ip_network((address or re.sub(r"\b0+\B", "", decimal)) + length, strict=False)
+    except ValueError:
+        return None
+    if isinstance(network, IPv6Network) and network.network_address.ipv4_mapped is not None:
+        return IPv4Network((network.network_address.ipv4_mapped, network.prefixlen - 96))
+    return network
 
 
 def rule_text(rule: Acl | AclFilter) -> str:

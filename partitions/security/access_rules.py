@@ -1,7 +1,8 @@
 """Kafka's access rules (ACLs), as its StandardAuthorizer applies them.
 
 A rule allows or denies an operation on resources, for a principal and a host. It names one resource
-(literal), all of a type (the literal name `*`), or those whose names have a prefix. Rules:
+(literal), all of a type (the literal name `*`), or those whose names have a prefix. Its host is an
+address, a range of them, or `*`. Rules:
 
 - Super users may do everything.
 - A matching rule that denies wins, whatever others allow.
@@ -19,10 +20,9 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from metadata.cluster.access_rules import WILDCARD, PatternType, Permission
+from metadata.cluster.access_rules import WILDCARD, Network, PatternType, Permission, network_of
 from metadata.cluster.records import Acl
 from partitions.security.authorizer import Caller, Operation, Principal, Resource, ResourceKind
-from raftlog.addresses import normal_host
 
 EVERYBODY: Final = "User:*"
 DECISIONS_MAX: Final = 20_000
@@ -49,10 +49,11 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
 
 
 class Client(NamedTuple):
-    """What rules know of a client. Its host is WILDCARD if no rule names it."""
+    """What rules know of a client."""
 
     principal: str
-    host: str
+    hosts: frozenset[str]
+    """The hosts of rules, as they are written there, that include its address."""
 
 
 class _Pattern(NamedTuple):
@@ -82,22 +83,23 @@ class AccessRules:
 
     def __init__(self, rules: Iterable[Acl] = ()) -> None:
         self._rules: dict[_Pattern, dict[str, list[_Entry]]] = {}
-        hosts = _Hosts()
+        hosts: set[str] = set()
         lengths: dict[int, set[int]] = {}
         for kind, name, pattern_type, principal, host, operation, permission in rules:
             by_principal = self._rules.setdefault(_Pattern(kind, pattern_type, name), {})
-            entry = _Entry(hosts[host], operation, permission)
-            by_principal.setdefault(principal, []).append(entry)
+            if "%" in host and permission == Permission.ALLOW:
+                continue  # the zones of clients are not known: rules that deny apply in all zones
+            hosts.add(host)
+            by_principal.setdefault(principal, []).append(_Entry(host, operation, permission))
             if pattern_type == PatternType.PREFIXED:
                 lengths.setdefault(kind, set()).add(len(name))
-        self._hosts = frozenset(hosts.values())
+        self._hosts = _Hosts(hosts)
         self._lengths = {kind: sorted(found) for kind, found in lengths.items()}
         """Lengths of prefixes, by resource type."""
 
     def client(self, principal: Principal, address: str) -> Client:
         """The client with this principal at an IP address."""
-        host = normal_host(address)
-        return Client(str(principal), host if host in self._hosts else WILDCARD)
+        return Client(str(principal), self._hosts.including(address))
 
     def decide(self, client: Client, operation: Operation, resource: Resource) -> bool | None:
         """The decision; None if there is no rule for the resource."""
@@ -140,7 +142,7 @@ def _verdict(entries: _Entries, client: Client, operation: Operation) -> bool | 
     allowed = None
     for principal in (client.principal, EVERYBODY):
         for host, named, permission in entries.get(principal, ()):
-            if host not in (WILDCARD, client.host):
+            if host not in client.hosts:
                 continue
             if permission == Permission.ALLOW:
                 allowed = allowed or named in ALLOWED_BY[operation] or None
@@ -149,12 +151,24 @@ def _verdict(entries: _Entries, client: Client, operation: Operation) -> bool | 
     return allowed
 
 
-class _Hosts(dict[str, str]):
-    """The hosts of all rules, and their usual forms."""
+class _Hosts:
+    """An index of the hosts of all rules."""
 
-    def __missing__(self, host: str) -> str:
-        self[host] = normal = normal_host(host)
-        return normal
+    def __init__(self, hosts: Iterable[str]) -> None:
+        self._spellings: dict[Network, list[str]] = {}
+        for host in hosts:
+            network = network_of(host)
+            if network is not None:
+                self._spellings.setdefault(network, []).append(host)
+        self._lengths = {(network.version, network.prefixlen) for network in self._spellings}
+
+    def including(self, address: str) -> frozenset[str]:
+        found = [WILDCARD]
+        own = network_of(address) if self._lengths else None
+        for version, length in self._lengths:
+            if own is not None and own.version == version:
+                found += self._spellings.get(own.supernet(new_prefix=length), ())
+        return frozenset(found)
 
 
 class _Connection(NamedTuple):

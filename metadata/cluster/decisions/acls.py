@@ -13,10 +13,11 @@ from metadata.cluster.access_rules import (
     PatternType,
     Permission,
     ResourceType,
+    network_of,
 )
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import SECURITY, require_level
+from metadata.cluster.feature_levels import ADDRESS_RANGES, SECURITY, require_level
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Acl, AclSet
 
@@ -37,13 +38,17 @@ def create_acls(image: MetadataImage, rules: Sequence[Acl]) -> Decision[list[Met
     added: dict[Acl, None] = {}
     errors: list[MetadataError | None] = []
     for rule in rules:
-        fault = _fault(rule)
-        if fault is None and rule not in image.acls:
-            if len(image.acls) + len(added) < ACLS_MAX or rule in added:
+        try:
+            _check(image, rule)
+            if rule not in image.acls and rule not in added:
+                if len(image.acls) + len(added) >= ACLS_MAX:
+                    fault = f"a cluster has at most {ACLS_MAX} access rules: use prefixes"
+                    raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
                 added[rule] = None
-            else:
-                fault = f"a cluster has at most {ACLS_MAX} access rules: use prefixes"
-        errors.append(None if fault is None else MetadataError(ErrorCode.INVALID_REQUEST, fault))
+        except MetadataError as error:
+            errors.append(error)
+        else:
+            errors.append(None)
     return Decision(tuple([AclSet(rule, exists=True) for rule in added]), errors)
 
 
@@ -63,6 +68,15 @@ def delete_acls(image: MetadataImage, filters: Sequence[AclFilter]) -> Decision[
     return Decision(tuple([AclSet(rule, exists=False) for rule in removed]), found)
 
 
+def _check(image: MetadataImage, rule: Acl) -> None:
+    fault = _fault(rule)
+    if fault is not None:
+        raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
+    if rule.host != WILDCARD and not _is_plain_address(rule.host):
+        # Brokers of earlier releases would store such a rule, and never apply it.
+        require_level(image, ADDRESS_RANGES, f"hosts such as {rule.host}")
+
+
 def _fault(rule: Acl) -> str | None:
     """What is wrong with a new rule."""
     for name, value, allowed in (
@@ -80,12 +94,15 @@ def _fault(rule: Acl) -> str | None:
         return f"the only cluster is called {CLUSTER_NAME}"
     if ":" not in rule.principal:
         return f"principal {rule.principal[:80]!r} has no type: did you mean User:NAME?"
-    if rule.host != WILDCARD and not _is_address(rule.host):
-        return f"host {rule.host[:80]!r} is neither an IP address nor {WILDCARD}"
+    if rule.host != WILDCARD and (len(rule.host) > 80 or network_of(rule.host) is None):
+        return (
+            f"host {rule.host[:80]!r} is neither an IP address nor {WILDCARD} nor a range such as "
+            "10.0.0.0/8: the rule would never apply"
+        )
     return None
 
 
-def _is_address(text: str) -> bool:
+def _is_plain_address(text: str) -> bool:
     try:
         ip_address(text)
     except ValueError:

@@ -81,6 +81,8 @@ def test_rules_are_added_and_removed_once() -> None:
         ({"principal": "User:" + "x" * 1000}, "principal has 1005 characters"),
         ({"principal": "alice"}, "did you mean User:NAME?"),
         ({"host": "example.org"}, "neither an IP address nor *"),
+        *[({"host": host}, "never apply") for host in ("", "10/8", "10.0.0.0/33", "10.0.0.*")],
+        *[({"host": host}, "never apply") for host in ("::/129", "10.0.0.0/255.0.0.0", "1" * 99)],
         ({"resource_type": CLUSTER}, "the only cluster is called kafka-cluster"),
     ],
 )
@@ -116,3 +118,12 @@ def test_they_need_their_feature_level() -> None:
 def test_in_words() -> None:
     assert rule_text(WRITE_ORD) == "acl:allow User:bob WRITE topic:ord (prefix) from *"
     assert rule_text(AclFilter()) == "acl:any anybody ANY any:any from any"
+
+
+@pytest.mark.parametrize("host", ["10.0.0.0/8", "2001:db8::/32", "[::1]"])
+def test_hosts_that_earlier_releases_would_ignore_need_their_feature_level(host: str) -> None:
+    rule = NO_DELETE._replace(host=host)
+    refused, accepted = create_acls(image(level=4), [rule, NO_DELETE]).result
+    assert refused is not None and refused.code is ErrorCode.UNSUPPORTED_VERSION
+    assert accepted is None
+    assert create_acls(image(level=5), [rule]).records == (AclSet(rule, exists=True),)

@@ -171,3 +171,45 @@ def test_remembered_decisions_are_limited() -> None:
         authorizer.authorize(caller(), Operation.READ, topic_resource(str(number)))
     assert authorizer._remembered <= DECISIONS_MAX
     assert authorizer.authorize(caller(), Operation.READ, topic_resource("orders"))
+
+
+PEERS = ("10.0.0.0", "10.0.0.5", "10.0.0.255", "10.0.1.0", "::1", "2001:db8::1", "fe80::1")
+
+
+@pytest.mark.parametrize(
+    "host, included",
+    [
+        # As Kafka 4.4 decides:
+        ("10.0.0.0/24", "10.0.0.0 10.0.0.5 10.0.0.255"),
+        ("10.0.0.5/24", "10.0.0.0 10.0.0.5 10.0.0.255"),
+        ("10.0.0.4/31", "10.0.0.5"),
+        ("10.0.0.5/32", "10.0.0.5"),
+        ("0.0.0.0/0", "10.0.0.0 10.0.0.5 10.0.0.255 10.0.1.0"),
+        ("010.000.1.0/24", "10.0.1.0"),
+        ("::/0", "::1 2001:db8::1 fe80::1"),
+        ("2001:DB8::5/32", "2001:db8::1"),
+        ("[2001:db8::]/032", "2001:db8::1"),
+        ("0:0:0:0:0:0:0:1", "::1"),
+        # Kafka never applies these, or refuses them:
+        ("[::1]", "::1"),
+        ("::ffff:10.0.0.5", "10.0.0.5"),
+        ("::ffff:10.0.1.0/120", "10.0.1.0"),
+    ],
+)
+def test_the_addresses_of_a_host(host: str, included: str) -> None:
+    other = rule(host="10.0.0.0/8")._replace(resource_name="other")
+    assert allowed_peers(rule(host=host), other) == included.split()
+    denied = allowed_peers(rule(), rule(host=host)._replace(permission=Permission.DENY))
+    assert denied == [peer for peer in PEERS if peer not in included.split()]
+
+
+def test_a_host_with_a_zone_is_denied_in_all_zones_and_allowed_in_none() -> None:
+    zoned = rule(host="fe80:0:0:0:0:0:0:1%2")
+    assert allowed_peers(zoned) == []
+    assert allowed_peers(rule(), zoned._replace(permission=Permission.DENY)) == [*PEERS[:-1]]
+
+
+def allowed_peers(*listed: Acl) -> list[str]:
+    rules = dict.fromkeys(listed, True)
+    authorizer, orders = RuleAuthorizer(lambda: rules), topic_resource("orders")
+    return [p for p in PEERS if authorizer.authorize(caller(host=p), Operation.READ, orders)]
