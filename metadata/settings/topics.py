@@ -17,6 +17,7 @@ from metadata.settings.definition import (
 
 INT32 = 2**31 - 1
 INT64 = 2**63 - 1
+SEGMENT_BYTES_MIN = 1024
 _HOUR_MS = 3_600_000
 _MINUTE_MS = 60_000
 
@@ -228,7 +229,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         str(1024 * 1024 * 1024),
         Scope.BOTH,
-        Whole(1024, INT32),
+        Whole(SEGMENT_BYTES_MIN, INT32),
         "Size at which a segment is closed and the next one begun.",
         dynamic=True,
         synonym="log.segment.bytes",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from metadata.settings.topics import SEGMENT_BYTES_MIN
 from partitions.api.framework.services import Services
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
@@ -47,7 +48,7 @@ class CoordinatorTopic:
                 done()
 
         partitions, replicas, segment_bytes = self._size(services)
-        configs = {**KEEP_ALL, "segment.bytes": str(segment_bytes)}
+        configs = {**KEEP_ALL, "segment.bytes": str(max(segment_bytes, SEGMENT_BYTES_MIN))}
         topic = new_topic(self.name, partitions, replicas, configs)
         self._creation.begin(services, [topic], done=ended)
 

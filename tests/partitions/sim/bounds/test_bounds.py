@@ -1,0 +1,101 @@
+"""Every setting at its least and its largest value, and at -1 and 0: brokers keep running, keep
+what they have acknowledged, and do everything that the value does not rule out."""
+
+from __future__ import annotations
+
+import os
+from random import Random
+
+import pytest
+from structlog.testing import capture_logs
+
+from metadata.settings.groups import OF_ONE_GROUP
+from metadata.settings.table import CONFIGS
+from metadata.settings.topics import INT32, INT64
+from partitions.storage.compaction import compact
+from tests.partitions.sim.bounds.cases import NUMBERS, Case, every_case, extremes, settings_of
+from tests.partitions.sim.bounds.workload import Workload
+
+SEED = int(os.environ.get("SEED") or 1)
+CASES = {str(case): case for case in every_case()}
+GROUPS = "classic consumer share streams"
+WRITES = "produce transact share retention compaction"
+RULED_OUT = {
+    # Nothing is due.
+    "compaction.requested.ms=0": "compaction",
+    f"compaction.requested.ms={INT64}": "compaction",
+    f"log.retention.check.interval.ms={INT64}": "retention",
+    f"max.compaction.lag.ms={INT64}": "compaction",
+    "min.cleanable.dirty.ratio=1": "compaction",
+    f"min.compaction.lag.ms={INT64}": "compaction",
+    "retention.bytes=-1": "retention",
+    f"retention.bytes={INT64}": "retention",
+    "retention.ms=-1": "retention",
+    f"retention.ms={INT64}": "retention",
+    f"segment.bytes={INT32}": "retention compaction",
+    f"segment.ms={INT64}": "retention compaction",
+    "share.auto.offset.reset=by_duration:PT0S": "share",
+    # It takes longer than the workload waits.
+    "follower.replication.throttled.rate=1": "move",
+    f"group.initial.rebalance.delay.ms={INT32}": "classic",
+    f"group.streams.initial.rebalance.delay.ms={INT32}": "streams",
+    f"streams.initial.rebalance.delay.ms={INT32}": "streams",
+    # It is over before the next request.
+    "broker.session.timeout.ms=1": "create",
+    "group.streams.max.session.timeout.ms=1": "streams",
+    "group.streams.session.timeout.ms=1": "streams",
+    "streams.session.timeout.ms=1": "streams",
+    "transaction.max.timeout.ms=1": "transact",
+    # There are three brokers, and two for a while.
+    f"min.insync.replicas={INT32}": "produce retention share",
+    "default.replication.factor=7": "defaults",
+    "offsets.topic.replication.factor=7": f"{GROUPS} transact",
+    "share.coordinator.state.topic.replication.factor=7": "share",
+    "transaction.state.log.replication.factor=7": "transact",
+    # No record is accepted.
+    f"log.dirs.free.bytes.min={INT64}": f"{GROUPS} {WRITES} move",
+    "max.message.bytes=0": f"{GROUPS} {WRITES}",
+    "message.timestamp.before.max.ms=0": WRITES,
+}
+"""The steps of the workload that a value may keep from succeeding."""
+
+
+def is_long(case: Case) -> bool:
+    return case.name.endswith("num.partitions") or case.name.startswith("raft.election.")
+
+
+SAMPLE = Random(SEED).sample([name for name, case in CASES.items() if not is_long(case)], 5)
+
+
+def check(case: Case) -> None:
+    workload = Workload(SEED, settings_of(case))
+    with capture_logs() as lines:
+        workload.run()
+    ruled_out = RULED_OUT.get(f"{case.definition.name}={case.value}", "").split()
+    assert {step: why for step, why in workload.failed.items() if step not in ruled_out} == {}
+    errors = [line["event"] for line in lines if line["log_level"] in ("error", "critical")]
+    assert [each for each in errors if "disk" not in each or "move" not in ruled_out] == []
+
+
+@pytest.mark.parametrize("name", [*SAMPLE, "broker:offsets.topic.segment.bytes=1"])
+def test_a_sample(name: str) -> None:
+    check(CASES[name])
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", CASES)
+def test_every_bound(name: str) -> None:
+    check(CASES[name])
+
+
+def test_every_number_has_cases() -> None:
+    for definition in (*CONFIGS, *OF_ONE_GROUP):
+        assert definition.type not in NUMBERS or len(extremes(definition)) >= 2, definition.name
+    assert RULED_OUT.keys() <= {f"{c.definition.name}={c.value}" for c in CASES.values()}
+
+
+def test_an_overflow_in_compactions_would_be_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(compact, "RETENTION_MS_MAX", INT64)
+    workload = Workload(SEED, settings_of(CASES[f"topic:delete.retention.ms={INT64}"]))
+    with pytest.raises(Exception, match="too large"):
+        workload.run()
