@@ -15,6 +15,7 @@ from partitions.security.sasl.exchange import LoginFailed
 from raftlog.errors import Misconfigured
 from tests.live.key_distribution_center import BROKER, MISSING, key_distribution_center
 from tests.live.login_broker import login_broker
+from tests.live.test_logins import only_first_handshake
 
 NEEDED = [*MISSING, *([] if find_spec("gssapi") else ["libkrb5-dev, and pip install gssapi"])]
 pytestmark = [
@@ -59,6 +60,8 @@ def test_clients(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             "super.users=User:user-alice",
         )
         with login_broker(tmp_path, *settings) as broker:
+            asyncio.run(connect(broker.closed))
+            only_first_handshake(monkeypatch)
             asyncio.run(connect(broker.closed))
             client = KafkaAdminClient(bootstrap_servers=broker.closed, **KERBEROS)
             assert client.list_topics() == ["topic"]

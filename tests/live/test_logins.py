@@ -14,6 +14,7 @@ import pytest
 import trustme
 from aiokafka import AIOKafkaProducer
 from aiokafka.abc import AbstractTokenProvider as AsyncTokens
+from aiokafka.protocol.admin import SaslHandShakeRequest
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from joserfc import jwt
@@ -183,6 +184,22 @@ def test_a_login_with_the_right_password_only(
     with pytest.raises(PermissionError) as refused:
         connect("wrong")
     assert "credentials are not accepted" in caplog.text + str(refused.value)
+
+
+def only_first_handshake(monkeypatch: pytest.MonkeyPatch) -> None:
+    """aiokafka then sends bare tokens, as clients from before Kafka 1.0 do."""
+    monkeypatch.setattr(SaslHandShakeRequest, "_CLASSES", SaslHandShakeRequest._CLASSES[:1])
+
+
+@pytest.mark.parametrize("mechanism", MECHANISMS)
+def test_a_login_with_bare_tokens(
+    broker: LoginBroker, mechanism: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    only_first_handshake(monkeypatch)
+    with_aiokafka(broker.closed, mechanism, "right")
+    with pytest.raises(PermissionError) as refused:
+        with_aiokafka(broker.closed, mechanism, "wrong")
+    assert "credentials are not accepted" not in str(refused.value), "there is no field for it"
 
 
 def test_the_commands_for_users(broker: LoginBroker) -> None:

@@ -139,7 +139,9 @@ class Workload:
         for group in ("consumer", "share", "streams"):
             values = {"share.auto.offset.reset": "earliest"} | own
             configs = [m.AlterableConfig(name=name, value=each) for name, each in values.items()]
-            resource = m.AlterConfigsResource(resource_type=32, resource_name=group, configs=configs)
+            resource = m.AlterConfigsResource(
+                resource_type=32, resource_name=group, configs=configs
+            )
             body = m.IncrementalAlterConfigsRequest(resources=[resource])
             await self._ask(None, key, body, lambda a: a.responses[0].error_code)
 
