@@ -10,6 +10,7 @@ from partitions.api.registry import APIS, Api
 from partitions.api.rights import RIGHTS
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
+from partitions.wire.generate import OLDER
 from partitions.wire.schema import ApiRange, load_index
 
 _INTRODUCTION = """\
@@ -40,6 +41,8 @@ BEYOND: dict[ApiKey, dict[int, str]] = {
 
 WITHIN: dict[ApiKey, str] = {
     ApiKey.PRODUCE: "0 to 2 are advertised for clients that check for them, but not served",
+    ApiKey.OFFSET_COMMIT: "1 is served for Sarama 1.38, but not advertised; the broker's clock "
+    "replaces its commit timestamp",
     ApiKey.SHARE_FETCH: "answered as soon as there are records: `min_bytes` has no effect",
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: "the lag is unknown if the broker has no replica of the "
     "partition",
@@ -108,7 +111,7 @@ def _served() -> Iterable[str]:
             _name(kafka.name),
             str(int(api.key)),
             _range(api.first, api.last),
-            _range(kafka.first, kafka.last),
+            _range(kafka.first + (kafka.name in OLDER), kafka.last),
             ", ".join(f"{operation.name} on {kind.name}" for operation, kind in RIGHTS[api.key]),
             _notes(api),
         )

@@ -98,12 +98,14 @@ _HANDLERS: tuple[Api, ...] = (
     ),
     Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter, share_offsets.refuse_alter),
     Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete, share_offsets.refuse_delete),
+    # Kafka 4 has retired version 1, but Sarama 1.38 commits with it, whatever the list says.
     Api(
         ApiKey.OFFSET_COMMIT,
-        2,
+        1,
         10,
         offset_commit.commit,
         offset_commit.refuse_commit,
+        advertised_first=2,
         overlaps=True,
     ),
     Api(ApiKey.OFFSET_FETCH, 1, 10, offsets.fetch, offsets.refuse_fetch),

@@ -2,7 +2,8 @@
 
 kio is needed here and in tests only; a broker never imports it. kio has one class per struct and
 version; differences between versions become version ranges, so that the files have every struct
-once. Versions newer than kio's are in `NEWER`. A test checks that the files are up to date.
+once. Versions newer than kio's are in `NEWER`, older ones in `OLDER`. A test checks that the files
+are up to date.
 """
 
 from __future__ import annotations
@@ -60,6 +61,26 @@ NEWER: dict[str, dict[str, tuple[Row, ...]]] = {
 structs."""
 
 
+class Older(NamedTuple):
+    """How a version that Kafka has retired differs from the next one, which is kio's first."""
+
+    without: tuple[str, ...]
+    struct: str
+    position: int
+    field: Row
+    """Only this version has it, at that position of that struct."""
+
+
+OLDER: dict[str, Older] = {
+    "offset_commit": Older(
+        ("retention_time",),
+        "OffsetCommitRequestPartition",
+        2,
+        {"name": "commit_timestamp", "type": "int64", "versions": [1, 1], "default": -1},
+    )
+}
+
+
 class _Kind(NamedTuple):
     wire_type: str
     nullable: bool
@@ -102,6 +123,11 @@ def _api(key: int, name: str, versions: list[int]) -> Row:
         last += 1
         for structs in sides.values():
             _extend(structs, NEWER[name], last)
+    first = versions[0]
+    if name in OLDER:
+        first -= 1
+        for structs in sides.values():
+            _extend_back(structs, OLDER[name], first)
     renames = _conflicts(sides["request"], sides["response"])
     structs = {}
     for side, found in sides.items():
@@ -110,7 +136,7 @@ def _api(key: int, name: str, versions: list[int]) -> Row:
     return {
         "key": key,
         "name": name,
-        "first": versions[0],
+        "first": first,
         "last": last,
         "flexible": _flexible(entity(name, v, "request") for v in versions),
         "request": entity(name, versions[-1], "request").__name__,
@@ -130,6 +156,17 @@ def _extend(structs: Structs, added: Mapping[str, tuple[Row, ...]], version: int
         for row in added[struct]:
             assert row["versions"][0] == version, f"kio has {row['name']} by now: remove it here"
             structs[struct][row["name"]] = row
+
+
+def _extend_back(structs: Structs, older: Older, version: int) -> None:
+    """Copy the fields of the next version to `version`, with its differences."""
+    for rows in structs.values():
+        for row in rows.values():
+            for span in (row["versions"], row.get("nullable", [])):
+                if span and span[0] == version + 1 and row["name"] not in older.without:
+                    span[0] = version
+    if older.struct in structs:
+        _merge_field(structs[older.struct], older.field, older.position)
 
 
 def _data(name: str, versions: list[int]) -> Row:

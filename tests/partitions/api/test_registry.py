@@ -101,7 +101,8 @@ def test_what_is_advertised() -> None:
     listed = {k.api_key: (k.min_version, k.max_version) for k in body.api_keys}
     assert listed == ADVERTISED
     served = {key: (api.first, api.last) for key, api in BY_KEY.items()}
-    assert served == ADVERTISED | {0: (3, 13)}  # as in Kafka, which has no Produce below 3 either
+    # Kafka has no Produce below 3 either; Sarama uses OffsetCommit 1 without looking at the list.
+    assert served == ADVERTISED | {0: (3, 13), 8: (1, 10)}
 
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)

@@ -38,3 +38,16 @@ def test_librdkafkas_last_byte_of_new_credentials_is_ignored() -> None:
     assert wire.decode_request(frame + b"\0")[1].deletions[0].name == "alice"
     with pytest.raises(wire.MalformedFrame):
         wire.decode_request(frame + b"\0\0")
+
+
+def test_saramas_commit_in_version_1() -> None:
+    head = b"\0\x08\0\x01" + b"\0\0\0\x07" + b"\0\x01c"
+    member = b"\0\x01g" + b"\0\0\0\x03" + b"\0\x01m"
+    topic = b"\0\0\0\x01" + b"\0\x01t" + b"\0\0\0\x01" + b"\0\0\0\x02"
+    _, body = wire.decode_request(
+        head + member + topic + (9).to_bytes(8) + b"\xff" * 8 + b"\0\x01x"
+    )
+    assert (body.group_id, body.generation_id_or_member_epoch, body.member_id) == ("g", 3, "m")
+    (part,) = body.topics[0].partitions
+    assert (part.partition_index, part.committed_offset, part.committed_metadata) == (2, 9, "x")
+    assert body.retention_time == part.commit_timestamp == -1

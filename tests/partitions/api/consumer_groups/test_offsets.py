@@ -54,6 +54,12 @@ def test_what_is_committed_is_fetched_again() -> None:
     assert {part.metadata for part in answer.topics[0].partitions} == {"note"}
 
 
+def test_saramas_commit_in_version_1_is_stored() -> None:
+    services, _ = coordinating()
+    assert commit_errors(services, commit_request("g", (0, 5)), version=1) == [ErrorCode.NONE]
+    assert fetched(services, "g") == {0: 5}
+
+
 def test_a_transaction_may_commit_offsets_of_a_group_without_naming_a_member() -> None:
     """Before version 3 it can't name one: aiokafka sends version 0."""
     services, _ = coordinating(group_record("busy"))
