@@ -22,10 +22,12 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
-from tests.interop import franz, moving
+from tests.interop import broker_batches, franz, moving
 from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
+from tests.interop.old_clients import rows as old_rows
+from tests.interop.old_clients.clients import CURRENT, OLD, Client
 from tests.interop.programs import PROGRAMS, survival
 from tests.interop.programs.program import Program
 from tests.interop.results import FAILED, PASSED, SKIPPED, Result
@@ -55,6 +57,17 @@ def is_installed(what: str, install: Callable[[], None]) -> bool:
 def installed(parts: Iterable[etcd_parts.Part], only: str) -> list[etcd_parts.Part]:
     """Those with `only` in their names that can be run."""
     return [each for each in parts if only in each.name and is_installed(each.name, each.install)]
+
+
+def rows_of(client: Client) -> list[str]:
+    """The rows that need a client library."""
+    return [*old_rows.names(client), *broker_batches.names(client)]
+
+
+def installed_clients(only: str) -> list[Client]:
+    """Those with `only` in the name of a row that can be run."""
+    wanted = [each for each in (*OLD, *CURRENT) if any(only in row for row in rows_of(each))]
+    return [each for each in wanted if is_installed(each.name, each.install)]
 
 
 def call_tools(
@@ -156,6 +169,7 @@ def main() -> int:
     programs = [each for each in wanted if is_installed(each.name, each.install)]
     moves = given.only in moving.NAME and is_installed(moving.NAME, moving.install)
     for_etcd = installed(etcd_parts.PARTS, given.only)
+    clients = installed_clients(given.only)
     systems = (Quorate, Kafka) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
     passed = []
@@ -163,6 +177,8 @@ def main() -> int:
         table(systems, call_and_test(given.only, java, go)),
         run_programs(programs, systems),
         moving.run() if moves else (),
+        old_rows.run(given.only, clients, systems),
+        broker_batches.run(given.only, clients),
         table(stores, etcd_parts.run(for_etcd, stores)),
     ):
         show(called, results, given.verbose)
@@ -173,6 +189,7 @@ def main() -> int:
     not_run = {each.name for each in PROGRAMS if each not in programs}
     if not moves:
         not_run.add(moving.NAME)
+    not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])
     if not java:
         not_run.update(call.name for call in CALLS)
     listed = set(PASSING.read_text().splitlines()) - not_run

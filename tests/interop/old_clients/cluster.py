@@ -1,0 +1,219 @@
+"""Brokers with a second listener for logins, and what the checks ask them with current clients."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    NewTopic,
+    OffsetSpec,
+    ResourceType,
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialUpsertion,
+)
+
+from cli.shared_options import Address
+from jepsen.clients.kafka import silent
+from jepsen.systems.brokers import Brokers
+from jepsen.systems.kafka import Kafka
+from metadata.settings.logins import PLAIN_MODULE
+from partitions.errors import ErrorCode
+from partitions.records import iter_records, parse_header, split_batches
+from partitions.wire import ApiKey
+from tests.interop.old_clients.processes import PASSWORD, PATIENCE_S, Access, Message
+from tests.live.raw import connected, leaders
+from tests.live.waiting import wait_for
+from tests.partitions.api.requests import fetch
+
+MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+PARTITIONS = 3
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
+SETTINGS = {
+    "sasl.enabled.mechanisms": ",".join(MECHANISMS),
+    "listener.name.login.plain.sasl.jaas.config": (
+        f'{PLAIN_MODULE} required user_alice="{PASSWORD}";'
+    ),
+    "offsets.topic.num.partitions": PARTITIONS,
+    "transaction.state.log.num.partitions": PARTITIONS,
+    "share.coordinator.state.topic.num.partitions": PARTITIONS,
+    "log.retention.check.interval.ms": 500,
+    "log.cleaner.backoff.ms": 500,
+}
+KAFKA_SETTINGS = {
+    "listener.name.login.scram-sha-256.sasl.jaas.config": f"{SCRAM_MODULE} required;",
+    "listener.name.login.scram-sha-512.sasl.jaas.config": f"{SCRAM_MODULE} required;",
+    "log.initial.task.delay.ms": 0,
+    "log.cleaner.dedupe.buffer.size": 16 << 20,
+}
+
+
+class _Logins(Brokers):
+    """Adds the listener to quorate or Kafka."""
+
+    @cached_property
+    def logins(self) -> dict[int, int]:
+        return self._ports()
+
+    def settings(self, node: int) -> dict[str, object]:
+        settings = {**super().settings(node), **SETTINGS}
+        for name in ("listeners", "advertised.listeners"):
+            settings[name] += f",LOGIN://{self.links.address(node)}:{self.logins[node]}"
+        protocols = settings.get("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
+        settings["listener.security.protocol.map"] = f"{protocols},LOGIN:SASL_PLAINTEXT"
+        return settings | (KAFKA_SETTINGS if isinstance(self, Kafka) else {})
+
+
+class Cluster:
+    """Three running brokers."""
+
+    def __init__(self, brokers: _Logins) -> None:
+        self._brokers = brokers
+        self.access = Access(brokers.bootstrap())
+        self._admin = AdminClient({"bootstrap.servers": self.access.brokers}, logger=silent)
+        self._producers: dict[str, Producer] = {}
+        self._partitions: dict[str, int] = {}
+        for mechanism in (ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512):
+            how = ScramCredentialInfo(mechanism, 4096)
+            user = UserScramCredentialUpsertion("alice", how, PASSWORD.encode(), b"salt")
+            self._admin.alter_user_scram_credentials([user])["alice"].result(PATIENCE_S)
+
+    def login(self, mechanism: str) -> Access:
+        """The listener with SASL."""
+        address = self._brokers.links.address
+        ports = self._brokers.logins.items()
+        return Access(",".join(f"{address(node)}:{port}" for node, port in ports), mechanism)
+
+    def create(
+        self, topic: str, settings: Mapping[str, object] = {}, partitions: int = PARTITIONS
+    ) -> None:
+        """Create a topic, and wait until all its leaders serve."""
+        config = {name: str(value) for name, value in settings.items()}
+        new = NewTopic(topic, partitions, len(self._brokers.nodes), config=config)
+        self._admin.create_topics([new])[topic].result(PATIENCE_S)
+        self._partitions[topic] = partitions
+
+        def serves() -> bool:
+            views = [leaders(self._address(node), topic) for node in self._brokers.nodes]
+            known = all(len(view) == partitions and -1 not in view for view in views)
+            return known and all(self._fetch(topic, n, 0) is not None for n in range(partitions))
+
+        wait_for(serves, PATIENCE_S, f"the leaders of {topic}")
+
+    def alter(
+        self, name: str, settings: Mapping[str, object], kind: ResourceType = ResourceType.TOPIC
+    ) -> None:
+        entries = [
+            ConfigEntry(setting, str(value), incremental_operation=AlterConfigOpType.SET)
+            for setting, value in settings.items()
+        ]
+        change = ConfigResource(kind, name, incremental_configs=entries)
+        self._admin.incremental_alter_configs([change])[change].result(PATIENCE_S)
+
+    def producer(self, codec: str, more: Mapping[str, object] = {}) -> Producer:
+        """It sends when it is flushed."""
+        settings = {"bootstrap.servers": self.access.brokers, "compression.type": codec}
+        return Producer(
+            {**settings, "enable.idempotence": True, "linger.ms": 10_000, **more}, logger=silent
+        )
+
+    def write(self, messages: Sequence[Message], codec: str = "none") -> list[Message]:
+        """One batch for each partition; returns the messages with their offsets."""
+        if codec not in self._producers:
+            self._producers[codec] = self.producer(codec)
+        return send(self._producers[codec], messages)
+
+    def batches(self, topic: str, partition: int) -> list[memoryview]:
+        """The batches of a partition, as they are stored."""
+
+        def read() -> list[list[memoryview]] | None:
+            found, offset = [], self.offset(topic, partition, OffsetSpec.earliest())
+            while data := self._fetch(topic, partition, offset):
+                found += [batch for _, batch in split_batches(data)]
+                offset = parse_header(found[-1]).next_offset
+            return None if data is None else [found]
+
+        return wait_for(read, PATIENCE_S, f"the batches of {topic}")[0]
+
+    def stored(self, topic: str) -> list[Message]:
+        """The records of a topic, as the project's own code decodes them."""
+        return [
+            Message(topic, partition, *record[:4])
+            for partition in range(self._partitions.get(topic, PARTITIONS))
+            for batch in self.batches(topic, partition)
+            if not parse_header(batch).control
+            for record in iter_records(batch)
+        ]
+
+    def offset(self, topic: str, partition: int, which: OffsetSpec) -> int:
+        def ask() -> list[int] | None:
+            (answer,) = self._admin.list_offsets({TopicPartition(topic, partition): which}).values()
+            try:
+                return [answer.result(PATIENCE_S).offset]
+            except KafkaException as error:
+                if error.args[0].code() != ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                    raise
+                return None
+
+        return wait_for(ask, PATIENCE_S, f"the leader of {topic}")[0]
+
+    def committed(self, group: str) -> dict[tuple[str, int], int]:
+        asked = self._admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])
+        found = asked[group].result(PATIENCE_S).topic_partitions
+        return {(each.topic, each.partition): each.offset for each in found}
+
+    def _address(self, node: int) -> Address:
+        return Address(self._brokers.links.address(node), self._brokers.clients[node])
+
+    def _fetch(self, topic: str, partition: int, offset: int) -> bytes | None:
+        """None after an error: the leader has changed, or retention has deleted the offset."""
+        leader = leaders(self._address(1), topic)[partition]
+        if leader < 0:
+            return None
+        with connected(self._address(leader)) as connection:
+            answer = connection.ask(ApiKey.FETCH, 12, fetch((topic, partition, offset), max_wait=0))
+        (found,) = answer.responses[0].partitions
+        return None if found.error_code else bytes(found.records or b"")
+
+
+def send(producer: Producer, messages: Iterable[Message]) -> list[Message]:
+    """Returns the messages with their offsets."""
+    sent, answers = list(messages), {}
+    for topic in {m.topic for m in sent}:
+        producer.list_topics(topic, PATIENCE_S)
+    for number, m in enumerate(sent):
+
+        def done(error: object, answer: object, number: int = number) -> None:
+            answers[number] = error, answer
+
+        producer.produce(m.topic, m.value, m.key, m.partition, done, timestamp=m.timestamp)
+    assert not producer.flush(PATIENCE_S), "records are not acknowledged"
+    errors = [error for error, _ in answers.values() if error]
+    assert not errors, errors[0]
+    return [m._replace(offset=answers[number][1].offset()) for number, m in enumerate(sent)]
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+@contextmanager
+def running(system: type[Brokers]) -> Iterator[Cluster]:
+    """A new cluster of quorate or Kafka."""
+    with TemporaryDirectory(prefix="quorate-interop-") as name:
+        brokers = type(system.__name__, (_Logins, system), {})(Path(name))
+        try:
+            brokers.start()
+            yield Cluster(brokers)
+        finally:
+            brokers.stop()
