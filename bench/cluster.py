@@ -16,7 +16,14 @@ from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
 
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    NewTopic,
+    ResourceType,
+)
 
 START_S = 60.0
 READY_FILE = "ready.json"
@@ -61,6 +68,14 @@ class BenchCluster:
         host, _, port = self.bootstrap.partition(",")[0].rpartition(":")
         return socket.create_connection((host, int(port)), START_S)
 
+    def configure(self, name: str, value: str) -> None:
+        """Change a dynamic setting of all brokers."""
+        entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+        admin = AdminClient({"bootstrap.servers": self.bootstrap})
+        for node in self.addresses:
+            broker = ConfigResource(ResourceType.BROKER, str(node), incremental_configs=[entry])
+            admin.incremental_alter_configs([broker])[broker].result(30)
+
     def create_topic(self, name: str, partitions: int) -> None:
         """A topic that is ready to be written to."""
         topic_on(self.bootstrap, name, partitions, self.replicas)
@@ -84,6 +99,13 @@ def topic_on(bootstrap: str, topic: str, partitions: int, replicas: int = 3) -> 
     """Create a topic, which may have no leaders yet."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     admin.create_topics([NewTopic(topic, partitions, replicas)])[topic].result(30)
+
+
+def delete_topics(bootstrap: str, topics: list[str]) -> None:
+    """Delete topics; their files go soon after."""
+    admin = AdminClient({"bootstrap.servers": bootstrap})
+    for done in admin.delete_topics(topics).values():
+        done.result(30)
 
 
 def client(**options: Any) -> dict[str, Any]:

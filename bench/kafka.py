@@ -15,13 +15,13 @@ from statistics import median
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from bench.cluster import BenchCluster, client, pss_mib, topic_on
+from bench.cluster import BenchCluster, client, delete_topics, pss_mib, topic_on
+from bench.rounds import ROUNDS, in_turn, is_rate
 from bench.start import first_ack, start
 from bench.table import say
 from jepsen.systems.kafka import Kafka
 
 HEAP = "1g"
-ROUNDS = 3
 SECONDS = 5.0
 PARTITIONS = 6
 LARGE, SMALL = 1024, 100
@@ -61,21 +61,18 @@ def started(directory: Path) -> Iterator[Serving]:
 
 
 def bench_kafka(cluster: BenchCluster) -> None:
-    """Medians of three rounds, and how many times better quorate is."""
+    """Medians of three warm rounds, and how many times better quorate is."""
     _compare_starts()
     with tempfile.TemporaryDirectory(prefix="quorate-bench-kafka-") as directory:
-        with running(Path(directory)) as kafka:
+        with running(Path(directory), {"log.segment.delete.delay.ms": "0"}) as kafka:
             sides = {"quorate": cluster.bootstrap, "kafka": kafka.bootstrap}
-            measured: dict[str, list[dict[str, float]]] = {side: [] for side in sides}
-            for number in range(ROUNDS):
-                for side, bootstrap in sides.items():
-                    measured[side].append(_round(bootstrap, f"versus-{number}"))
+            found = in_turn(sides, lambda side, number: _round(sides[side], f"versus-{number}"))
             memory = {
                 "quorate": cluster.memory_mib(),
                 "kafka": [pss_mib(pid) for pid in kafka.pids],
             }
-    for figure in measured["quorate"][0]:
-        _compare(figure, *(median([each[figure] for each in measured[side]]) for side in sides))
+    for figure, medians in found.items():
+        _compare(figure, **medians)
     _compare("pss_mib, all brokers", *(sum(memory[side]) for side in sides))
 
 
@@ -95,13 +92,13 @@ def _compare_starts() -> None:
 
 
 def _compare(figure: str, quorate: float, kafka: float) -> None:
-    less_is_better = not figure.startswith("per_second")
-    ratio = kafka / quorate if less_is_better else quorate / kafka
+    ratio = quorate / kafka if is_rate(figure) else kafka / quorate
     say(figure, quorate=quorate, kafka=kafka, times_better=ratio)
 
 
 def _round(bootstrap: str, topic: str) -> dict[str, float]:
-    """One of each figure, on topics of its own."""
+    """One of each figure, on topics of its own. They are deleted, so that the kernel does not
+    write Kafka's data to the disk while quorate is measured."""
     found: dict[str, float] = {}
     for size in (SMALL, LARGE):
         name = f"{topic}-{size}"
@@ -117,6 +114,7 @@ def _round(bootstrap: str, topic: str) -> dict[str, float]:
             )
             found["per_second, consume"] = read["per_second"]
     late = client(mode="latency", size=SMALL, seconds=SECONDS, **_made(bootstrap, f"{topic}-one"))
+    delete_topics(bootstrap, [f"{topic}-{suffix}" for suffix in (SMALL, LARGE, "one")])
     return found | {"p50_us, one in flight": late["p50_us"], "p99_us": late["p99_us"]}
 
 

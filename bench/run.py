@@ -1,7 +1,7 @@
 """The benchmark table: `python -m bench.run [part ...]`, or `make bench`.
 
-Parts: start; produce, latency, consume, idle, groups, connections, sessions; members, commits, load
-and assignments of consumer groups; transactions, beside Apache Kafka if Java is here; compaction,
+Parts: start; produce, latency, consume, validation, idle, groups, connections, sessions; members,
+commits, load and assignments of groups; transactions, beside Kafka if Java is here; compaction,
 and what it costs producers (compaction-load); storm, which starves the machine for up to four
 minutes; kafka: the same client against Apache Kafka (needs Java and Maven), queues: share groups
 beside those of Apache Kafka and RabbitMQ's queues, meta: the embeddable store against etcd (needs
@@ -27,12 +27,13 @@ from bench import consumers, reference
 from bench.assignments import bench_assignments
 from bench.checkers.cycles import bench_cycles
 from bench.checkers.histories import bench_histories
-from bench.cluster import BenchCluster, client, running
+from bench.cluster import BenchCluster, client, delete_topics, running
 from bench.compaction import bench_compaction, bench_compaction_load
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.kafka import bench_kafka
 from bench.queues import bench_queues
+from bench.rounds import Figures, in_turn
 from bench.scale import bench_scale
 from bench.security.rights import bench_rights
 from bench.security.tls import bench_tls
@@ -78,6 +79,28 @@ def bench_produce(cluster: BenchCluster, partitions: int = 6) -> None:
     for batch in (16_384, 262_144):
         rate = reference.plain_writers(cluster.directory, batch, 2.0)
         say(f"  3 plain writers, {batch >> 10} KiB", mb_per_second=rate)
+
+
+def bench_validation(cluster: BenchCluster) -> None:
+    """What `log.record.validation=records` costs."""
+
+    def measure(validation: str, number: int) -> Figures:
+        cluster.configure("log.record.validation", validation)
+        found = {}
+        for size in (100, 1024):
+            topic = f"validation-{size}-{number}"
+            cluster.create_topic(topic, 6)
+            before = sum(cluster.cpu_seconds())
+            options = {"bootstrap": cluster.bootstrap, "topic": topic, "partitions": 6}
+            made = client(mode="produce", size=size, seconds=SECONDS / 2, **options)
+            used = sum(cluster.cpu_seconds()) - before
+            found[f"per_second, produce {size} B"] = made["per_second"]
+            found[f"brokers' us a record, {size} B"] = 1e6 * used / made["delivered"]
+            delete_topics(cluster.bootstrap, [topic])
+        return found
+
+    for figure, found in in_turn(("header", "records"), measure).items():
+        say(figure, **found, ratio=found["records"] / found["header"])
 
 
 def _rates(result: dict[str, Any]) -> dict[str, float]:
@@ -196,6 +219,7 @@ PARTS: dict[str, Callable[[BenchCluster], None]] = {
     "produce": bench_produce,
     "latency": bench_latency,
     "consume": bench_consume,
+    "validation": bench_validation,
     "idle": bench_idle,
     "groups": bench_groups,
     "connections": bench_connections,

@@ -6,20 +6,19 @@ import shutil
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
-from statistics import median
 
 from bench.cluster import BenchCluster, client, topic_on
 from bench.kafka import running
+from bench.rounds import Figures, in_turn
 from bench.table import say
 
-ROUNDS = 3
 SECONDS = 5.0
 PARTITIONS, MESSAGES = 3, 100
 PRODUCERS = (1, 10)
 
 
 def bench_transactions(cluster: BenchCluster) -> None:
-    """One producer, then ten at once; medians of three rounds in turn."""
+    """One producer, then ten at once; medians of three warm rounds in turn."""
     with ExitStack() as stack:
         sides = {"quorate": cluster.bootstrap}
         if shutil.which("java"):
@@ -27,16 +26,17 @@ def bench_transactions(cluster: BenchCluster) -> None:
             sides["kafka"] = stack.enter_context(running(Path(directory))).bootstrap
         else:
             print("without Apache Kafka: there is no java")
-        for producers in PRODUCERS:
-            rates: dict[str, list[float]] = {side: [] for side in sides}
-            for number in range(ROUNDS):
-                for side, bootstrap in sides.items():
-                    name = f"transactions-{producers}-{number}"
-                    rates[side].append(_rate(bootstrap, name, producers))
-            found = {side: median(each) for side, each in rates.items()}
+
+        def measure(side: str, number: int) -> Figures:
+            return {
+                f"per_second, producers: {count}": _rate(sides[side], f"t-{count}-{number}", count)
+                for count in PRODUCERS
+            }
+
+        for figure, found in in_turn(sides, measure).items():
             if "kafka" in found:
                 found["times_better"] = found["quorate"] / found["kafka"]
-            say(f"transactions a second, producers: {producers}", **found)
+            say(f"transactions {figure}", **found)
 
 
 def _rate(bootstrap: str, topic: str, producers: int) -> float:

@@ -13,7 +13,6 @@ import subprocess
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
-from statistics import median
 
 from confluent_kafka.admin import (
     AdminClient,
@@ -26,15 +25,15 @@ from confluent_kafka.admin import (
 from bench import kafka
 from bench.cluster import BenchCluster, topic_on
 from bench.queues import rabbitmq
+from bench.rounds import Figures, in_turn
 from bench.table import say
 
-ROUNDS = 3
 WORKERS, SECONDS = 16, 5
 LOADER = Path(__file__).with_name("load")
 
 
 def bench_queues(cluster: BenchCluster) -> None:
-    """Medians of three rounds."""
+    """Medians of three warm rounds."""
     if shutil.which("go") is None:
         raise SystemExit("the workers are written in Go: there is no go on this machine")
     with tempfile.TemporaryDirectory(prefix="quorate-bench-queues-") as name, ExitStack() as stack:
@@ -56,18 +55,17 @@ def bench_queues(cluster: BenchCluster) -> None:
 def _compare(loader: str, sides: dict[str, str], kind: str, partitions: int) -> None:
     if partitions > 1:  # a quorum queue has one log
         sides = {side: addresses for side, addresses in sides.items() if side != "rabbitmq"}
-    found: dict[str, list[dict[str, float]]] = {side: [] for side in sides}
-    for number in range(ROUNDS):
-        for side, addresses in sides.items():
-            queue = f"{kind}-{partitions}-{number}"
-            if side != "rabbitmq":
-                _create(addresses, queue, partitions)
-            protocol = "amqp" if side == "rabbitmq" else "kafka"
-            command = [loader, protocol, addresses, queue, kind, str(WORKERS), str(SECONDS)]
-            output = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=120).stdout
-            found[side].append(json.loads(output))
-    for figure in found["quorate"][0]:
-        medians = {side: median([each[figure] for each in found[side]]) for side in sides}
+
+    def measure(side: str, number: int) -> Figures:
+        queue = f"{kind}-{partitions}-{number}"
+        if side != "rabbitmq":
+            _create(sides[side], queue, partitions)
+        protocol = "amqp" if side == "rabbitmq" else "kafka"
+        command = [loader, protocol, sides[side], queue, kind, str(WORKERS), str(SECONDS)]
+        output = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=120).stdout
+        return dict(json.loads(output))
+
+    for figure, medians in in_turn(sides, measure).items():
         say(f"{figure}, {partitions} partitions", **medians)
 
 

@@ -14,7 +14,6 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 import trustme
@@ -28,6 +27,7 @@ from cryptography.hazmat.primitives.serialization import (
 from bench.cluster import client, cpu_of, pss_mib, topic_on
 from bench.frames import frame
 from bench.kafka import HEAP
+from bench.rounds import Figures, in_turn
 from bench.table import say
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
@@ -119,24 +119,23 @@ def _compare(ours: Secured, kafka: SecuredKafka) -> None:
         "tls": (ours, ours.secure.client()),
         "kafka_tls": (kafka, kafka.secure.client()),
     }
-    found: dict[str, dict[str, list[float]]] = {}
-    for number in range(ROUNDS):
-        for side, (cluster, options) in sides.items():
-            topic = f"{side}-{number}"
-            topic_on(cluster.bootstrap(), topic, PARTITIONS)
-            given = {**options, "topic": topic, "partitions": PARTITIONS, "size": 100}
-            made = client(mode="produce", seconds=SECONDS, **given)
-            late = client(mode="latency", seconds=SECONDS, **given)
-            round_ = {
-                "per_second, produce 100 B": made["per_second"],
-                "client_cores": made["client_cores"],
-                "p50_us, one in flight": late["p50_us"],
-                "p99_us": late["p99_us"],
-            }
-            for name, value in round_.items():
-                found.setdefault(name, {}).setdefault(side, []).append(value)
-    for name, figures in found.items():
-        plain, secure, theirs = (float(median(values)) for values in figures.values())
+
+    def measure(side: str, number: int) -> Figures:
+        cluster, options = sides[side]
+        topic = f"{side}-{number}"
+        topic_on(cluster.bootstrap(), topic, PARTITIONS)
+        given = {**options, "topic": topic, "partitions": PARTITIONS, "size": 100}
+        made = client(mode="produce", seconds=SECONDS, **given)
+        late = client(mode="latency", seconds=SECONDS, **given)
+        return {
+            "per_second, produce 100 B": made["per_second"],
+            "client_cores": made["client_cores"],
+            "p50_us, one in flight": late["p50_us"],
+            "p99_us": late["p99_us"],
+        }
+
+    for name, medians in in_turn(sides, measure, ROUNDS).items():
+        plain, secure, theirs = map(float, medians.values())
         say(name, plain=plain, tls=secure, ratio=secure / plain, kafka_tls=theirs)
 
 

@@ -1,0 +1,61 @@
+"""Measures several systems in turn, once each is warm.
+
+A JVM doubles its throughput in its first minutes. So every system first repeats the measurement
+until its figures stop improving, and those rounds are not counted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from itertools import count
+from statistics import median
+
+from bench.table import say
+
+ROUNDS = 3
+FLAT_ROUNDS = 2
+"""A system is warm after so many rounds without a gain."""
+GAIN = 1.05
+WARMING_ROUNDS_MAX = 15
+
+Figures = dict[str, float]
+
+
+def is_rate(figure: str) -> bool:
+    """Is more better? All other figures are times or sizes."""
+    return "per_second" in figure
+
+
+def is_warm(rounds: Sequence[Figures]) -> bool:
+    """Did no rate and no median time of the last rounds beat all earlier ones?"""
+    earlier, last = rounds[:-FLAT_ROUNDS], rounds[-FLAT_ROUNDS:]
+
+    def best(some: Sequence[Figures], figure: str) -> float:
+        return max(each[figure] if is_rate(figure) else 1 / each[figure] for each in some)
+
+    return bool(earlier) and all(
+        best(last, figure) <= GAIN * best(earlier, figure)
+        for figure in last[0]
+        if is_rate(figure) or "p50" in figure
+    )
+
+
+def in_turn(
+    sides: Iterable[str], measure: Callable[[str, int], Figures], rounds: int = ROUNDS
+) -> dict[str, Figures]:
+    """For each figure, the median of each side. `measure(side, number)` is one round; no number is
+    used twice."""
+    numbers = count()
+    found: dict[str, list[Figures]] = {side: [] for side in sides}
+    for side in found:
+        warming: list[Figures] = []
+        while not is_warm(warming) and len(warming) < WARMING_ROUNDS_MAX:
+            warming.append(measure(side, next(numbers)))
+        say(f"  warming up {side}", rounds=len(warming), still_rising=not is_warm(warming))
+    for _ in range(rounds):
+        for side, measured in found.items():
+            measured.append(measure(side, next(numbers)))
+    return {
+        figure: {side: median([each[figure] for each in found[side]]) for side in found}
+        for figure in next(iter(found.values()))[0]
+    }
