@@ -111,8 +111,10 @@ class Run:
         self._system.compacted = self._compacted
         self.context = SimulatedContext(self._system, workload)
         self.cluster.world.network.set_quality(self._parameters.wire)
-        for broker in self.cluster.brokers.values():
-            broker.spare_descriptors = self._parameters.spare_descriptors
+        # A bit that flips in a closed, unsynced file is a failed sync, which ends the broker.
+        if not any(step.fault.startswith("rot") for _, step in plan._replace(only=None).steps()):
+            for broker in self.cluster.brokers.values():
+                broker.spare_descriptors = self._parameters.spare_descriptors
 
     def run(self) -> None:
         """Run the simulation. Raises the first error found in it."""
