@@ -30,7 +30,7 @@ PER_PEER = 4
 """Two connections, and two that replace them."""
 PER_COMPACTION = 6
 """Pipes to its process, and those for starting it."""
-HANDSHAKES_MIN = 8
+HANDSHAKES_MIN, HANDSHAKES_MAX = 8, 128
 CLIENTS_MIN = 16
 IDLE_FILES = 64
 """Files of partitions that are kept open for the next use."""
@@ -64,7 +64,7 @@ def divide(limit: int, settings: BrokerSettings, peers: int, compactions: int) -
     own += STORE * bool(store_ports) + ADMIN * (settings.admin_listener is not None)
     needed = own + HANDSHAKES_MIN + CLIENTS_MIN + OPEN_FILES_MAX
     spare = max(0, limit - needed)
-    handshakes = HANDSHAKES_MIN + spare // 16
+    handshakes = min(HANDSHAKES_MAX, HANDSHAKES_MIN + spare // 16)
     spare -= handshakes - HANDSHAKES_MIN
     connections = max(CLIENTS_MIN, min(limit // 2, CLIENTS_MIN + spare * 2 // 3))
     files = OPEN_FILES_MAX + spare - (connections - CLIENTS_MIN)
