@@ -119,6 +119,7 @@ class Broker:
         self._quotas: Quotas = {}
         """Those that are applied."""
         self._when_ready: list[Callable[[], None]] = []
+        self._is_stranded = False
         self._recovered = False
         self._wal, recovered = self._open_wal(fs)
         self.engine = self._make_engine(transport)
@@ -333,6 +334,19 @@ class Broker:
         self.services.start()
         self.manager.start_timers()
         self.watchdog.start()
+        session_us = self._settings.integer("broker.session.timeout.ms") * 1000
+        self._at(session_us, partial(self._check_stranded, session_us))
+
+    def _check_stranded(self, interval_us: int) -> None:
+        """A broker that has started beyond a network cut can be elected, but serves no clients
+        before it has reached a controller."""
+        has_peers = bool(self.engine.reachability.connected_nodes())
+        self._is_stranded = (
+            not self._life.caught_up and has_peers and self._client.controller() is None
+        )
+        self._drain_if_wanted()
+        if not self._life.caught_up:
+            self._at(interval_us, partial(self._check_stranded, interval_us))
 
     def when_ready(self, callback: Callable[[], None]) -> None:
         """Call back when the image has this process's registration, unfenced.
@@ -344,6 +358,9 @@ class Broker:
         self._look_if_ready()
 
     def _look_if_ready(self) -> None:
+        if self._is_stranded and self.registered:
+            self._is_stranded = False
+            self._drain_if_wanted()
         if self._when_ready and self.registered:
             callbacks, self._when_ready = self._when_ready, []
             for callback in callbacks:
@@ -369,10 +386,10 @@ class Broker:
         return self.refuses(replica.node) and not self.engine.reachability.fell_silent(replica)
 
     def _drain_if_wanted(self) -> None:
-        """Drain if an operator wants it, or if the disk is nearly full or slow: other brokers can
-        accept the writes."""
+        """Drain if an operator wants it, if the disk is nearly full or slow, or if clients cannot
+        be served yet: other brokers can accept the writes."""
         wanted = self.live.switch("broker.drain.enable") or self.slow_disk.hands_over
-        self.draining.want(wanted or self.manager.disk_nearly_full)
+        self.draining.want(wanted or self.manager.disk_nearly_full or self._is_stranded)
 
     def _at(self, delay_us: int, callback: Callable[[], None]) -> None:
         self._reactor.call_at(self._reactor.now_us() + delay_us, callback)

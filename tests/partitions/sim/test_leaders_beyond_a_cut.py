@@ -65,6 +65,36 @@ def test_every_partition_is_served_also_after_its_leader_has_changed(seed: int) 
     cluster.run(story(), limit_us=300 * SECOND_US)
 
 
+def test_a_broker_that_starts_without_a_controller_leaves_the_lead_to_one_that_serves() -> None:
+    """It accepts no clients before it has registered."""
+    cluster = SimCluster(5, 5)
+    cluster.start()
+
+    async def story() -> None:
+        await made(cluster)
+        topic = cluster.brokers[1].broker.metadata.image.topic(TOPIC)
+        preferred, other, _ = topic.partitions[0].replicas
+        two = [preferred.node, other.node]
+        three = [node for node in cluster.brokers if node not in two]
+        await cut(cluster, three, two)
+        cluster.brokers[preferred.node].kill()
+        await cluster.sleep(3 * SECOND_US)
+        cluster.brokers[preferred.node].start()
+        group = topic.partitions[0].group
+        late, serving = [cluster.brokers[node].broker.manager.replicas[group] for node in two]
+        while not late.is_leader:
+            if serving.is_leader:  # an election can have either result
+                serving.group_handle.transfer(preferred)
+            await cluster.sleep(SECOND_US // 100)
+        await cluster.sleep(5 * SECOND_US)
+        assert serving.is_leader
+        cluster.heal()
+        await check_healed(cluster, TOPIC, PARTITIONS)
+        assert not cluster.brokers[preferred.node].broker.draining.active
+
+    cluster.run(story())
+
+
 async def coordinator(client: SimClient, node: int, group: str) -> int:
     key = wire.ApiKey.FIND_COORDINATOR
     client.versions = {**client.versions, key: 3}
