@@ -199,7 +199,7 @@ def _emit_table(summary: dict[str, Any]) -> None:
         rest = f" and {more} more" if more > 0 else ""
         record[key] = f"{len(places)} {', '.join(places[:SOME_PLACES])}{rest}".strip()
     if summary["reasons"]:
-        record["healthy"] = "no: " + f"\n{'':18}".join(summary["reasons"])
+        record["healthy"] = "no: " + "; ".join(summary["reasons"])
     emit_record("table", record)
     click.echo()
     columns = {
