@@ -41,10 +41,14 @@ RULED_OUT = {
     f"group.streams.initial.rebalance.delay.ms={INT32}": "streams",
     f"streams.initial.rebalance.delay.ms={INT32}": "streams",
     # It is over before the next request.
-    "broker.session.timeout.ms=1": "create",
-    "group.streams.max.session.timeout.ms=1": "streams",
-    "group.streams.session.timeout.ms=1": "streams",
-    "streams.session.timeout.ms=1": "streams",
+    "broker.session.timeout.ms=1": f"create configure defaults move {GROUPS} {WRITES}",
+    "group.max.session.timeout.ms=1": "classic",
+    "group.min.session.timeout.ms=1": "classic",
+    **{
+        f"{name}.session.timeout.ms=1": kind
+        for kind in ("consumer", "share", "streams")
+        for name in (kind, f"group.{kind}", f"group.{kind}.max")
+    },
     "transaction.max.timeout.ms=1": "transact",
     # There are three brokers, and two for a while.
     f"min.insync.replicas={INT32}": "produce retention share",
@@ -61,7 +65,7 @@ RULED_OUT = {
 
 
 def is_long(case: Case) -> bool:
-    return case.name.endswith("num.partitions") or case.name.startswith("raft.election.")
+    return case.name.endswith("num.partitions") or case.name.startswith(("raft.", "broker."))
 
 
 SAMPLE = Random(SEED).sample([name for name, case in CASES.items() if not is_long(case)], 5)
