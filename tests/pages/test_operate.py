@@ -10,7 +10,7 @@ pytestmark = pytest.mark.soak
 
 
 def fill(desk):
-    desk.run("quorate topic create orders --partitions 3; seq 1000 | quorate produce orders")
+    desk.run("quorate topic create orders --partitions 6; seq 1000 | quorate produce orders")
 
 
 def check_records(desk):
