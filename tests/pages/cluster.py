@@ -36,7 +36,7 @@ def install(site: Site, machine: Machine, source: Path) -> None:
     if not dependencies.exists():
         dependencies.mkdir()
         for each in Path(sysconfig.get_path("purelib")).iterdir():
-            if "quorate" not in each.name:
+            if "quorate" not in each.name and each.name.partition("-")[0] != "pip":
                 (dependencies / each.name).symlink_to(each)
     python = "python{}.{}".format(*sys.version_info)
     machine.save("dependencies.pth", f"{dependencies}\n")
