@@ -90,9 +90,11 @@ def move(site: Site) -> None:
         assert unread and all(each in behind for each in unread), "a group has skipped records"
         assert len(behind) < len(written), "a group has begun again"
         assert "\n1 records\n" in page.follow("first order"), "a group has read records again"
-    assert desk.run("quorate config get --topic orders retention.ms").split().count("-1") == 1
+    setting = desk.run("quorate config get --topic orders retention.ms")
+    assert "-1" in setting.split(), f"the topic's setting was not copied: {setting}"
     for cluster in ("", ON_KAFKA):
-        assert ".internal" not in desk.run(f"quorate topic list {cluster}")
+        topics = desk.run(f"quorate topic list {cluster}")
+        assert ".internal" not in topics, f"MirrorMaker has left topics {cluster}: {topics}"
 
 
 def write_scripts(desk: Machine, logging: Path) -> None:

@@ -41,8 +41,8 @@ def add_broker(site, first, source):
     machine = site.machine(4)
     install(site, machine, source)
     settings = first.run("cat /etc/quorate/1.toml").partition("controller.quorum.voters")[0]
-    settings += block_of("operate/operating.md", "bootstrap.servers").text
-    follow(numbered(Block(settings, "/etc/quorate/1.toml"), machine), machine)
+    own = numbered(Block(settings, "/etc/quorate/1.toml"), machine)
+    machine.save(own.file, own.text + block_of("operate/operating.md", "bootstrap.servers").text)
     *_, formatting = numbered(block_of("operate/deploy.md", "storage format"), machine).commands()
     machine.run(f"{formatting.text}sudo systemctl start quorate@4")
 
