@@ -134,8 +134,8 @@ BAD_RECORDS: dict[str, tuple[bytes | None, ErrorCode]] = {
     "empty": (b"", ErrorCode.INVALID_RECORD),
     "a wrong CRC": (overwritten(CRC_AT, b"\0\0\0\0"), ErrorCode.CORRUPT_MESSAGE),
     "a flipped bit": (overwritten(70, b"\xff"), ErrorCode.CORRUPT_MESSAGE),
-    "less than a header": (bytes(batch())[:40], ErrorCode.CORRUPT_MESSAGE),
-    "a batch cut short": (bytes(batch())[:-1], ErrorCode.CORRUPT_MESSAGE),
+    "less than a header": (bytes(batch())[:40], ErrorCode.INVALID_RECORD),
+    "a batch cut short": (bytes(batch())[:-1], ErrorCode.INVALID_RECORD),
     "a length below zero": (
         overwritten(LENGTH_AT, struct.pack(">i", -5)),
         ErrorCode.CORRUPT_MESSAGE,
@@ -148,13 +148,16 @@ BAD_RECORDS: dict[str, tuple[bytes | None, ErrorCode]] = {
     "a control batch": (bytes(batch(control=True, producer_id=1)), ErrorCode.INVALID_RECORD),
     "a transaction": (
         bytes(batch(transactional=True, producer_id=1, producer_epoch=0, base_sequence=0)),
-        ErrorCode.INVALID_REQUEST,
+        ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
     ),
     "more records than it says": (
         bytes(batch(3, last_offset_delta=7)),
         ErrorCode.INVALID_RECORD,
     ),
-    "2 MB": (bytes(batch(1)) + bytes(2_000_000), ErrorCode.MESSAGE_TOO_LARGE),
+    "2 MB": (
+        bytes(build_batch([Record(value=bytes(2_000_000))], base_timestamp=0)),
+        ErrorCode.MESSAGE_TOO_LARGE,
+    ),
 }
 
 

@@ -349,7 +349,7 @@ class FetchPlan:
         if self.isolation != READ_COMMITTED:
             return None
         if not len(records):
-            return () if target.offset >= replica.last_stable_offset else None
+            return ()
         return [
             _M.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
             for each in replica.aborted_transactions(target.offset, records)

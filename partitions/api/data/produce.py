@@ -32,8 +32,8 @@ from partitions.api.framework.leadership import (
 from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
-from partitions.records import HEADER_BYTES, BatchHeader, parse_header, validate_batch
-from partitions.records.header import MAGIC
+from partitions.records import HEADER_BYTES, BatchHeader, Codec, parse_header, validate_batch
+from partitions.records.header import MAGIC, MAGIC_AT, check_magic
 from partitions.replicas.interface import NO_OFFSET, AppendOutcome, Replica
 from partitions.security import Operation, topic_resource, transaction_resource
 from partitions.storage.errors import OutOfOrderSequence
@@ -41,6 +41,8 @@ from partitions.storage.errors import OutOfOrderSequence
 ALL, LEADER, NONE = -1, 1, 0
 """The values of `acks`."""
 
+ZSTD_VERSION = 7
+"""First version with zstd (KIP-110)."""
 LEADER_HINT_VERSION = 10
 """First version whose response names the current leader (KIP-951)."""
 TOPIC_ID_VERSION = 13
@@ -176,12 +178,20 @@ class _Produce(Gather):
         return topic, None
 
     def _append(self, topic: Topic, replica: Replica, records: Any, acks: int, answer: Any) -> None:
+        header = _only_batch(records, self._context.api_version)
+        if header.transactional and self.transactional is None:
+            text = "a transactional batch in a request without transactional_id"
+            raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
         now_ms = self._services.reactor.wall_ms()
-        records, header = accepted(replica, records, self._checks, now_ms, self._may_recompress)
-        if header.transactional:
-            if self.transactional is None:
-                text = "a transactional batch in a request without transactional_id"
-                raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+        try:
+            records, header = accepted(
+                replica, records, self._checks, now_ms, self._may_recompress, header
+            )
+        except KafkaError as error:
+            if error.code in (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP):
+                answer.log_start_offset = replica.log_start_offset
+            raise
+        if header.transactional and self.transactional is not None:
             if acks != ALL:
                 text = f"acks is {acks}; transactions need acks=all"
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, text)
@@ -238,9 +248,12 @@ class _Produce(Gather):
         acks: int,
         answer: Any,
     ) -> None:
+        answer.log_start_offset = replica.log_start_offset
         after_refused = self._code_after_refused(replica, header)
         if after_refused is not None and not replica.knows_producer(header.producer_id):
             raise _follows_refused(after_refused, header)
+        if header.transactional and self.transactional is not None:
+            self.transactional.check_first_sequence(replica, header)
         answer.error_code = _OPEN_CODE
         answer.error_message = _OPEN_MESSAGE
         unfinished = _Unfinished(self, topic, answer, header)
@@ -379,14 +392,14 @@ def _follows_refused(code: ErrorCode, header: BatchHeader) -> KafkaError:
 
 def accepted(
     replica: Replica,
-    records: memoryview | None,
+    records: memoryview,
     checks: RecordChecks,
     now_ms: int,
     may_recompress: Callable[[], bool],
+    header: BatchHeader | None = None,
 ) -> tuple[memoryview, BatchHeader]:
-    """The one batch of `records` as the topic stores it. Raises KafkaError if it is refused."""
-    header = _checked(replica, records)
-    assert records is not None
+    """The batch as the topic stores it. Raises KafkaError if it is refused."""
+    header = _checked(replica, records, header)
     sent = records
     records, header = checks.check(sent, header, replica.config, now_ms)
     if records is not sent:
@@ -399,23 +412,39 @@ def accepted(
     return records, header
 
 
-def _checked(replica: Replica, records: memoryview | None) -> BatchHeader:
-    """The header of the one valid batch that `records` must be."""
-    if not records:
-        raise KafkaError(ErrorCode.INVALID_RECORD, "records: empty; send exactly one batch")
+def _only_batch(records: memoryview | None, version: int) -> BatchHeader:
+    """The header of the one batch that `records` must be. As in Kafka, clients do not repeat a
+    request with another shape."""
+    size = len(records) if records else 0
+    if records is not None and size > MAGIC_AT and records[MAGIC_AT] != MAGIC:
+        check_magic(records[MAGIC_AT])
+    if records is None or size < HEADER_BYTES:
+        text = f"records: {size} bytes are too few; send exactly one batch"
+        raise KafkaError(ErrorCode.INVALID_RECORD, text)
+    header = parse_header(records)
+    if size != header.size >= HEADER_BYTES:
+        raise KafkaError(
+            ErrorCode.INVALID_RECORD,
+            f"records: {size} bytes, but the first batch has {header.size}; "
+            "send exactly one batch per partition",
+        )
+    if version < ZSTD_VERSION and header.codec == Codec.ZSTD:
+        text = f"zstd needs version {ZSTD_VERSION} of Produce; the request has version {version}"
+        raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, text)
+    return header
+
+
+def _checked(
+    replica: Replica, records: memoryview, header: BatchHeader | None = None
+) -> BatchHeader:
+    """The header of a valid batch that the topic has room for."""
     if len(records) > replica.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
             f"the batch has {len(records)} bytes; max.message.bytes of {replica.topic} is "
             f"{replica.max_message_bytes}",
         )
-    header = parse_header(records)
-    if HEADER_BYTES <= header.size < len(records) and header.magic == MAGIC:
-        raise KafkaError(
-            ErrorCode.INVALID_RECORD,
-            f"records: {len(records)} bytes, but the first batch has {header.size}; "
-            "send exactly one batch per partition",
-        )
+    header = header or parse_header(records)
     validate_batch(records, header)
     return header
 

@@ -118,6 +118,16 @@ class TransactionalBatches:
                 f"producers {self._producer.id} and {producer.id} in a request of one transaction",
             )
 
+    def check_first_sequence(self, replica: Replica, header: BatchHeader) -> None:
+        """Raise KafkaError unless a new producer begins at 0, if each of its transactions has an
+        epoch of its own: the batches before would be missing from the transaction."""
+        is_later = self._version >= ADDS_VERSION and header.base_sequence != 0
+        if is_later and not replica.knows_producer(header.producer_id):
+            raise KafkaError(
+                ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+                f"producer {header.producer_id} starts at sequence {header.base_sequence}, not 0",
+            )
+
     def add(self, replica: Replica, header: BatchHeader, go_on: Continue) -> None:
         """A batch waits: `go_on` gets the result after `ask`."""
         waiting = _Waiting(replica, header, self._version >= ADDS_VERSION, go_on)

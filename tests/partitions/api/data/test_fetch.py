@@ -314,7 +314,7 @@ def test_the_list_of_aborted_transactions_without_records(services: FakeServices
     parts = [("t", 0, 0), ("t", 1, 0), ("t", 2, 1), ("t", 3, 0)]
     body = Client(services).ask(1, 12, fetch(*parts, max_bytes=1, isolation_level=1))
     _, no_room, at_the_end, unknown = (p.aborted_transactions for p in body.responses[0].partitions)
-    assert (no_room, list(at_the_end), list(unknown)) == (None, [], [])
+    assert list(no_room) == list(at_the_end) == list(unknown) == []
 
 
 def test_divergence_at_the_end_of_the_log_does_not_wait(

@@ -177,15 +177,15 @@ def old_format(records: bytes) -> bytes:
 @pytest.mark.parametrize(
     "records, code, word",
     [
-        (None, ErrorCode.INVALID_RECORD, "empty"),
-        (b"", ErrorCode.INVALID_RECORD, "empty"),
+        (None, ErrorCode.INVALID_RECORD, "0 bytes"),
+        (b"", ErrorCode.INVALID_RECORD, "0 bytes"),
         (batch() + batch(), ErrorCode.INVALID_RECORD, "exactly one batch"),
         (batch() + b"x", ErrorCode.INVALID_RECORD, "exactly one batch"),
-        (batch()[: HEADER_BYTES - 1], ErrorCode.CORRUPT_MESSAGE, ""),
-        (batch()[:-1], ErrorCode.CORRUPT_MESSAGE, ""),
+        (batch()[: HEADER_BYTES - 1], ErrorCode.INVALID_RECORD, "too few"),
+        (batch()[:-1], ErrorCode.INVALID_RECORD, "exactly one batch"),
         (corrupt(batch()), ErrorCode.CORRUPT_MESSAGE, "CRC"),
         (old_format(batch()), ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT, ""),
-        (transactional(), ErrorCode.INVALID_REQUEST, "transactional_id"),
+        (transactional(), ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactional_id"),
         (batch(value=bytes(200_000)), ErrorCode.MESSAGE_TOO_LARGE, "max.message.bytes"),
         (struct.pack(">qi", 0, -100) + batch()[12:], ErrorCode.CORRUPT_MESSAGE, "length"),
     ],
@@ -200,6 +200,28 @@ def test_bad_records_are_refused(
     assert replica.batches == []
 
 
+@pytest.mark.parametrize(("version", "code"), [(6, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE), (7, 0)])
+def test_zstd_needs_version_7(
+    services: FakeServices, replica: FakeReplica, version: int, code: int
+) -> None:
+    request = produce(("t", 0, batch(codec=Codec.ZSTD)), acks=1)
+    assert only(Client(services).ask(0, version, request)).error_code == code
+
+
+@pytest.mark.parametrize(
+    ("records", "start"),
+    [(batch(), 3), (batch(control=True), 3), (corrupt(batch()), -1), (batch() + batch(), -1)],
+    ids=["refused by the log", "invalid", "corrupt", "two"],
+)
+def test_the_refusal_of_an_intact_batch_has_the_log_start_offset(
+    services: FakeServices, replica: FakeReplica, records: bytes, start: int
+) -> None:
+    replica.log_start_offset = 3
+    replica.refusal = KafkaError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, "a gap")
+    answer = only(Client(services).ask(0, 9, produce(("t", 0, records))))
+    assert answer.error_code and answer.log_start_offset == start
+
+
 def test_one_bad_partition_does_not_harm_the_others(services: FakeServices) -> None:
     _, second = services.add_topic("t", 2)
     client = Client(services)
@@ -207,7 +229,7 @@ def test_one_bad_partition_does_not_harm_the_others(services: FakeServices) -> N
     second.commit()
     ((_, body),) = client.receive()
     codes = [p.error_code for p in body.responses[0].partition_responses]
-    assert codes == [ErrorCode.CORRUPT_MESSAGE, 0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    assert codes == [ErrorCode.INVALID_RECORD, 0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
 
 
 def test_unknown_topic(services: FakeServices) -> None:

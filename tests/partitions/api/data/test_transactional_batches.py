@@ -155,3 +155,13 @@ def test_one_question_is_asked_for_a_request_whatever_it_has() -> None:
     ((_, body),) = broker.client.receive()
     codes = [part.error_code for topic in body.responses for part in topic.partition_responses]
     assert codes == [0] * 3 + [ErrorCode.INVALID_PRODUCER_ID_MAPPING] * 3
+
+
+@pytest.mark.parametrize(
+    ("version", "code"), [(11, 0), (12, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)]
+)
+def test_with_kip_890_a_new_producer_begins_at_sequence_0(version: int, code: int) -> None:
+    broker = Broker()
+    broker.send(3, version)
+    broker.answers[0](ErrorCode.NONE)
+    assert broker.codes() == [code]
