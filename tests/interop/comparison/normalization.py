@@ -63,6 +63,33 @@ ORDERED = {"replica_nodes", "replicas"}
 """The arrays of plain values that are not sets."""
 
 
+def _fetch(response: Any) -> None:
+    """Kafka may split a topic in two. It also lists aborted transactions that begin after the
+    returned records, which clients ignore."""
+    topics: dict[Any, Any] = {}
+    for topic in response.responses:
+        first = topics.setdefault((topic.topic, bytes(topic.topic_id)), topic)
+        if first is not topic:
+            first.partitions = [*first.partitions, *topic.partitions]
+        for part in topic.partitions:
+            if part.aborted_transactions:
+                end = end_of(part.records) if part.records else 0
+                aborted = part.aborted_transactions
+                part.aborted_transactions = [each for each in aborted if each.first_offset < end]
+    response.responses = list(topics.values())
+
+
+def _describe_transactions(response: Any) -> None:
+    """The systems keep the offsets of some groups in different partitions."""
+    for state in response.transaction_states:
+        for topic in state.topics:
+            if topic.topic == CONSUMER_OFFSETS:
+                topic.partitions = list(range(len(topic.partitions)))
+
+
+REWRITES = {"fetch": _fetch, "describe_transactions": _describe_transactions}
+
+
 class Normalizer:
     """Turns the responses of one sequence on one system into dicts that can be compared."""
 
@@ -72,6 +99,8 @@ class Normalizer:
         self._numbers: dict[str, dict[Any, int]] = {}
 
     def response(self, schema: Schema, version: int, response: Any) -> dict[str, Any]:
+        if schema.name in REWRITES:
+            REWRITES[schema.name](response)
         return self._struct(schema, version, schema.response, response)
 
     def number(self, kind: str, value: Any) -> Any:
@@ -82,15 +111,6 @@ class Normalizer:
         return f"{kind} {numbers.setdefault(value, len(numbers) + 1)}"
 
     def _struct(self, schema: Schema, version: int, kind: str, value: Any) -> dict[str, Any]:
-        if getattr(value, "topic", None) == CONSUMER_OFFSETS and kind == "TopicData":
-            # DescribeTransactions: the systems map some group ids to different partitions.
-            return {"topic": value.topic, "partitions": len(value.partitions)}
-        if getattr(value, "aborted_transactions", None):
-            # Kafka adds those that begin after the returned records, which clients ignore.
-            end = end_of(value.records) if value.records else 0
-            value.aborted_transactions[:] = [
-                each for each in value.aborted_transactions if each.first_offset < end
-            ]
         return {
             each.name: self._field(schema, version, each, getattr(value, each.name))
             for each in schema.fields(kind, version)

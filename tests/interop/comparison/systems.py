@@ -43,7 +43,8 @@ KAFKA_ASSIGNMENTS = {
     for name, value in (("assignment.interval.ms", "0"), ("assignor.offload.enable", "false"))
 }
 """With these, a group's assignment depends on the requests alone, and not on their timing."""
-QUORATE_SETTINGS: dict[str, str] = {}
+QUORATE_SETTINGS = {"log.record.validation": "records"}
+"""Kafka always checks the records."""
 NOT_SERVED = {(ApiKey.PRODUCE, 0), (ApiKey.PRODUCE, 1), (ApiKey.PRODUCE, 2)}
 """Both advertise these, for old versions of librdkafka."""
 

@@ -44,9 +44,7 @@ def limits(random: Random, client: Client) -> None:
         max_bytes = random.choice([*sizes, 2**31 - 1, 2**31 - 1])
         client.call(
             ApiKey.FETCH,
-            when="partitions share a small `max_bytes`"
-            if len(at) > 1 and max_bytes in sizes
-            else "",
+            when="small limits",
             max_bytes=max_bytes,
             isolation_level=random.randrange(2),
             topics=[wanted(topic, at, partition_max_bytes=size)],
@@ -163,6 +161,22 @@ def wrong_sessions(random: Random, client: Client) -> None:
         )
 
 
+def recreated(random: Random, client: Client) -> None:
+    """The topic is deleted and created again while a session reads it."""
+    old = client.topic()
+    fill(random, client, old)
+    version = client.version(ApiKey.FETCH, SESSIONS)
+    topics = [wanted(old, {0: 0})]
+    session = client.call(ApiKey.FETCH, version, session_epoch=0, topics=topics).session_id
+    partitions.delete_topic(client, old)
+    when = "a session's topic was deleted"
+    client.call(ApiKey.FETCH, version, when=when, session_id=session, session_epoch=1)
+    fill(random, client, client.topic())
+    client.call(ApiKey.FETCH, version, when=when, session_id=session, session_epoch=2)
+    client.call(ApiKey.FETCH, topics=topics)
+    partitions.produce(client, old, 0, partitions.batch(random, client))
+
+
 def moved_session(random: Random, client: Client) -> None:
     """The client has connected again."""
     topics = [wanted(client.topic(), {0: 0})]
@@ -176,8 +190,8 @@ FAMILY = Family(
     "fetch",
     [
         *(offsets, limits, sessions, unusual) * 2,
-        *(epochs, codecs, waiting, wrong_sessions, moved_session),
+        *(epochs, codecs, waiting, wrong_sessions, recreated, moved_session),
     ],
     [ApiKey.FETCH],
-    seeds=260,
+    seeds=280,
 )

@@ -99,6 +99,18 @@ def behind_refused(random: Random, client: Client) -> None:
     partitions.produce(client, topic, 0, following, when=when)
 
 
+def in_flight(random: Random, client: Client) -> None:
+    """Five requests at once, and the same again."""
+    topic = client.topic()
+    header = {"producer_id": Producer(random, client, topic).id, "producer_epoch": 0}
+    batches = [partitions.batch(random, client, 2, base_sequence=2 * n, **header) for n in range(5)]
+    for _ in range(2):
+        requests = [partitions.produce_request({(topic, 0): each}) for each in batches]
+        for response in [client.start(ApiKey.PRODUCE, **each) for each in requests]:
+            response()
+    partitions.read_all(client, topic)
+
+
 def new_ids(random: Random, client: Client) -> None:
     """The old id of a producer without transactions does not matter."""
     old = client.call(ApiKey.INIT_PRODUCER_ID, transactional_id=None).producer_id
@@ -114,7 +126,10 @@ def new_ids(random: Random, client: Client) -> None:
 
 FAMILY = Family(
     "idempotence",
-    [*(duplicates, gaps_and_epochs) * 2, first_batch, after_deletion, behind_refused, new_ids],
+    [
+        *(duplicates, gaps_and_epochs) * 2,
+        *(first_batch, after_deletion, behind_refused, in_flight, new_ids),
+    ],
     [ApiKey.INIT_PRODUCER_ID, ApiKey.PRODUCE],
-    seeds=160,
+    seeds=180,
 )

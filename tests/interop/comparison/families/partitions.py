@@ -104,3 +104,8 @@ def delete_records(client: Client, topic: Topic, offsets: dict[int, int], **fiel
 def describe_producers(client: Client, topic: Topic, **fields: Any) -> Any:
     topics = [{"name": topic.name, "partition_indexes": list(range(topic.partitions))}]
     return client.call(ApiKey.DESCRIBE_PRODUCERS, topics=topics, **fields)
+
+
+def delete_topic(client: Client, topic: Topic) -> None:
+    client.ask(ApiKey.DELETE_TOPICS, 5, topic_names=[topic.name], timeout=30_000)
+    client.catch_up()

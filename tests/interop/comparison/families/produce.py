@@ -65,6 +65,12 @@ def unusual(random: Random, client: Client) -> None:
     read_all(client, topic)
 
 
+def twice(random: Random, client: Client) -> None:
+    request = partitions.produce_request({(client.topic(), 0): batch(random, client)})
+    request["topic_data"][0]["partition_data"] *= 2
+    client.call(ApiKey.PRODUCE, when="a partition twice", **request)
+
+
 def without_acks(random: Random, client: Client) -> None:
     """There is no response, and an error closes the connection."""
     topic = client.topic()
@@ -93,7 +99,7 @@ def timestamps(random: Random, client: Client) -> None:
         "retention.ms": -1,
     }
     topic = client.topic(configs=configs)
-    now = client.past_ms
+    now, has_times = client.past_ms, False
     for _ in range(3):
         times = [now, now + 1, now + 2, now - 5 * HOUR_MS, now + 5 * HOUR_MS, 0, -1]
         some = [random.choice(times) for _ in range(random.randint(1, 3))]
@@ -103,10 +109,14 @@ def timestamps(random: Random, client: Client) -> None:
         header = parse_header(batch(random, client, len(some), codec=random.choice(OLD_CODECS)))
         largest = random.choice([max(some), max(some), -1, some[0]])
         header = header._replace(base_timestamp=some[0], max_timestamp=largest)
-        produce(client, topic, 0, encode_batch(header, body))
+        answer = produce(client, topic, 0, encode_batch(header, body))
+        has_times |= not answer.error_code and max(some) >= 0
     read_all(client, topic)
     partitions.list_offsets(client, topic, now + 1)
-    partitions.list_offsets(client, topic, -3, client.version(ApiKey.LIST_OFFSETS, 7))
+    if configs["message.timestamp.type"] == "LogAppendTime":
+        return  # which batches have the same time is chance
+    when = "" if has_times else "the largest timestamp, where no record has one"
+    partitions.list_offsets(client, topic, -3, client.version(ApiKey.LIST_OFFSETS, 7), when=when)
 
 
 def without_keys(random: Random, client: Client) -> None:
@@ -186,6 +196,10 @@ FAULTS: dict[str, Fault] = {
     "an unknown codec": _claims(6),
     "data that is not of its codec": _claims(Codec.GZIP),
 }
+STORED_DIFFERENTLY = {
+    *("a few bytes after the batch", "a base offset", "a batch with a delete horizon"),
+    *("unknown attributes", "offsets of records that repeat", "offsets of records with a gap"),
+}
 
 
 def faulty(random: Random, client: Client) -> None:
@@ -195,12 +209,14 @@ def faulty(random: Random, client: Client) -> None:
         codec = random.choice([Codec.NONE, random.choice(OLD_CODECS)])
         data = FAULTS[when](bytes(batch(random, client, 3)), codec)
         produce(client, topic, 0, data, when=when)
+        if when in STORED_DIFFERENTLY:
+            return
     read_all(client, topic)
 
 
 FAMILY = Family(
     "produce",
-    [valid, faulty, timestamps, unusual, faulty, without_acks, sizes, faulty, without_keys, faulty],
+    [*(faulty,) * 6, *(valid, timestamps) * 2, unusual, twice, without_acks, sizes, without_keys],
     [ApiKey.PRODUCE],
     seeds=300,
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -17,6 +18,7 @@ VERSION_2 = {ApiKey.PRODUCE: 12, ApiKey.TXN_OFFSET_COMMIT: 5, ApiKey.END_TXN: 5}
 """The first versions of clients that follow transaction version 2."""
 STATES = ("Empty", "Ongoing", "PrepareCommit", "CompleteCommit", "CompleteAbort", "Dead")
 LONG_MS = 600_000
+REPLACED = "a later commit has replaced the offset of an open transaction"
 
 
 class Producer:
@@ -140,8 +142,8 @@ class Producer:
         )
         return response.transaction_states[0].transaction_state
 
-    def look(self) -> None:
-        """Everything that shows the state."""
+    def look(self, when: str = "") -> None:
+        """Everything that shows the state. `when` is the situation of the group's offsets."""
         client, topic = self.client, self.topic
         self.describe()
         partitions.describe_producers(client, topic)
@@ -155,6 +157,7 @@ class Producer:
         client.call(
             ApiKey.OFFSET_FETCH,
             client.version(ApiKey.OFFSET_FETCH, 7, 9),
+            when=when,
             require_stable=self.random.random() < 0.5,
             group_id=self.group,
             topics=topics,
@@ -181,11 +184,15 @@ def in_order(random: Random, client: Client) -> None:
     first = started(random, client)
     second = Producer(random, client, first.topic, "other")
     second.init()
+    when = random.choice(["", REPLACED])
+    if not when:
+        second.group = client.name("other-group")
     for _ in range(random.randint(4, 12)):
         producer = random.choice([first, second])
         random.choice([producer.write, producer.write, producer.write_offsets])()
-        random.choice([producer.end, producer.end, producer.look, producer.init, list])()
-    first.look()
+        look = partial(producer.look, when)
+        random.choice([producer.end, producer.end, look, producer.init, lambda: None])()
+    first.look(when)
     for _ in range(3):
         topics = [partitions.wanted(first.topic, {0: random.randrange(3), 1: random.randrange(9)})]
         client.call(ApiKey.FETCH, isolation_level=1, topics=topics)
@@ -302,13 +309,104 @@ def invalid_offsets(random: Random, client: Client) -> None:
         "a generation without a member": {"generation_id": 1},
         "an unknown instance": {"group_instance_id": "nobody"},
     }
-    for when in random.sample(list(habits), 3):
+    chosen = random.sample(list(habits), random.randint(1, 3))
+    for when in chosen:
         is_member = "generation_id" in habits[when]
         situation = "a member of a group without committed offsets" if is_member else when
         each.write_offsets(when=situation, **habits[when])
-    each.describe()
+    is_unsure = each.is_new and "long metadata" in chosen
+    each.describe(when="after offsets whose metadata is too long" if is_unsure else "")
+    each.end(commits=not is_unsure)
+    each.look()
+
+
+def offsets_of_members(random: Random, client: Client) -> None:
+    """A member of a classic or a consumer group, or one that claims to be it (KIP-447)."""
+    each, instance = started(random, client), random.choice([None, "instance"])
+    if random.random() < 0.5:
+        member = {"group_id": each.group, "group_instance_id": instance}
+        joined = client.ask(
+            ApiKey.JOIN_GROUP,
+            5 if instance else 3,
+            session_timeout=60_000,
+            rebalance_timeout=60_000,
+            protocol_type="other",
+            protocols=[{"name": "any"}],
+            **member,
+        )
+        member_id, generation = joined.member_id, joined.generation_id
+        if random.random() < 0.8:
+            client.ask(
+                ApiKey.SYNC_GROUP, 3, member_id=member_id, generation_id=generation, **member
+            )
+    else:
+        member_id = client.name("member")
+        generation = client.ask(
+            ApiKey.CONSUMER_GROUP_HEARTBEAT,
+            group_id=each.group,
+            member_id=member_id,
+            instance_id=instance,
+            rebalance_timeout=60_000,
+            subscribed_topic_names=[each.topic.name],
+            topic_partitions=[],
+        ).member_epoch
+    for _ in range(5):
+        each.write_offsets(
+            member_id=random.choice([member_id, member_id, member_id, "", "nobody"]),
+            generation_id=random.choice([generation, generation, generation + 1, 0, -1]),
+            group_instance_id=random.choice([instance, instance, None, "nobody"]),
+        )
+    each.end()
+    each.look()
+
+
+def other_commits(random: Random, client: Client) -> None:
+    """Offsets are committed and deleted while a transaction has others: the last written count."""
+    each = started(random, client)
+    for _ in range(random.randint(3, 7)):
+        part = {"partition_index": random.randrange(2), "committed_offset": random.randrange(99)}
+        topics = [{"name": each.topic.name, "partitions": [part]}]
+        client.call(ApiKey.OFFSET_COMMIT, 8, group_id=each.group, topics=topics)
+        look = partial(each.look, REPLACED)
+        random.choice([each.write_offsets, each.write_offsets, each.end, look])()
+        if random.random() < 0.2:
+            topics = [{"name": each.topic.name, "partitions": [{"partition_index": 0}]}]
+            client.call(ApiKey.OFFSET_DELETE, group_id=each.group, topics=topics)
     each.end(commits=True)
     each.look()
+
+
+def repeated_batches(random: Random, client: Client) -> None:
+    """The last batch arrives again: in its transaction, after it, or in the next one."""
+    each = started(random, client)
+    each.add(topics=[{"name": each.topic.name, "partitions": [0]}])
+    each.send(index=0)
+    identity = each.identities[-1]
+    for request in [each.write, each.end, each.write][: random.randrange(4)]:
+        request()
+    each.send(identity, 0, gap=-2)
+    each.look()
+
+
+def deleted_meanwhile(random: Random, client: Client) -> None:
+    """Records of an open transaction are deleted, or its topic."""
+    each = started(random, client)
+    for _ in range(3):
+        each.write()
+    if random.random() < 0.3:
+        partitions.delete_topic(client, each.topic)
+        each.send()
+        each.end()
+        return
+    start = random.choice([-1, 1])
+    partitions.delete_records(client, each.topic, {0: start, 1: -1})
+    when = "the log starts within the first batch of an open transaction" if start > 0 else ""
+    for request in (each.write, each.end):
+        request()
+        partitions.list_offsets(client, each.topic, partitions.LATEST, isolation_level=1, when=when)
+        topics = [partitions.wanted(each.topic, {0: random.randrange(5), 1: random.randrange(5)})]
+        client.call(ApiKey.FETCH, when=when, isolation_level=1, topics=topics)
+        partitions.describe_producers(client, each.topic)
 
 
 def listing(random: Random, client: Client) -> None:
@@ -360,6 +458,7 @@ FAMILY = Family(
     [
         *(in_order, out_of_order, old_epochs) * 2,
         *(timed_out, old_epochs, invalid_init, unknown_id, invalid_partitions, invalid_batches),
+        *(invalid_offsets, offsets_of_members, other_commits, repeated_batches, deleted_meanwhile),
         *(invalid_offsets, listing, aborted_by_operator),
     ],
     [
@@ -367,5 +466,5 @@ FAMILY = Family(
         *(ApiKey.TXN_OFFSET_COMMIT, ApiKey.END_TXN, ApiKey.WRITE_TXN_MARKERS),
         *(ApiKey.DESCRIBE_TRANSACTIONS, ApiKey.LIST_TRANSACTIONS),
     ],
-    seeds=450,
+    seeds=500,
 )
