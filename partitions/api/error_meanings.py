@@ -369,6 +369,10 @@ MEANINGS: dict[E, Meaning] = {
         "DescribeCluster asks a broker for controllers.",
         "Use `bootstrap.servers`, not `bootstrap.controllers`.",
     ),
+    E.UNSUPPORTED_ENDPOINT_TYPE: Meaning(
+        "DescribeCluster asks for neither brokers nor controllers.",
+        _CLIENT,
+    ),
     E.INVALID_RECORD_STATE: Meaning(
         "A member of a share group acknowledges a record that it has no lock on: the time is over, "
         "or the partition has a new leader.",

@@ -55,7 +55,7 @@ class _Description(CancellablePending):
                 partitions.append(_partition(name, number, None if told else reply.view))
                 told = told or (name, number) == (TOPIC, PARTITION)
             topics.append(_M.ResponseTopicData(topic_name=name, partitions=partitions))
-        nodes = _nodes(self._services.image(), reply.view)
+        nodes = _nodes(self._services.image(), reply.view) if told else []
         return _M.DescribeQuorumResponse(
             error_code=0, error_message=None, topics=topics, nodes=nodes
         )

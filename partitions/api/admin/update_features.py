@@ -6,12 +6,13 @@ only be "changed" to the level that they have.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.quorum.controller_operations import UPDATE_FEATURES
 from partitions import wire
-from partitions.api.discovery.api_versions import FIXED_FEATURES
+from partitions.api.discovery.api_versions import kafka_features
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.controller_calls import Items, forward
@@ -22,15 +23,16 @@ from partitions.security import CLUSTER, Operation
 _M = wire.messages(wire.ApiKey.UPDATE_FEATURES)
 FEATURES_MAX = 100
 _CHANGEABLE = f"The only feature that can be changed is {LEVEL_FEATURE}"
-_LEVELS = {name: last for name, _, last in FIXED_FEATURES}
+_UPGRADE_TYPES = (1, 2, 3)
+"""Upgrade, safe downgrade and unsafe downgrade."""
 
 
 def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     """The controller decides, after it has asked the brokers."""
     require(services, context, Operation.ALTER, CLUSTER)
     updates = request.feature_updates
-    if not 0 < len(updates) <= FEATURES_MAX:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"1 to {FEATURES_MAX} features are allowed")
+    if len(updates) > FEATURES_MAX:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {FEATURES_MAX} features are allowed")
     if len({each.feature for each in updates}) < len(updates):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a feature is given twice")
     items = Items()
@@ -42,20 +44,23 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
             level = each.max_version_level
             items.ask(body, {"level": level}, f"feature:{LEVEL_FEATURE}={level}")
         else:
-            _check_fixed(each)
+            _check_fixed(each, kafka_features(services.image().feature_level))
     extra = {"validate_only": request.validate_only}
     return forward(services, context, UPDATE_FEATURES, extra, items, body, request.timeout)
 
 
-def _check_fixed(update: Any) -> None:
+def _check_fixed(update: Any, levels: Mapping[str, int]) -> None:
     name, level = update.feature, update.max_version_level
-    if name not in _LEVELS:
+    if update.upgrade_type not in _UPGRADE_TYPES:
+        text = f"upgrade_type {update.upgrade_type} is unknown"
+        raise KafkaError(ErrorCode.INVALID_UPDATE_VERSION, text)
+    if name not in levels:
         text = f"there is no feature {name[:80]!r}. {_CHANGEABLE}"
         raise KafkaError(ErrorCode.INVALID_UPDATE_VERSION, text)
-    if level != _LEVELS[name]:
+    if level != levels[name]:
         raise KafkaError(
             ErrorCode.INVALID_UPDATE_VERSION,
-            f"{name} is always at level {_LEVELS[name]}. {_CHANGEABLE}",
+            f"{name} is always at level {levels[name]}. {_CHANGEABLE}",
         )
 
 

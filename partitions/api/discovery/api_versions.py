@@ -1,16 +1,23 @@
 """ApiVersions (key 18): the APIs and versions that this broker serves.
 
 Kafka's tools read the cluster's version from the feature `metadata.version`. Ours is the Kafka
-release whose APIs we have; nothing here depends on it. `group.version` tells whether there are
-consumer groups of the new protocol (KIP-848). The cluster's own level is `quorate.version`.
+release whose APIs we have; nothing here depends on it. `group.version`, `share.version` and
+`streams.version` tell whether there are such groups. The cluster's own level is `quorate.version`.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from metadata.cluster.feature_levels import CONSUMER_GROUPS, FEATURES, LEVEL_FEATURE
+from metadata.cluster.feature_levels import (
+    CONSUMER_GROUPS,
+    DEAD_LETTERS,
+    FEATURES,
+    LEVEL_FEATURE,
+    STREAMS_GROUPS,
+)
 from partitions import wire
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
@@ -20,6 +27,8 @@ _M = wire.messages(wire.ApiKey.API_VERSIONS)
 _SOFTWARE_CHARACTERS_MAX = 256
 FEATURES_VERSION = 3
 """First version with the client's name (KIP-511) and with features (KIP-584)."""
+LEVEL_ZERO_VERSION = 4
+"""First version with features that begin at level 0: older Java clients fail on those."""
 ROUTE_VERSION = 5
 """First version in which the client may name the broker that it expects (KIP-1242)."""
 
@@ -30,7 +39,21 @@ FIXED_FEATURES = (
     ("transaction.version", 0, 2),
 )
 """(name, first level, last level). The last one is in force."""
-GROUP_FEATURE = "group.version"
+GROUP_FEATURES = {
+    "group.version": (CONSUMER_GROUPS,),
+    "share.version": (CONSUMER_GROUPS, DEAD_LETTERS),
+    "streams.version": (STREAMS_GROUPS,),
+}
+"""The level of the cluster that each of a feature's levels needs, from 1 on."""
+NO_NODE = -1
+
+
+def kafka_features(cluster_level: int) -> dict[str, int]:
+    """The levels in force of Kafka's features."""
+    fixed = {name: last for name, _, last in FIXED_FEATURES}
+    return fixed | {
+        name: bisect_right(needs, cluster_level) for name, needs in GROUP_FEATURES.items()
+    }
 
 
 class VersionRange(NamedTuple):
@@ -61,16 +84,16 @@ class VersionsHandler:
         if context.api_version >= ROUTE_VERSION:
             _check_route(services, request)
         image = services.image()
-        groups = int(image.feature_level >= CONSUMER_GROUPS)
+        levels = kafka_features(image.feature_level) | {LEVEL_FEATURE: image.feature_level}
         return _M.ApiVersionsResponse(
             error_code=0,
             api_keys=self._keys,
-            supported_features=_SUPPORTED,
-            finalized_features=(
-                *_FINALIZED,
-                _finalized(GROUP_FEATURE, groups),
-                _finalized(LEVEL_FEATURE, image.feature_level),
-            ),
+            supported_features=[
+                each
+                for each in _SUPPORTED
+                if each.min_version or context.api_version >= LEVEL_ZERO_VERSION
+            ],
+            finalized_features=[_finalized(*each) for each in levels.items()],
             finalized_features_epoch=image.position.index,
         )
 
@@ -86,13 +109,18 @@ def _finalized(name: str, level: int) -> Any:
 
 _SUPPORTED = tuple(
     _M.SupportedFeatureKey(name=name, min_version=first, max_version=last)
-    for name, first, last in (*FIXED_FEATURES, (GROUP_FEATURE, 0, 1), *FEATURES)
+    for name, first, last in (
+        *FIXED_FEATURES,
+        *[(name, 0, len(needs)) for name, needs in GROUP_FEATURES.items()],
+        *FEATURES,
+    )
 )
-_FINALIZED = tuple(_finalized(name, last) for name, _, last in FIXED_FEATURES)
 
 
 def _check_route(services: Services, request: Any) -> None:
     """Refuse a client that expects another broker: addresses may be reassigned."""
+    if (request.cluster_id is None) != (request.node_id == NO_NODE):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "cluster_id and node_id: give both or neither")
     meant = (request.cluster_id, request.node_id)
     if request.cluster_id is not None and meant != (services.cluster_id, services.node_id):
         raise KafkaError(

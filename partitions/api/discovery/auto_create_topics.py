@@ -37,7 +37,8 @@ def missing(
     if not services.settings.auto_create_topics:
         return Missing()
     image = services.image()
-    names = [w.name for w in wanted if w.name is not None and image.topic(w.name) is None]
+    named = [w.name for w in wanted if w.name is not None and not any(w.topic_id)]
+    names = [name for name in named if image.topic(name) is None]
     possible = [n for n in dict.fromkeys(names) if n not in INTERNAL_TOPICS and not name_fault(n)]
     if not possible:
         return Missing()

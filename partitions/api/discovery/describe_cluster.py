@@ -11,16 +11,17 @@ from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 
-BROKERS = 1
-"""endpoint_type of requests to brokers (KIP-919); 2 is for the controllers' own port."""
+BROKERS, CONTROLLERS = 1, 2
+"""endpoint_type of requests to brokers, and to the controllers' own port (KIP-919)."""
 _M = wire.messages(wire.ApiKey.DESCRIBE_CLUSTER)
 
 
 def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     """The same brokers and controller as in Metadata."""
     if request.endpoint_type != BROKERS:
+        is_known = request.endpoint_type == CONTROLLERS
         raise KafkaError(
-            ErrorCode.MISMATCHED_ENDPOINT_TYPE,
+            ErrorCode.MISMATCHED_ENDPOINT_TYPE if is_known else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
             f"endpoint_type is {request.endpoint_type}; this is a broker's listener (1)",
         )
     image = services.image()

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import MetadataImage, Topic
 from partitions import wire
 from partitions.api.framework import authorized_operations
@@ -18,6 +19,7 @@ from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.leadership import endpoint, live_replicas, partition_state
 from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
+from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import Operation, topic_resource
 
 PARTITIONS_MAX = 2_000
@@ -30,17 +32,19 @@ _Topic = _M.DescribeTopicPartitionsResponseTopic
 
 def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     """The named topics, or all that the client may describe, from the cursor on."""
-    first_topic, first_partition = _start(request.cursor)
+    named = {topic.name for topic in request.topics}
+    first_topic, first_partition = _start(request.cursor, named)
     page = _Page(services, context, request.response_partition_limit)
-    image = services.image()
-    names = {topic.name for topic in request.topics} or image.topic_ids.keys()
+    names = named or services.image().topic_ids.keys()
     page.fill(_wanted(names, first_topic), first_topic, first_partition, bool(request.topics))
     return _M.DescribeTopicPartitionsResponse(topics=page.topics, next_cursor=page.next_cursor)
 
 
-def _start(cursor: Any) -> tuple[str, int]:
+def _start(cursor: Any, named: set[str]) -> tuple[str, int]:
     if cursor is None:
         return "", 0
+    if named and cursor.topic_name not in named:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "cursor: its topic is not among the topics")
     if cursor.partition_index < 0:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, f"cursor: partition {cursor.partition_index} is negative"
@@ -75,13 +79,21 @@ class _Page:
             if not allowed:
                 if named:
                     self.topics.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
-            elif topic is None:
-                self.topics.append(_failed(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
             elif not self._room:
                 self.next_cursor = _M.Cursor(topic_name=name, partition_index=0)
                 return
+            elif topic is None:
+                self.topics.append(self._missing(name))
             elif not self._add(topic, first_partition if name == first_topic else 0):
                 return
+
+    def _missing(self, name: str) -> Any:
+        """With the authorized operations: they say whether the client may create it."""
+        unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        answer = _failed(name, ErrorCode.INVALID_TOPIC_EXCEPTION if name_fault(name) else unknown)
+        allowed = authorized_operations.on_topic(self._services, self._context, name)
+        answer.topic_authorized_operations = allowed
+        return answer
 
     def _add(self, topic: Topic, first: int) -> bool:
         """Add the topic from partition `first` on; False if it does not fit completely."""
@@ -93,7 +105,7 @@ class _Page:
                 error_code=0,
                 name=topic.name,
                 topic_id=topic.topic_id,
-                is_internal=topic.name.startswith("__"),
+                is_internal=topic.name in INTERNAL_TOPICS,
                 partitions=partitions,
                 topic_authorized_operations=authorized_operations.on_topic(
                     self._services, self._context, topic.name

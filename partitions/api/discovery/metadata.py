@@ -125,17 +125,27 @@ class _View:
 
     def asked(self, wanted: Any) -> Any:
         """The answer to one item of the request."""
-        if wanted.name is None:
+        if _is_by_id(wanted):
             return self._asked_by_id(wanted.topic_id)
         name = wanted.name
         if not may_access(self._services, self._context, Operation.DESCRIBE, topic_resource(name)):
             return _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         if name_fault(name):
-            return _failed(name, ErrorCode.INVALID_TOPIC_EXCEPTION)
+            return self._missing(name, ErrorCode.INVALID_TOPIC_EXCEPTION)
         topic = self._image.topic(name)
         if topic is None or self._services.state.auto_creation.is_making(name):
-            return _failed(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            return self._missing(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self.topic(topic)
+
+    def _missing(self, name: str, code: ErrorCode) -> Any:
+        answer = _failed(name, code)
+        answer.topic_authorized_operations = self._operations_on(name)
+        return answer
+
+    def _operations_on(self, name: str) -> int:
+        if not self._operations:
+            return authorized_operations.NOT_ASKED
+        return authorized_operations.on_topic(self._services, self._context, name)
 
     def _asked_by_id(self, topic_id: bytes) -> Any:
         topic = self._image.topics.get(topic_id)
@@ -153,11 +163,7 @@ class _View:
             topic_id=topic.topic_id,
             is_internal=topic.name in INTERNAL_TOPICS,
             partitions=partitions,
-            topic_authorized_operations=authorized_operations.on_topic(
-                self._services, self._context, topic.name
-            )
-            if self._operations
-            else authorized_operations.NOT_ASKED,
+            topic_authorized_operations=self._operations_on(topic.name),
         )
 
     def _partition(self, number: int, partition: Partition) -> Any:
@@ -286,8 +292,13 @@ def _answer(
     return services.state.metadata_cache.encoded(generation, question, context.api_version, make)
 
 
+def _is_by_id(item: Any) -> bool:
+    """Java's client sends an empty name with an id."""
+    return item.name is None or item.topic_id != NO_ID
+
+
 def _check_names(wanted: list[Any]) -> None:
-    if any(item.name is None for item in wanted):
+    if any(map(_is_by_id, wanted)):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
             f"topics: requests by topic id need Metadata version {TOPIC_ID_VERSION}",

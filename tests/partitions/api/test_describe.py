@@ -367,3 +367,24 @@ def test_producers_have_no_owner_only_if_every_coordinator_says_so(services: Fak
         for ids in ([], [PRODUCER])
     ]
     assert codes == [ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
+
+
+def page_of(services: FakeServices, *names: str, cursor: Any = None, limit: int = 10) -> Any:
+    topics = [PAGES.TopicRequest(name=name) for name in names]
+    request = PAGES.DescribeTopicPartitionsRequest(
+        topics=topics, cursor=cursor, response_partition_limit=limit
+    )
+    return Client(services).ask(75, 0, request)
+
+
+def test_a_page_with_odd_names() -> None:
+    services = FakeServices()
+    services.add_topic("__mine")
+    mine, invalid, missing = page_of(services, "__mine", "a b", "none").topics
+    assert (mine.error_code, mine.is_internal) == (0, False)
+    assert invalid.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    assert missing.topic_authorized_operations == mine.topic_authorized_operations
+    assert page_of(services, "__mine", "none", limit=1).next_cursor.topic_name == "none"
+    elsewhere = PAGES.Cursor(topic_name="A", partition_index=0)
+    (refused,) = page_of(services, "__mine", cursor=elsewhere).topics
+    assert refused.error_code == ErrorCode.INVALID_REQUEST

@@ -22,17 +22,26 @@ def ask(services: FakeServices, version: int, **fields: Any) -> Any:
     return Client(services).ask(18, version, request)
 
 
-@pytest.mark.parametrize("version", [3, 4, 5])
+@pytest.mark.parametrize("version", [4, 5])
 def test_tools_find_the_features_of_the_cluster(version: int) -> None:
     services = FakeServices()
     body = ask(services, version)
     levels = {each.name: each.max_version_level for each in body.finalized_features}
     kafkas = {"metadata.version": 33, "transaction.version": 2, "group.version": 1}
+    kafkas |= {"share.version": 2, "streams.version": 1}
     assert levels == {**kafkas, "quorate.version": LEVEL_MAX}, "33: Kafka's 4.4-IV2"
     for each in body.supported_features:
         assert each.min_version <= levels.pop(each.name) <= each.max_version
     assert not levels
     assert body.finalized_features_epoch == services.image().position.index
+
+
+def test_version_3_has_no_feature_that_begins_at_level_0() -> None:
+    body = ask(FakeServices(), 3)
+    assert {each.name for each in body.supported_features} == {
+        "metadata.version",
+        "quorate.version",
+    }
 
 
 @pytest.mark.parametrize(
@@ -41,7 +50,9 @@ def test_tools_find_the_features_of_the_cluster(version: int) -> None:
         ("test-cluster", 1, ErrorCode.NONE),
         ("test-cluster", 2, ErrorCode.REBOOTSTRAP_REQUIRED),
         ("another", 1, ErrorCode.REBOOTSTRAP_REQUIRED),
-        (None, 2, ErrorCode.NONE),
+        (None, -1, ErrorCode.NONE),
+        (None, 2, ErrorCode.INVALID_REQUEST),
+        ("test-cluster", -1, ErrorCode.INVALID_REQUEST),
     ],
 )
 def test_a_client_that_was_led_astray_is_told(

@@ -301,3 +301,30 @@ def test_what_the_client_may_do_on_request(services: FakeServices) -> None:
     assert [of_cluster >> each & 1 for each in (Operation.ALTER, Operation.CREATE)] == [1, 0]
     assert operations(9, topics=True, cluster=False) == (of_topic, unasked)
     assert operations(12, topics=True, cluster=True) == (of_topic, unasked)
+
+
+@pytest.mark.parametrize("name", [None, "", "another"])
+def test_an_id_counts_whatever_the_name_is(name: str | None) -> None:
+    """Java's Admin.describeTopics by ids sends empty names."""
+    services = FakeServices()
+    (a,) = services.add_topic("a")
+    request = about(name, topic_id=a.topic_id, auto=True)
+    assert errors(Client(services).ask(3, 12, request)) == [("a", 0)]
+    assert Client(services).ask(3, 11, request).topics[0].error_code == ErrorCode.INVALID_REQUEST
+    assert services.calls == []
+
+
+def test_a_missing_topic_has_authorized_operations() -> None:
+    request = about("none", "a b")
+    request.include_topic_authorized_operations = True
+    body = Client(FakeServices()).ask(3, 12, request)
+    assert [each.topic_authorized_operations for each in body.topics] == [3576, 3576]
+
+
+@pytest.mark.parametrize(
+    ("kind", "error"),
+    [(2, ErrorCode.MISMATCHED_ENDPOINT_TYPE), (3, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)],
+)
+def test_a_broker_only_describes_brokers(kind: int, error: ErrorCode) -> None:
+    request = wire.messages(60).DescribeClusterRequest(endpoint_type=kind)
+    assert Client(FakeServices()).ask(60, 2, request).error_code == error
