@@ -25,7 +25,7 @@ ConfigValue = (
 """A parsed value; None for an optional setting that is not set."""
 
 VALUE_CHARACTERS_MAX = 32_768
-_DECIMAL = re.compile(r"[+-]?[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")
+_DECIMAL = re.compile(r"[+-]?([0-9]{1,20}(\.[0-9]{0,20})?|\.[0-9]{1,20})([eE][+-]?[0-9]{1,3})?")
 _INT = re.compile(r"[+-]?[0-9]{1,20}")
 _DURATION = re.compile(
     r"P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?",
@@ -278,9 +278,20 @@ class ConfigDef:
 
     def normal(self, text: str, name: str = "") -> str:
         """`text` as it is stored: checked like `parse`, and stripped. Padding could make a number
-        thousands of characters long."""
+        thousands of characters long, and earlier releases cannot read a number like `.5`."""
         self.parse(text, name)
-        return text.strip()
+        return self.shown(text) if self.type is ConfigType.DOUBLE else text.strip()
+
+    def shown(self, text: str) -> str:
+        """An allowed `text` as Kafka describes it: tools compare such texts."""
+        text = text.strip()
+        if self.type in (ConfigType.INT, ConfigType.SHORT, ConfigType.LONG):
+            return str(int(text))
+        if self.type is ConfigType.DOUBLE:
+            return repr(float(text))
+        if self.type is ConfigType.LIST:
+            return ",".join(dict.fromkeys([item.strip() for item in text.split(",")]))
+        return text.lower() if self.type is ConfigType.BOOLEAN else text
 
     def default_value(self) -> ConfigValue:
         """The default, parsed."""

@@ -8,7 +8,7 @@ defaults.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from enum import IntEnum
 from functools import lru_cache
 from math import inf
@@ -124,7 +124,11 @@ def cluster_entries(settings: Mapping[str, str]) -> dict[str, ConfigEntry]:
     """Only what is set for all brokers (ConfigResource BROKER, ""): other values may differ between
     brokers."""
     entries = broker_entries(BrokerLayers(dynamic_default=settings))
-    return {name: entry for name, entry in entries.items() if name in settings}
+    return {
+        name: replace(entry, synonyms=entry.synonyms[:1])
+        for name, entry in entries.items()
+        if name in settings
+    }
 
 
 def group_entries(own: Mapping[str, str], layers: BrokerLayers) -> dict[str, ConfigEntry]:
@@ -135,7 +139,7 @@ def group_entries(own: Mapping[str, str], layers: BrokerLayers) -> dict[str, Con
 def _group_entry(d: ConfigDef, own: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
     synonyms = _broker_synonyms(d, layers) if d.synonym else [_default_of(d)]
     if d.name in own:
-        synonyms = [Synonym(d.name, own[d.name], ConfigSource.DYNAMIC_GROUP), *synonyms]
+        synonyms = [Synonym(d.name, d.shown(own[d.name]), ConfigSource.DYNAMIC_GROUP), *synonyms]
     return _entry(d.name, d, synonyms, read_only=not d.effect)
 
 
@@ -241,7 +245,7 @@ def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) 
 
 def _topic_entry(name: str, overrides: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
     definition = every_topic_config()[name]
-    own = Synonym(name, overrides[name], ConfigSource.DYNAMIC_TOPIC)
+    own = Synonym(name, definition.shown(overrides[name]), ConfigSource.DYNAMIC_TOPIC)
     synonyms = [own, *_broker_synonyms(definition, layers)]
     return _entry(name, definition, synonyms, read_only=False)
 

@@ -198,7 +198,7 @@ GROUPS: tuple[Row, ...] = (
     Row("share.assignment.interval.ms", INT, "1000", 0),
     Row("share.renew.acknowledge.enable", BOOLEAN, "true"),
     Row("streams.assignment.interval.ms", INT, "1000", 0),
-    Row("streams.assignor.name", STRING, None),
+    Row("streams.assignor.name", STRING, "sticky"),
     Row("streams.rack.aware.assignment.tags", LIST, ""),
 )
 """Settings of single groups that are not available in this release."""

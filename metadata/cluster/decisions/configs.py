@@ -9,6 +9,7 @@ from typing import NamedTuple
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.topics import (
     CONFIGS_PER_REQUEST_MAX,
+    name_fault,
     require_consistent,
     require_readable,
     require_topic,
@@ -62,7 +63,7 @@ def alter_configs(
     `broker`: the settings of the controller, which limit those of groups.
 
     Records are only written for what changes. Raises UNKNOWN_TOPIC_OR_PARTITION,
-    INVALID_REQUEST or INVALID_CONFIG; then nothing of the request is done.
+    INVALID_TOPIC_EXCEPTION, INVALID_REQUEST or INVALID_CONFIG; then nothing of the request is done.
     """
     _check_resource(image, resource)
     if len(changes) > CONFIGS_PER_REQUEST_MAX:
@@ -72,11 +73,8 @@ def alter_configs(
         )
     present = image.config(resource)
     wanted: dict[str, str | None] = dict.fromkeys(present) if replace else {}
-    seen: dict[str, None] = {}
+    _check_form(changes)
     for change in changes:
-        if change.name in seen:
-            raise MetadataError(ErrorCode.INVALID_REQUEST, f"{change.name} is given twice")
-        seen[change.name] = None
         wanted[change.name] = _checked(resource, change, present)
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
     _check_kept(resource, changed)
@@ -92,8 +90,22 @@ def alter_configs(
     return Decision(() if validate_only else records, resource)
 
 
+def _check_form(changes: Sequence[ConfigChange]) -> None:
+    seen: dict[str, None] = {}
+    for change in changes:
+        if change.name in seen:
+            raise MetadataError(ErrorCode.INVALID_REQUEST, f"{change.name} is given twice")
+        seen[change.name] = None
+        if change.value is None and change.operation is not ConfigOperation.DELETE:
+            text = f"{change.name} has no value to {change.operation.value}"
+            raise MetadataError(ErrorCode.INVALID_REQUEST, text)
+
+
 def _check_resource(image: MetadataImage, resource: ConfigResource) -> None:
     if resource.type is ResourceType.TOPIC:
+        if fault := name_fault(resource.name):
+            code = ErrorCode.INVALID_TOPIC_EXCEPTION if resource.name else ErrorCode.INVALID_REQUEST
+            raise MetadataError(code, f"the name of a topic {fault}")
         require_topic(image, resource.name)
     elif resource.type is ResourceType.GROUP:
         _check_group(image, resource)
@@ -140,12 +152,8 @@ def _checked(
         return None  # also settings that only an earlier release allowed
     try:
         definition = _definition(resource, change.name)
-        if deletion:
+        if deletion or change.value is None:
             return None
-        if change.value is None:
-            raise MetadataError(
-                ErrorCode.INVALID_REQUEST, f"{change.name} has no value to {change.operation.value}"
-            )
         text = change.value
         if change.operation is not ConfigOperation.SET:
             text = _edited(definition, change, present.get(change.name))

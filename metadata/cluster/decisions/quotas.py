@@ -33,8 +33,8 @@ CLIENT_KEYS: Final[Mapping[str, bool]] = {
 ADDRESS_KEYS: Final[Mapping[str, bool]] = {CONNECTION_CREATION_RATE: True}
 """The same for addresses."""
 VALUE_MIN: Final = 0.001
-VALUE_MAX: Final = 2**53
-"""Kafka's protocol has floats: larger whole numbers would be rounded."""
+VALUE_MAX: Final = 2**63
+"""Java's largest long as the protocol's float: operators give it to lift a default quota."""
 
 Change = tuple[str, str | None]
 """A key and its new value, a decimal number; None removes the quota."""
@@ -58,7 +58,7 @@ def alter_quotas(
     for key, value in changes:
         if key in wanted:
             raise _invalid(f"{key} is given twice")
-        if key not in keys:
+        if key not in keys and value is not None:
             raise _invalid(f"{key[:80]!r} is not a quota of {_whose(entity)}: {', '.join(keys)}")
         wanted[key] = None if value is None else _normal(key, value, whole=keys[key])
     changed = {

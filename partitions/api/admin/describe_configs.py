@@ -4,8 +4,8 @@ A duplicated resource is refused, and so are resources beyond `ENTRIES_MAX` sett
 request of a megabyte could cause a response of gigabytes.
 
 Only the broker itself knows its settings and loggers: clients send such a request to it. Any broker
-describes the settings of all brokers (the resource without a name). Groups and client metrics have
-no settings of their own yet.
+describes the settings of all brokers (the resource without a name). Client metrics have no
+settings yet.
 """
 
 from __future__ import annotations
@@ -13,8 +13,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.live_settings import ALL_BROKERS
-from metadata.settings import ConfigEntry, ConfigType, cluster_entries
+from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_entries
+from metadata.settings.definition import Scope
 from partitions import wire
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import check_this_broker, logger_entries
@@ -65,6 +67,7 @@ class _Shown(dict[ConfigEntry, Any]):
 
     def __missing__(self, entry: ConfigEntry) -> Any:
         secret = entry.definition.type is ConfigType.PASSWORD
+        shows_default = entry.definition.scope is not Scope.TOPIC
         self[entry] = made = _M.DescribeConfigsResourceResult(
             name=entry.name,
             value=None if secret else entry.text,
@@ -78,6 +81,7 @@ class _Shown(dict[ConfigEntry, Any]):
                     name=s.name, value=None if secret else s.text, source=int(s.source)
                 )
                 for s in (entry.synonyms if self._synonyms else ())
+                if s.source is not ConfigSource.DEFAULT or (shows_default and s.text is not None)
             ],
         )
         return made
@@ -102,6 +106,8 @@ def _entries(
     kind, name = resource.resource_type, resource.resource_name
     _allow(services, context, kind, name)
     if kind == ResourceKind.TOPIC:
+        if fault := name_fault(name):
+            raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"the name of a topic {fault}")
         if services.image().topic(name) is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
         return services.configs.of_topic(name)

@@ -46,7 +46,9 @@ def alter(services: Services, context: RequestContext, request: Any) -> Answer:
             except KafkaError as error:
                 items.refuse(answer, error.code, error.message)
         topics.append(_A.ReassignableTopicResponse(name=topic.name, partitions=answers))
-    body = _A.AlterPartitionReassignmentsResponse(responses=topics)
+    body = _A.AlterPartitionReassignmentsResponse(
+        allow_replication_factor_change=request.allow_replication_factor_change, responses=topics
+    )
     return forward(services, context, REASSIGN, {}, items, body, request.timeout)
 
 

@@ -1,19 +1,20 @@
 """CreateTopics (19), DeleteTopics (20) and CreatePartitions (37): the controller decides.
 
-Every broker accepts and forwards these. There is always one result per requested item, in the same
-order: some clients abort if one is missing. Invalid items (unknown topic, duplicate, not allowed)
-are answered here; only the others are forwarded.
+Every broker accepts and forwards these. There is one result per requested topic, in the same
+order: some clients abort if one is missing or repeated. Invalid items (unknown topic, duplicate,
+not allowed) are answered here; only the others are forwarded.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
+from metadata.settings import ConfigSource
 from partitions import wire
 from partitions.api.framework.authorization import is_allowed, may_access, require
 from partitions.api.framework.context import Answer, Body, RequestContext
@@ -40,7 +41,7 @@ def create(services: Services, context: RequestContext, request: Any) -> Answer:
     """Create topics, or with `validate_only` only check the request."""
     times = Counter(topic.name for topic in request.topics)
     items = Items()
-    for topic in request.topics:
+    for topic in _each_once(request.topics):
         answer = _C.CreatableTopicResult(name=topic.name, error_code=0, error_message=None)
         try:
             _check_create(services, context, topic, times[topic.name])
@@ -48,6 +49,7 @@ def create(services: Services, context: RequestContext, request: Any) -> Answer:
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
     body = _C.CreateTopicsResponse(topics=items.answers)
+    given = {item["name"]: item["configs"] for item in items.asked}
     return forward(
         services,
         context,
@@ -56,9 +58,13 @@ def create(services: Services, context: RequestContext, request: Any) -> Answer:
         items,
         body,
         request.timeout,
-        lambda answer, values: _show_created(services, context, answer, values),
+        lambda answer, values: _show_created(services, context, answer, values, given[answer.name]),
         _CREATION,
     )
+
+
+def _each_once(topics: Iterable[Any]) -> Iterable[Any]:
+    return {topic.name: topic for topic in topics}.values()
 
 
 def _check_create(services: Services, context: RequestContext, topic: Any, times: int) -> None:
@@ -104,8 +110,13 @@ def _assignments(topic: Any) -> list[list[int]]:
 
 
 def _show_created(
-    services: Services, context: RequestContext, answer: Any, values: Mapping[str, Any]
+    services: Services,
+    context: RequestContext,
+    answer: Any,
+    values: Mapping[str, Any],
+    given: Mapping[str, str],
 ) -> None:
+    """`given`: the settings of the request. After `validate_only` the image does not have them."""
     answer.topic_id = values.get("topic_id", NO_ID)
     resource = topic_resource(answer.name)
     if not is_allowed(services, context, Operation.DESCRIBE_CONFIGS, resource):
@@ -116,9 +127,9 @@ def _show_created(
     answer.configs = [
         _C.CreatableTopicConfigs(
             name=name,
-            value=entry.text,
+            value=entry.definition.shown(given[name]) if name in given else entry.text,
             read_only=entry.read_only,
-            config_source=int(entry.source),
+            config_source=int(ConfigSource.DYNAMIC_TOPIC if name in given else entry.source),
             is_sensitive=False,
         )
         for name, entry in services.configs.of_topic(answer.name).items()
@@ -130,16 +141,20 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
     if not services.settings.delete_topics:
         text = "delete.topic.enable is false: no topic is deleted"
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, text)
-    asked = _deletions(request)
-    times = Counter((name, topic_id) for name, topic_id in asked)
-    items = Items()
-    for name, topic_id in asked:
+    times = Counter(_deletions(request))
+    image, items = services.image(), Items()
+    for name, topic_id in times:
+        named = image.topics.get(topic_id) if name is None else None
+        if named is not None and times[named.name, NO_ID] == times[name, topic_id] == 1:
+            continue  # it is refused under its name
         answer = _D.DeletableTopicResult(name=name, topic_id=topic_id, error_code=0)
         try:
             if times[name, topic_id] > 1:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic is duplicated")
             topic = _found(services, context, name, topic_id)
             answer.name, answer.topic_id = topic.name, topic.topic_id
+            if name is not None and times[None, topic.topic_id]:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic is given by name and by id")
             items.ask(answer, {"topic_id": topic.topic_id}, f"topic:{topic.name}")
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
@@ -157,8 +172,8 @@ def _deletions(request: Any) -> list[tuple[str | None, bytes]]:
 
 def _found(services: Services, context: RequestContext, name: str | None, topic_id: bytes) -> Topic:
     """The topic to delete, if the client may describe and delete it."""
-    if name is not None and topic_id != NO_ID:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "give the topic's name or its id, not both")
+    if (name is None) == (topic_id == NO_ID):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "give either the topic's name or its id")
     image = services.image()
     topic = image.topics.get(topic_id) if name is None else image.topic(name)
     known = name if topic is None else topic.name
@@ -179,7 +194,7 @@ def create_partitions(services: Services, context: RequestContext, request: Any)
     """Increase the number of partitions of topics."""
     times = Counter(topic.name for topic in request.topics)
     items = Items()
-    for topic in request.topics:
+    for topic in _each_once(request.topics):
         answer = _P.CreatePartitionsTopicResult(name=topic.name, error_code=0)
         try:
             _check_growth(services, context, topic.name, times[topic.name])

@@ -73,10 +73,11 @@ def _entity(components: Iterable[Any]) -> QuotaEntity:
     return QuotaEntity(*names)
 
 
-def _position(entity_type: str) -> int:
+def _position(entity_type: str, unknown: ErrorCode = ErrorCode.INVALID_REQUEST) -> int:
     at = ENTITY_TYPES.get(entity_type)
     if at is None:
-        raise _invalid(f"entity_type {entity_type[:80]!r} is none of {', '.join(ENTITY_TYPES)}")
+        text = f"entity_type {entity_type[:80]!r} is none of {', '.join(ENTITY_TYPES)}"
+        raise KafkaError(unknown, text)
     return at
 
 
@@ -103,7 +104,7 @@ def _filter(components: Iterable[Any]) -> dict[int, str | None]:
     """By position in the entity: the name, "" for the default, or None for any."""
     wanted: dict[int, str | None] = {}
     for component in components:
-        at = _position(component.entity_type)
+        at = _position(component.entity_type, ErrorCode.UNSUPPORTED_VERSION)
         if at in wanted:
             raise _invalid(f"components: {component.entity_type} is listed twice")
         kind, match = component.match_type, component.match

@@ -20,6 +20,7 @@ from metadata.cluster.decisions import (
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.internal_topics import INTERNAL_TOPICS, KEPT_CONFIGS
+from metadata.settings.effective import BrokerLayers, topic_entries
 from tests.metadata.cluster.samples import after, cluster, uuid
 
 SET, DELETE = ConfigOperation.SET, ConfigOperation.DELETE
@@ -187,3 +188,27 @@ def test_the_number_of_groups_with_settings_is_limited(monkeypatch: pytest.Monke
         alter_configs(image, c, [ConfigChange(SET, setting, "50000")])
     image = change(image, a, ConfigChange(DELETE, setting))
     assert change(image, c, ConfigChange(SET, setting, "50000")).configured_groups == 2
+
+
+@pytest.mark.parametrize(
+    ("name", "given", "shown"),
+    [
+        ("retention.ms", "+007", "7"),
+        ("cleanup.policy", "delete, compact,delete", "delete,compact"),
+        ("preallocate", "FALSE", "false"),
+        ("min.cleanable.dirty.ratio", ".5", "0.5"),
+        ("min.cleanable.dirty.ratio", "1.", "1.0"),
+    ],
+)
+def test_a_value_is_described_as_kafka_writes_it(name: str, given: str, shown: str) -> None:
+    stored = change(with_topic(), TOPIC, ConfigChange(SET, name, given)).config(TOPIC)
+    assert topic_entries(stored, BrokerLayers())[name].text == shown
+    assert stored[name].strip(".") == stored[name], "earlier releases need digits on both sides"
+
+
+def test_the_form_of_a_request_is_checked_before_its_values() -> None:
+    bad = ConfigChange(SET, "retention.ms", "soon")
+    assert refusal(TOPIC, bad, bad)[0] is ErrorCode.INVALID_REQUEST
+    assert refusal(TOPIC, bad, ConfigChange(SET, "segment.ms"))[0] is ErrorCode.INVALID_REQUEST
+    assert refusal(TOPIC._replace(name=""))[0] is ErrorCode.INVALID_REQUEST
+    assert refusal(TOPIC._replace(name="a b"))[0] is ErrorCode.INVALID_TOPIC_EXCEPTION

@@ -59,8 +59,8 @@ def test_addresses_have_one_form() -> None:
         (ALICE, "producer_byte_rate", "0", "from 0.001"),
         (ALICE, "producer_byte_rate", "-1", "from 0.001"),
         (ALICE, "producer_byte_rate", "nan", "from 0.001"),
-        (ALICE, "producer_byte_rate", "inf", "to 9007199254740992"),
-        (ALICE, "producer_byte_rate", "1e300", "to 9007199254740992"),
+        (ALICE, "producer_byte_rate", "inf", "to 9223372036854775808"),
+        (ALICE, "producer_byte_rate", "1e300", "to 9223372036854775808"),
         (ALICE, "producer_byte_rate", "ten", "from 0.001"),
         (ALICE, "producer_byte_rate", "1.5", "whole number"),
         (ALICE, "request_percentage", "5e-324", "from 0.001"),
@@ -86,3 +86,12 @@ def test_older_clusters_have_no_quotas() -> None:
     with pytest.raises(MetadataError, match="feature level 3") as refused:
         alter_quotas(older, ALICE, [("producer_byte_rate", "1")])
     assert refused.value.code is ErrorCode.UNSUPPORTED_VERSION
+
+
+def test_the_largest_long_is_a_quota() -> None:
+    image = altered(IMAGE, ALICE, producer_byte_rate=repr(float(2**63 - 1)))
+    assert float(image.quotas[ALICE, "producer_byte_rate"]) == 2**63
+
+
+def test_removing_a_quota_that_cannot_exist_changes_nothing() -> None:
+    assert alter_quotas(IMAGE, ALICE, [("connection_creation_rate", None)]).records == ()

@@ -165,7 +165,7 @@ def test_what_is_set_for_all_brokers_is_described_by_any(services: FakeServices)
     (entry,) = result.configs
     assert (entry.name, entry.value, entry.config_source) == ("log.retention.ms", "7", 3)
     assert not entry.read_only
-    assert [(s.value, s.source) for s in entry.synonyms] == [("7", 3), ("604800000", 5)]
+    assert [(s.value, s.source) for s in entry.synonyms] == [("7", 3)]
 
 
 def test_to_describe_no_setting_means_all(services: FakeServices) -> None:
@@ -176,3 +176,21 @@ def test_to_describe_no_setting_means_all(services: FakeServices) -> None:
     (result,) = Client(services).ask(32, 4, asked).results
     assert len(result.configs) > 10
     assert all(entry.documentation and entry.config_type for entry in result.configs)
+
+
+def describe_topic(services: FakeServices, name: str) -> Any:
+    resource = D.DescribeConfigsResource(
+        resource_type=TOPIC, resource_name=name, configuration_keys=None
+    )
+    asked = D.DescribeConfigsRequest(resources=[resource], include_synonyms=True)
+    return Client(services).ask(32, 4, asked).results[0]
+
+
+def test_a_name_that_no_topic_can_have_is_not_described(services: FakeServices) -> None:
+    assert describe_topic(services, "a b").error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+
+
+def test_the_default_of_a_setting_that_brokers_lack_is_no_synonym(services: FakeServices) -> None:
+    synonyms = {each.name: len(each.synonyms) for each in describe_topic(services, "t").configs}
+    assert synonyms["leader.replication.throttled.replicas"] == 0
+    assert synonyms["cleanup.policy"] == 1

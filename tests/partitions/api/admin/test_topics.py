@@ -191,14 +191,15 @@ def test_delete_in_old_versions(services: FakeServices) -> None:
 
 def test_deleting_needs_permission_and_ids_reveal_nothing(services: FakeServices) -> None:
     (a,) = services.add_topic("a")
-    services.authorizer = Denying((Operation.DELETE, "a"))
-    states = [D.DeleteTopicState(name="a"), D.DeleteTopicState(name=None, topic_id=a.topic_id)]
+    services.add_topic("b")
+    services.authorizer = Denying((Operation.DELETE, "a"), (Operation.DELETE, "b"))
+    states = [D.DeleteTopicState(name="b"), D.DeleteTopicState(name=None, topic_id=a.topic_id)]
     body = Client(services).ask(20, 6, D.DeleteTopicsRequest(topics=states, timeout=1))
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    assert codes(body.responses) == [("a", denied), (None, denied)]
+    assert codes(body.responses) == [("b", denied), (None, denied)]
     services.authorizer = AllowNothing()
     body = Client(services).ask(20, 6, D.DeleteTopicsRequest(topics=states, timeout=1))
-    assert codes(body.responses) == [("a", denied), (None, ErrorCode.UNKNOWN_TOPIC_ID)]
+    assert codes(body.responses) == [("b", denied), (None, ErrorCode.UNKNOWN_TOPIC_ID)]
     assert services.calls == []
 
 
@@ -235,3 +236,37 @@ def test_create_partitions(services: FakeServices) -> None:
         ("b", ErrorCode.INVALID_PARTITIONS),
         ("gone", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ]
+
+
+def test_a_topic_that_is_listed_twice_is_refused_once(services: FakeServices) -> None:
+    (a,) = services.add_topic("a")
+    client, refused = Client(services), [("a", ErrorCode.INVALID_REQUEST)]
+    assert codes(client.ask(19, 7, create(topic("a"), topic("a"))).topics) == refused
+    more = [P.CreatePartitionsTopic(name="a", count=5, assignments=None)] * 2
+    assert codes(client.ask(37, 3, P.CreatePartitionsRequest(topics=more)).results) == refused
+    by_name, by_id = (
+        D.DeleteTopicState(name="a"),
+        D.DeleteTopicState(name=None, topic_id=a.topic_id),
+    )
+    for states in ([by_name, by_name], [by_id, by_name]):
+        assert codes(client.ask(20, 6, D.DeleteTopicsRequest(topics=states)).responses) == refused
+    neither = D.DeleteTopicsRequest(topics=[D.DeleteTopicState(name=None)])
+    assert codes(client.ask(20, 6, neither).responses) == [(None, ErrorCode.INVALID_REQUEST)]
+    assert services.calls == []
+
+
+def test_a_validated_topic_is_shown_with_its_own_settings(services: FakeServices) -> None:
+    client = Client(services)
+    config = C.CreatableTopicConfig(name="retention.ms", value="+5")
+    client.send(19, 7, create(topic("a", configs=[config]), validate_only=True))
+    reply(services, DONE)
+    ((_, body),) = client.receive()
+    own = [(c.name, c.value) for c in body.topics[0].configs if c.config_source == 1]
+    assert own == [("retention.ms", "5")]
+
+
+def test_a_reassignment_says_whether_it_could_change_the_factor(services: FakeServices) -> None:
+    request = wire.messages(45).AlterPartitionReassignmentsRequest(
+        allow_replication_factor_change=False
+    )
+    assert not Client(services).ask(45, 1, request).allow_replication_factor_change

@@ -86,7 +86,6 @@ def test_an_entity_is_described_with_its_defaults(services: FakeServices) -> Non
 @pytest.mark.parametrize(
     "wanted",
     [
-        [("topic", ANY, None)],
         [("user", 3, None)],
         [("user", EXACT, None)],
         [("user", ANY, "alice")],
@@ -98,6 +97,10 @@ def test_filters_that_make_no_sense(
     services: FakeServices, wanted: list[tuple[str, int, str | None]]
 ) -> None:
     assert describe(services, *wanted).error_code == ErrorCode.INVALID_REQUEST
+
+
+def test_a_filter_for_an_unknown_kind_of_entity(services: FakeServices) -> None:
+    assert describe(services, ("topic", ANY, None)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
 def entry(*entity: tuple[str, str | None], **values: float) -> Any:
