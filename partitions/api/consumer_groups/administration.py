@@ -34,7 +34,7 @@ _X = wire.messages(wire.ApiKey.DELETE_GROUPS)
 
 def list_groups(services: Services, context: RequestContext, request: Any) -> Answer:
     """Every group here that matches the filters and that the client may describe."""
-    states = {state.lower() for state in request.states_filter}
+    states = {state.strip().lower() for state in request.states_filter}
     types = {kind.lower() for kind in request.types_filter}
     everything = is_allowed(services, context, Operation.DESCRIBE, CLUSTER)
     groups = []
@@ -90,6 +90,7 @@ def describe(services: Services, context: RequestContext, request: Any) -> Answe
         described,
         _not_described,
         operations=request.include_authorized_operations,
+        may_be_unnamed=True,
     )
     return _D.DescribeGroupsResponse(groups=groups)
 

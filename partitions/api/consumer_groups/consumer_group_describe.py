@@ -56,8 +56,8 @@ def _member(services: Services, member: MemberDescription) -> Any:
         client_id=subscription.client_id,
         client_host=subscription.client_host,
         subscribed_topic_names=list(subscription.topics),
-        subscribed_topic_regex=subscription.pattern or None,
-        assignment=assigned(_M, services, member.position.assigned),
+        subscribed_topic_regex=subscription.pattern,
+        assignment=assigned(_M, services, member.position.held),
         target_assignment=assigned(_M, services, member.target),
         member_type=CONSUMER_MEMBER if subscription.classic is None else CLASSIC_MEMBER,
     )

@@ -30,12 +30,16 @@ def describe_each(
     not_described: Callable[[str, KafkaError], Any],
     *,
     operations: bool,
+    may_be_unnamed: bool = False,
 ) -> list[Any]:
-    """Each group once, or its error. `operations`: say what the client may do with it."""
+    """Each group once, or its error. `operations`: say what the client may do with it.
+    `may_be_unnamed`: old clients commit offsets with an empty group id."""
     groups, size = [], 0
     for group_id in dict.fromkeys(group_ids):
         try:
             require(services, context, Operation.DESCRIBE, group_resource(group_id))
+            if not group_id and not may_be_unnamed:
+                raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
             if size > DESCRIBED_BYTES_MAX:
                 text = "the response has too many members already: ask again for this group"
                 raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
@@ -71,7 +75,7 @@ def with_members(
         group_id=group.group_id,
         group_state=found.state,
         group_epoch=found.epoch,
-        assignment_epoch=found.target_epoch,
+        assignment_epoch=found.target_epoch if found.members else found.epoch,
         members=[describe(member) for member in found.members],
         **own,
     )

@@ -34,6 +34,8 @@ MEMBER_ID_REQUIRED_VERSION = 4
 SKIP_ASSIGNMENT_VERSION = 9
 NULL_PROTOCOL_VERSION = 7
 """First version whose JoinGroup response may omit the protocol's name."""
+SYNC_PROTOCOL_VERSION = 5
+"""First version of SyncGroup that names the protocol (KIP-559)."""
 MEMBERS_VERSION = 3
 """First version of LeaveGroup with several members."""
 
@@ -153,7 +155,8 @@ def _not_joined(context: RequestContext, error: ErrorCode, member_id: str) -> Bo
 
 def refuse_join(context: RequestContext, request: Any, error: KafkaError) -> Body:
     """The error code; the response has no field for the text."""
-    return _not_joined(context, error.code, request.member_id)
+    is_allowed = error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED
+    return _not_joined(context, error.code, request.member_id if is_allowed else "")
 
 
 # --- sync
@@ -161,6 +164,10 @@ def refuse_join(context: RequestContext, request: Any, error: KafkaError) -> Bod
 
 def sync(services: Services, context: RequestContext, request: Any) -> Answer:
     """Answered when the leader's assignments are committed."""
+    protocol = request.protocol_type, request.protocol_name
+    if context.api_version >= SYNC_PROTOCOL_VERSION and None in protocol:
+        text = "protocol_type and protocol_name are required"
+        raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, text)
     coordinator = _coordinator(services, context, request.group_id)
     ask = SyncRequest(
         generation_id=request.generation_id,

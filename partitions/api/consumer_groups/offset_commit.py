@@ -30,6 +30,8 @@ TIMEOUT_US = 5_000_000
 """Kafka's offsets.commit.timeout.ms. A commit that times out may still succeed."""
 UNKNOWN_GROUP_VERSION = 9
 """First version that answers commits for an unknown group with GROUP_ID_NOT_FOUND."""
+MEMBER_EPOCH_VERSION = 9
+"""First version whose clients know STALE_MEMBER_EPOCH (KIP-848)."""
 TOPIC_ID_VERSION = 10
 """First version of OffsetCommit and OffsetFetch with topic ids (KIP-848)."""
 ADDS_OFFSETS_VERSION = 5
@@ -94,7 +96,8 @@ class _Wanted:
         if not has_partition(topic, part.partition_index):
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         limit = self._services.settings.offset_metadata_max_bytes
-        if len(part.committed_metadata or "") > limit:
+        text = part.committed_metadata
+        if text and len(text.encode("utf-16-le")) > 2 * limit:  # as Java counts characters
             return ErrorCode.OFFSET_METADATA_TOO_LARGE
         return ErrorCode.NONE
 
@@ -146,6 +149,9 @@ def commit(services: Services, context: RequestContext, request: Any) -> Answer:
     )
 
     def begin(settled: Callable[[ErrorCode], None]) -> None:
+        if context.api_version < MEMBER_EPOCH_VERSION and _has_epoch(coordinator, request):
+            settled(ErrorCode.UNSUPPORTED_VERSION)
+            return
         error = coordinator.commit(request.group_id, member, wanted.offsets, settled)
         if error is ErrorCode.ILLEGAL_GENERATION and context.api_version >= UNKNOWN_GROUP_VERSION:
             if coordinator.describe(request.group_id) is None:
@@ -154,6 +160,15 @@ def commit(services: Services, context: RequestContext, request: Any) -> Answer:
             settled(error)
 
     return wanted.commit(begin, _C.OffsetCommitResponse(topics=topics))
+
+
+def _has_epoch(coordinator: Coordinator, request: Any) -> bool:
+    """Is the sender a member whose partitions the broker assigns, and no classic one?"""
+    group = coordinator.consumer_groups.get(request.group_id)
+    if group is None:
+        group = coordinator.streams_groups.get(request.group_id)
+    member = None if group is None else group.members.get(request.member_id)
+    return member is not None and member.subscription.classic is None
 
 
 def refuse_commit(context: RequestContext, request: Any, error: KafkaError) -> Body:

@@ -249,6 +249,8 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
     """Delete offsets, except of topics that the group's members subscribe to."""
     group_id = request.group_id
     require(services, context, Operation.DELETE, group_resource(group_id))
+    if not group_id:
+        raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     coordinator = services.groups.find(group_id)
     if not coordinator.exists(group_id):
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
@@ -260,14 +262,13 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
     topics, places, answers = [], dict[TopicPartition, None](), list[Any]()
     for asked in request.topics:
         fault = topic_fault(services, context, asked.name)
-        if not fault and asked.name in in_use:
-            fault = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC
+        refusal = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if asked.name in in_use else ErrorCode.NONE
         topic = services.image().topic(asked.name)
         parts = []
         for part in asked.partitions:
             index = part.partition_index
             known = has_partition(topic, index)
-            error = fault or (ErrorCode.NONE if known else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            error = fault or (refusal if known else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             answer = _D.OffsetDeleteResponsePartition(partition_index=index, error_code=error.value)
             parts.append(answer)
             if error is ErrorCode.NONE:

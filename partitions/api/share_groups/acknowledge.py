@@ -82,7 +82,8 @@ def check_member(services: Services, context: RequestContext, request: Any) -> N
     group_id, member_id = request.group_id, request.member_id
     require(services, context, Operation.READ, group_resource(group_id or ""))
     if not group_id:
-        raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
+        code = ErrorCode.INVALID_REQUEST if group_id is None else ErrorCode.INVALID_GROUP_ID
+        raise KafkaError(code, "group_id: empty")
     if not member_id or len(member_id) > MEMBER_ID_CHARACTERS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "member_id: 1 to 36 characters")
     places = [

@@ -295,6 +295,8 @@ def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Bo
 def delete(services: Services, context: RequestContext, request: Any) -> Answer:
     """The group forgets these topics: if it reads them again, it begins as a new one."""
     require(services, context, Operation.DELETE, group_resource(request.group_id))
+    if not request.group_id:
+        raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     coordinator = services.groups.find(request.group_id)
     if coordinator.share_groups.get(request.group_id) is None:
         text = f"there is no share group {request.group_id}"

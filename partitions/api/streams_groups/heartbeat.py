@@ -38,6 +38,8 @@ from partitions.coordinators.groups.streams.topology import (
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
 
+TASK_OFFSETS_MS = 60_000
+"""How often members report the offsets of their tasks: Kafka's default."""
 _M = wire.messages(wire.ApiKey.STREAMS_GROUP_HEARTBEAT)
 
 
@@ -208,6 +210,7 @@ def _answer(
         member_id=answer.member_id,
         member_epoch=answer.epoch,
         heartbeat_interval=answer.next_ms,
+        task_offset_interval=TASK_OFFSETS_MS if answer.epoch >= JOINS else 0,
         status=[
             _M.Status(
                 status_code=code.value,
@@ -244,7 +247,7 @@ def _refused(error_code: int, message: str | None = None) -> Body:
     return _M.StreamsGroupHeartbeatResponse(
         error_code=error_code,
         error_message=message,
-        status=None,
+        status=[],
         active_tasks=None,
         standby_tasks=None,
         warmup_tasks=None,

@@ -32,7 +32,6 @@ from partitions.coordinators.groups.classic.requests import (
     LeaveRequest,
     SyncRequest,
 )
-from partitions.coordinators.groups.classic.subscriptions import topics_in_use
 from partitions.coordinators.groups.clients import Member, Requester
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.classic_members import TopicName
@@ -101,8 +100,8 @@ class Coordinator(PartitionCoordinator):
         self._groups: dict[str, ClassicGroup] = {}
         self._held = HeldMemory(held)
         self._emptied: dict[str, None] = {}
-        """Groups whose last offset was deleted by a client. They exist until the next `expire`, so
-        that clients can still delete them."""
+        """Groups whose last offset was deleted by a client, or with its topic. They exist until the
+        next `expire`, so that clients can still delete them."""
         self._timers = Deadlines(reactor, self._look, PAUSED_US)
         make = partial(
             ConsumerGroups, reactor, self._held, self._submit, name_of=name_of, late_us=PAUSED_US
@@ -281,7 +280,8 @@ class Coordinator(PartitionCoordinator):
         classic = self._replaceable(group_id, request, "streams group")
         if classic is not None and not classic.idle:
             text = f"{group_id} is a classic group: first, the sessions of its members have to end"
-            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
+            again = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS  # the last one has just left
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if classic.size else again, text)
         group = StreamsGroup(group_id, self._settings().streams_groups)
         return self._begin(self.streams_groups, group, classic, request, topics, answered)
 
@@ -377,13 +377,13 @@ class Coordinator(PartitionCoordinator):
         self, group_id: str, requester: Requester, request: JoinRequest, topics: Topics
     ) -> ErrorCode:
         """A code other than NONE is the answer; otherwise `requester` gets one, now or later."""
+        if not self._settings().groups.allows_session(request.session_timeout_ms):
+            return ErrorCode.INVALID_SESSION_TIMEOUT
         consumer_group = self.consumer_groups.get(group_id)
         streams_group = self.streams_groups.get(group_id)
         if self.share_groups.get(group_id) or (streams_group and streams_group.members):
             return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
         if consumer_group is not None and consumer_group.members:
-            if not self._settings().groups.allows_session(request.session_timeout_ms):
-                return ErrorCode.INVALID_SESSION_TIMEOUT
             if not self._has_room(size_of(request.protocols)):
                 return ErrorCode.POLICY_VIOLATION
             self.consumer_groups.join(consumer_group, requester, request, topics)
@@ -549,7 +549,11 @@ class Coordinator(PartitionCoordinator):
         assigned = self.assigned.get(group_id)
         if assigned is not None:
             return assigned.topics
-        return topics_in_use(self.describe(group_id))
+        group = self._groups.get(group_id)
+        if group is None:
+            return frozenset()
+        self._after(group)  # `exists` may have made it
+        return group.topics
 
     # --- whole groups
 
@@ -607,6 +611,7 @@ class Coordinator(PartitionCoordinator):
             keys = sorted(self._committed.offsets_in(gone))
             late = offset_deletion.offsets_in(self._appender.unsettled(), gone)
             if keys or late:
+                self._emptied.update(dict.fromkeys([key.group for key in keys]))
                 self._remove(keys, self._forgotten, late=late)
 
     def _forgotten(self, error: ErrorCode) -> None:

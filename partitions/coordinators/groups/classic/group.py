@@ -23,6 +23,7 @@ from partitions.coordinators.groups.classic.requests import (
     SyncRequest,
 )
 from partitions.coordinators.groups.classic.static_members import join_replacing
+from partitions.coordinators.groups.classic.subscriptions import topics_of
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
 
@@ -77,6 +78,11 @@ class ClassicGroup:
     def protocol_type(self) -> str | None:
         """The members' protocol type ('consumer', 'connect'); None if there never was a member."""
         return self._phases.protocol_type
+
+    @property
+    def topics(self) -> frozenset[str] | None:
+        """Those that its members subscribe to; None if unknown, then it may be any."""
+        return topics_of(self.protocol_type, self._phases.members)
 
     @property
     def idle(self) -> bool:

@@ -6,27 +6,26 @@ ConsumerProtocolSubscription: version, then the topics).
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from struct import Struct
 from struct import error as StructError
 
-from partitions.coordinators.groups.classic.answers import GroupDescription, GroupState
 from partitions.coordinators.groups.classic.consumer_metadata import CONSUMER
+from partitions.coordinators.groups.classic.members import Member
 
 _INT16, _INT32 = Struct(">h").unpack_from, Struct(">i").unpack_from
 
 
-def topics_in_use(group: GroupDescription | None) -> frozenset[str] | None:
-    """The topics of all members; None if unknown, then it may be any."""
-    if group is None or group.state in (GroupState.EMPTY, GroupState.DEAD):
-        return frozenset()
-    if group.protocol_type != CONSUMER or group.state is not GroupState.STABLE:
-        return None
+def topics_of(protocol_type: str | None, members: Iterable[Member]) -> frozenset[str] | None:
+    """The topics of all members; None if unknown, then it may be any. Each of a member's protocols
+    counts: a rebalance may choose any."""
     found: set[str] = set()
-    for member in group.members:
-        topics = subscribed(member.metadata)
-        if topics is None:
-            return None
-        found.update(topics)
+    for member in members:
+        for _, metadata in member.protocols:
+            topics = subscribed(metadata) if protocol_type == CONSUMER else None
+            if topics is None:
+                return None
+            found.update(topics)
     return frozenset(found)
 
 

@@ -246,4 +246,6 @@ def downgrade(group: ConsumerGroup, name_of: TopicName) -> GroupSnapshot | None:
         for member, classic in found
         if classic is not None
     ]
-    return GroupSnapshot(CONSUMER, group.epoch, protocol, members[0].member_id, tuple(members))
+    # The one that the members know: with another, they would drop their partitions uncommitted.
+    generation = max([member.position.epoch for member, _ in found])
+    return GroupSnapshot(CONSUMER, generation, protocol, members[0].member_id, tuple(members))

@@ -83,7 +83,7 @@ class ConsumerGroup:
         self._since: dict[str, dict[tuple[Any, int], int]] = {}
         """The epoch of each member when it got its partitions: later commits are its own."""
         self._resubscribed = False
-        """Have members come, left or changed their topics since these were looked up?"""
+        """Have members come, left, or changed their topics or the assignor since the look-up?"""
         self._unwritten: dict[ConsumerKey, None] = {}
 
     @classmethod
@@ -207,7 +207,10 @@ class ConsumerGroup:
             member = self._add(member_id)
         elif member.member_id != member_id or member.position.epoch == LEAVES_FOR_NOW:
             member = self._replace(now_us, member, member_id)
+        former = self.assignor if subscription.assignor != member.subscription.assignor else None
         self._set_subscription(member, subscription)
+        if former is not None and former != self.assignor:
+            self._resubscribed = True
         self._update_epoch(topics)
         self._update_targets()
         self._reconcile(now_us, member, owned)

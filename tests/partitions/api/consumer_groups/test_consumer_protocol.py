@@ -450,3 +450,35 @@ def test_a_deletion_that_is_refused_spares_a_new_group_of_the_same_name() -> Non
     services.groups.leadership(replica)
     go_on(services)
     assert listed(services) == [("new", "Stable", "consumer")]
+
+
+def description(services: FakeServices, group: str = "new") -> Any:
+    request = wire.messages(69).ConsumerGroupDescribeRequest(group_ids=[group])
+    return ask(services, 69, 1, request).groups[0]
+
+
+def test_a_member_is_described_with_partitions_that_it_has_not_given_up() -> None:
+    services, _ = coordinating()
+    for request in (join_request(), join_request(member="two"), beat_request(1, "one")):
+        ask(services, 68, 1, request)
+    one = description(services).members[0]
+    assert (partitions(one), one.subscribed_topic_regex) == ([0, 1], "")
+    assert len(one.target_assignment.topic_partitions[0].partitions) == 1
+
+
+def test_an_empty_group_waits_for_no_assignment() -> None:
+    services, _ = coordinating(*consumer_group_records("new"))
+    ask(services, 68, 1, beat_request(-1))
+    found = description(services)
+    assert (found.group_epoch, found.assignment_epoch) == (2, 2)
+    assert listed(services, states_filter=[" empty"]) == [("new", "Empty", "consumer")]
+    assert description(services, "").error_code == ErrorCode.INVALID_GROUP_ID
+
+
+def test_a_member_cannot_commit_in_a_version_without_member_epochs() -> None:
+    services, _ = coordinating(*consumer_group_records("new"))
+    request = commit_request("new", (0, 5), member_id=MEMBER, generation_id_or_member_epoch=1)
+    found = [
+        ask(services, 8, version, request).topics[0].partitions[0].error_code for version in (8, 9)
+    ]
+    assert found == [ErrorCode.UNSUPPORTED_VERSION, 0]

@@ -18,7 +18,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.records import Record
 from tests.partitions.api.client import Client
-from tests.partitions.api.fakes import FakeServices
+from tests.partitions.api.fakes import AllowNothing, FakeServices
 from tests.partitions.api.groupkit import (
     MEMBER,
     SESSION_MS,
@@ -370,3 +370,32 @@ def test_a_group_whose_own_tombstone_is_refused_is_not_reported_as_deleted(
     assert result.error_code == ErrorCode.NONE
     (result,) = ask(services, 42, 2, request).results
     assert result.error_code == ErrorCode.GROUP_ID_NOT_FOUND
+
+
+def test_the_session_timeout_is_checked_before_the_member() -> None:
+    services, _ = coordinating()
+    request = join_request(member="somebody")
+    request.session_timeout = 0
+    assert ask(services, 11, 5, request).error_code == ErrorCode.INVALID_SESSION_TIMEOUT
+
+
+def test_a_join_without_permission_names_no_member() -> None:
+    services, _ = coordinating()
+    services.authorizer = AllowNothing()
+    answer = ask(services, 11, 5, join_request(member="somebody"))
+    assert (answer.error_code, answer.member_id) == (ErrorCode.GROUP_AUTHORIZATION_FAILED, "")
+
+
+def test_a_sync_names_the_protocol_from_version_5() -> None:
+    services, _ = coordinating(group_record("g"))
+    request = wire.messages(14).SyncGroupRequest(group_id="g", member_id=MEMBER, generation_id=1)
+    assert ask(services, 14, 4, request).error_code == 0
+    assert ask(services, 14, 5, request).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+
+
+def test_the_operations_on_a_group_include_its_settings() -> None:
+    services, _ = coordinating(group_record("g"))
+    request = wire.messages(15).DescribeGroupsRequest(
+        groups=["g"], include_authorized_operations=True
+    )
+    assert ask(services, 15, 5, request).groups[0].authorized_operations == 3400

@@ -20,6 +20,7 @@ from partitions.storage import TransactionEnd
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeReplica, FakeServices
 from tests.partitions.api.groupkit import (
+    SUBSCRIPTION,
     ask,
     commit_request,
     coordinating,
@@ -451,3 +452,37 @@ def test_a_coordinator_is_found_once_and_not_for_too_many(monkeypatch: pytest.Mo
     monkeypatch.setattr(find_coordinator, "KEYS_MAX", 1)
     found = ask(services, 10, 4, twice).coordinators
     assert {each.error_code for each in found} == {ErrorCode.INVALID_REQUEST}
+
+
+def test_metadata_is_measured_as_java_does() -> None:
+    services, _ = coordinating()
+    request = commit_request("g", (0, 5), (1, 5))
+    fits, too_long = request.topics[0].partitions
+    fits.committed_metadata, too_long.committed_metadata = "ü" * 4096, "🙂" * 2049
+    assert commit_errors(services, request) == [ErrorCode.NONE, ErrorCode.OFFSET_METADATA_TOO_LARGE]
+
+
+def test_offsets_of_other_topics_are_deleted_during_a_rebalance() -> None:
+    services, _ = coordinating(group_record("g"), offset_record("g", 0, 5, topic="other"))
+    services.add_topic("other")
+    join, delete = wire.messages(11), wire.messages(47)
+    protocols = [join.JoinGroupRequestProtocol(name="range", metadata=SUBSCRIPTION)]
+    newcomer = join.JoinGroupRequest(
+        group_id="g", session_timeout=10_000, protocol_type="consumer", protocols=protocols
+    )
+    waiting = Client(services)
+    waiting.send(11, 3, newcomer)
+    assert waiting.receive() == []
+    parts = [delete.OffsetDeleteRequestPartition(partition_index=each) for each in (0, 9)]
+    topics = [
+        delete.OffsetDeleteRequestTopic(name=name, partitions=parts) for name in ("t", "other")
+    ]
+    answer = ask(services, 47, 0, delete.OffsetDeleteRequest(group_id="g", topics=topics))
+    unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    found = [[part.error_code for part in topic.partitions] for topic in answer.topics]
+    assert found == [[ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC, unknown], [0, unknown]]
+
+
+def test_offsets_are_not_deleted_without_a_group_id() -> None:
+    services, _ = coordinating()
+    assert ask(services, 47, 0, delete_request("")).error_code == ErrorCode.INVALID_GROUP_ID

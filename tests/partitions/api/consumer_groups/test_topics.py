@@ -112,3 +112,11 @@ def test_the_end_of_a_coordinator_ends_its_interest_in_topics() -> None:
     assert not services.catching_up
     go_on(services)
     assert len(replica.batches) == 1
+
+
+def test_a_group_can_be_deleted_after_its_only_topic() -> None:
+    services, _ = coordinating(offset_record("g", 0, 5))
+    services.catching_up.pop()(True)
+    delete_topic(services, "t")
+    request = wire.messages(42).DeleteGroupsRequest(groups_names=["g"])
+    assert ask(services, 42, 2, request).results[0].error_code == 0

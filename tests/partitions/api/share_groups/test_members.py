@@ -124,3 +124,11 @@ def test_a_member_that_joins_again_or_has_missed_an_answer_is_told_its_partition
     for said in (0, epoch - 1):
         answer = heartbeat(services, "s", "a", said, *"tuv")
         assert (answer.member_epoch, partitions(answer)) == (epoch, TWO)
+
+
+def test_requests_without_a_group_id() -> None:
+    services, _ = coordinating()
+    acknowledge = wire.messages(79).ShareAcknowledgeRequest(group_id=None, member_id="one")
+    assert ask(services, 79, 1, acknowledge).error_code == ErrorCode.INVALID_REQUEST
+    delete = wire.messages(92).DeleteShareGroupOffsetsRequest(group_id="")
+    assert ask(services, 92, 0, delete).error_code == ErrorCode.INVALID_GROUP_ID

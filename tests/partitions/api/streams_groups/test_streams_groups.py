@@ -15,6 +15,7 @@ from partitions.coordinators.groups.streams.records import Assessed, encode_grou
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode
 from partitions.security import Operation
+from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices
 from tests.partitions.api.groupkit import (
     MEMBER,
@@ -228,3 +229,19 @@ def test_static_members_come_back_to_their_tasks() -> None:
     assert heartbeat(services, "app", "other", 0).active_tasks == [], "they are kept for it"
     (kept,) = heartbeat(services, "app", "b", 0, **static).active_tasks
     assert kept.partitions == [0], "the other one gets the rest"
+
+
+def test_a_member_is_told_how_often_to_report_its_offsets() -> None:
+    services, _ = coordinating()
+    assert heartbeat(services, "g", "one", 0).task_offset_interval == 60_000
+    assert heartbeat(services, "g", "one", -1).task_offset_interval == 0
+    assert heartbeat(services, "g", "nobody", 5).status == []
+
+
+def test_a_member_tries_again_while_the_last_classic_member_leaves() -> None:
+    """GROUP_ID_NOT_FOUND would end the application."""
+    services, _ = coordinating(group_record("g"))
+    leave = wire.messages(13).LeaveGroupRequest(group_id="g", member_id=MEMBER)
+    assert Client(services).ask(13, 2, leave).error_code == 0
+    assert heartbeat(services, "g", "one", 0).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    assert heartbeat(services, "g", "one", 0).error_code == 0

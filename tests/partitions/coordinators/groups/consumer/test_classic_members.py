@@ -137,3 +137,13 @@ def test_the_names_of_protocols_take_memory_too() -> None:
     group = Mixed()
     group.classic("old", protocol="p" * 10_000)
     assert group.group.held_bytes > 10_000
+
+
+def test_a_group_becomes_classic_in_the_generation_that_its_members_know() -> None:
+    group = Mixed()
+    group.join("new")
+    known = group.classic("old").generation_id
+    group.leave("new")
+    generation = classic_members.downgrade(group.group, lambda _: "t")
+    assert generation is not None
+    assert generation.generation == known < group.group.epoch

@@ -302,3 +302,10 @@ def test_of_an_erased_group_nothing_is_left() -> None:
     committed.update(group.group.changes())
     assert set(committed.values()) == {None}
     assert group.group.held_bytes == 0
+
+
+def test_another_assignor_begins_an_epoch() -> None:
+    group = Group()
+    group.join("a")
+    assert group.beat("a", 1, assignor="uniform").epoch == 1, "the default"
+    assert group.beat("a", 1, assignor="range").epoch == 2
