@@ -28,6 +28,12 @@ class Difference(NamedTuple):
         """The path without the keys of arrays."""
         return ".".join(each for each in self.path if not each.startswith("["))
 
+    def is_in(self, field: str) -> bool:
+        """`field` is the end of `self.field`; or `[key]` or `[key].field` of an array's struct."""
+        if not field.startswith("["):
+            return f".{self.field}".endswith(f".{field}")
+        return field in ".".join(self.path)
+
 
 class Entry(NamedTuple):
     """A row of the table. An empty tuple stands for any value."""
@@ -43,7 +49,7 @@ class Entry(NamedTuple):
         return (
             title(found.api) in self.apis
             and found.version in self.versions
-            and any(f".{found.field}".endswith(f".{each}") for each in self.fields)
+            and any(map(found.is_in, self.fields))
             and (not self.kafka or found.kafka in self.kafka)
             and (not self.quorate or found.quorate in self.quorate)
             and self.when in (ALWAYS, *found.situations)

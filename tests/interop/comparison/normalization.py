@@ -27,6 +27,7 @@ IDS = {
     "member_id": "member",
     "join_group.leader": "member",
     "cluster_id": "cluster",
+    **dict.fromkeys(["member_epoch", "group_epoch", "assignment_epoch"], "epoch"),
 }
 """Chosen by the broker, like all UUIDs: numbered by kind, in the order of their appearance."""
 NO_ID = (None, "", -1, bytes(16))
@@ -47,8 +48,12 @@ OWN = {
     *("documentation", "log_dir", "total_bytes", "usable_bytes", "finalized_features_epoch"),
     *("describe_quorum.leader_epoch", "describe_quorum.high_watermark", "status_detail"),
     *("describe_quorum.log_end_offset", "last_fetch_timestamp", "last_caught_up_timestamp"),
+    *("share_group_heartbeat.member_epoch", "share_group_describe.member_epoch"),
+    *("share_group_describe.group_epoch", "share_group_describe.assignment_epoch"),
+    "endpoint_information_epoch",
 }
-"""Wording, and measures of the broker's own files: only whether there is a value."""
+"""Wording, measures of the broker's own files, and epochs that Kafka also raises in the background:
+only whether there is a value."""
 LEADER_EPOCHS = {"leader_epoch", "coordinator_epoch", "fetch.epoch"}
 """Counted from the epoch of a new partition, which is 0 in Kafka and a Raft term here."""
 KEYS = (
@@ -105,7 +110,7 @@ class Normalizer:
 
     def number(self, kind: str, value: Any) -> Any:
         """The same text for the same id."""
-        if value in NO_ID or (kind, value) == ("session", 0):
+        if value in NO_ID or (kind in ("session", "epoch") and value <= 0):
             return "zero" if isinstance(value, bytes) else value
         numbers = self._numbers.setdefault(kind, {})
         return f"{kind} {numbers.setdefault(value, len(numbers) + 1)}"
@@ -137,12 +142,12 @@ class Normalizer:
             return self.number("uuid", bytes(value))
         if any(name.endswith("error_code") for name in names):
             return ErrorCode(value).name if value in set(ErrorCode) else value
+        if names & OWN and value not in (*NO_ID, 0):
+            return "some"
         for name in names & IDS.keys():
             return self.number(IDS[name], value)
         if names & CLOCKS and self._began_ms - 1000 <= value <= _now_ms() + 1000:
             return "now"
-        if names & OWN and value not in NO_ID:
-            return "some"
         if names & ADDRESSES and not names & GIVEN and value not in NO_ID:
             return "address"
         if names & LEADER_EPOCHS and value >= 0:
@@ -176,7 +181,7 @@ def _names(api: str, field: str) -> set[str]:
 def _by_key(structs: list[dict[str, Any]]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for position, each in enumerate(structs):
-        key = " ".join(str(each[name]) for name in KEYS if name in each) or str(position)
+        key = " ".join([str(each[name]) for name in KEYS if name in each] or [str(position)])
         while f"[{key}]" in found:
             key += " again"
         found[f"[{key}]"] = each

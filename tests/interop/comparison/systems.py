@@ -29,6 +29,8 @@ SETTINGS = {
     "group.share.delivery.count.limit": "3",
     "share.coordinator.state.topic.num.partitions": "3",
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "group.consumer.heartbeat.interval.ms": "5000",
+    "group.consumer.min.heartbeat.interval.ms": "5000",
     "allow.everyone.if.no.acl.found": "true",
 }
 KAFKA_SETTINGS = {
@@ -64,7 +66,7 @@ def kafka(directory: Path) -> Iterator[Address]:
 
 @contextmanager
 def quorate(directory: Path) -> Iterator[Address]:
-    settings = SETTINGS | QUORATE_SETTINGS
+    settings = SETTINGS | KAFKA_SETTINGS | QUORATE_SETTINGS
     variables = {environment_name(name): value for name, value in settings.items()}
     with patch.dict(os.environ, variables), running(directory, nodes=1) as cluster:
         (broker,) = cluster.brokers.values()

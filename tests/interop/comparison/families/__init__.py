@@ -2,6 +2,18 @@
 
 from __future__ import annotations
 
-from tests.interop.comparison.families import fetch, idempotence, offsets, produce, transactions
+from tests.interop.comparison.families import (
+    admin,
+    fetch,
+    groups,
+    idempotence,
+    offsets,
+    produce,
+    transactions,
+)
 
-FAMILIES = (produce.FAMILY, fetch.FAMILY, offsets.FAMILY, idempotence.FAMILY, transactions.FAMILY)
+FAMILIES = (
+    *(produce.FAMILY, fetch.FAMILY, offsets.FAMILY, idempotence.FAMILY, transactions.FAMILY),
+    *admin.FAMILIES,
+    *groups.FAMILIES,
+)

@@ -1,0 +1,14 @@
+"""Sequences about administration."""
+
+from __future__ import annotations
+
+from tests.interop.comparison.families.admin import cluster, rights, security, settings, topics
+
+FAMILIES = (
+    topics.FAMILY,
+    settings.FAMILY,
+    settings.OF_THE_BROKER,
+    cluster.FAMILY,
+    security.FAMILY,
+    rights.FAMILY,
+)
