@@ -254,7 +254,11 @@ class Workload:
         )
         joined = await self._ask(where, ApiKey.JOIN_GROUP, body, client=client)
         body = wire.messages(ApiKey.SYNC_GROUP).SyncGroupRequest(
-            group_id="classic", generation_id=joined.generation_id, member_id=joined.member_id
+            group_id="classic",
+            generation_id=joined.generation_id,
+            member_id=joined.member_id,
+            protocol_type="consumer",
+            protocol_name="range",
         )
         await self._ask(where, ApiKey.SYNC_GROUP, body, client=client)
 
