@@ -107,9 +107,13 @@ class Filter:
 
 
 def without_records(header: BatchHeader) -> Buffer:
-    """The batch's header alone: consumers go on at the offset after it."""
+    """A header alone, for the batch's last offset: consumers go on after it. Sarama 1.38 goes on
+    after an empty batch's first offset, and would fetch a longer one for ever."""
     return encode_batch(
         header._replace(
+            base_offset=header.last_offset,
+            last_offset_delta=0,
+            base_sequence=header.last_sequence,
             attributes=header.attributes & ~(CODEC_MASK | DELETE_HORIZON),
             base_timestamp=NO_TIMESTAMP,
             max_timestamp=NO_TIMESTAMP,

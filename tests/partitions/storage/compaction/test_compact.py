@@ -223,6 +223,15 @@ def test_gaps_of_billions_of_offsets_have_batches_in_between() -> None:
     assert max([segment.end - segment.base for segment in segments]) < 2**31
 
 
+def test_an_empty_batch_has_one_offset() -> None:
+    world = World(1)
+    world.seal([world.produce([record(b"a", None), record(b"b", None), record(b"c", None)])])
+    world.compact()
+    world.now_ms += RETENTION_MS
+    (header,) = map(parse_header, world.batches_of(world.compact()))
+    assert (header.base_offset, header.last_offset, header.records_count) == (2, 2, 0)
+
+
 def test_a_batch_may_be_larger_than_what_is_read_at_once() -> None:
     world = World(1)
     small, large = record(b"a"), record(b"a", bytes(CHUNK_BYTES + 1))

@@ -240,13 +240,16 @@ class World:
 
     def check_batches(self, batches: list[memoryview]) -> None:
         """Batches keep what consumers and producers know them by."""
+        originals = {each.last_offset: each for each in self.headers.values()}
         for header in map(parse_header, batches):
-            original = self.headers[header.base_offset]
+            original = originals[header.last_offset]
             for name in (
-                "leader_epoch", "last_offset_delta", "producer_id", "producer_epoch",
-                "base_sequence", "transactional", "control",
+                "leader_epoch", "producer_id", "producer_epoch", "last_sequence", "transactional",
+                "control",
             ):  # fmt: skip
                 expect(getattr(header, name) == getattr(original, name), f"{name} has changed")
+            first = original.base_offset if header.records_count else original.last_offset
+            expect(header.base_offset == first, "a batch begins at another offset")
             expect(not header.records_count or header.codec == original.codec, "another codec")
         last = parse_header(batches[-1])
         expect(last.next_offset == self.end, "a consumer would wait at the last offsets for ever")
