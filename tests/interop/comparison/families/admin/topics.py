@@ -119,8 +119,9 @@ def deletion(random: Random, client: Client) -> None:
         version = random.choice([client.version(ApiKey.DELETE_TOPICS), 6])
         if version >= 6:
             items += [{"name": None, "topic_id": each} for each in some(random, ids, 0, 2)]
-            items += mostly(random, [], [{"name": None}], [{"name": names[0], "topic_id": ids[0]}])
         items += mostly(random, [], items[:1])
+        if version >= 6:
+            items += mostly(random, [], [{"name": None}], [{"name": names[0], "topic_id": ids[0]}])
         client.call(
             ApiKey.DELETE_TOPICS,
             version,
