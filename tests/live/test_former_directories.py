@@ -1,25 +1,155 @@
-"""Directories of an earlier release are opened: a broker's, and that of an embedded store.
+"""Directories of earlier releases open whole: those of brokers, and of embedded stores.
 
-The archive was written on 2026-12-23. Its broker got 20 records, which the group `billing` read and
-committed, and was stopped. After another start it got 10 more, and was killed.
+`tests.releases.write_directories` made an archive for each feature level. The one beside this file
+is of 2026-12-23: its broker got 20 records, which the group `billing` read and committed, and was
+stopped. After another start it got 10 more, and was killed.
 """
 
 from __future__ import annotations
 
+import ast
 import json
 import tarfile
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 from confluent_kafka import TopicPartition
 
 import metadata
+from metadata.cluster.feature_levels import LEVEL_MAX
+from metadata.syncobj import SyncObj, SyncObjConf
+from metadata.syncobj.batteries import ReplDict
 from raftlog import free_ports
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.live.cluster import running
+from tests.live.waiting import wait_for
+from tests.releases import clients, reading, unpack
+from tests.releases.broker import PATIENCE_S, Broker
 
 pytestmark = pytest.mark.live
+
+LEVELS = {"a653724": 1, "4a8d1fa": 2, "b50a729": 3, "322b3de": 4}
+
+
+def known_to(former: Any, now: Any) -> Any:
+    """`now` without the fields that responses have got since, and with values spelled as then."""
+    if isinstance(former, dict) and isinstance(now, dict):
+        return {name: known_to(former[name], now[name]) for name in former if name in now}
+    if isinstance(former, list) and isinstance(now, list) and len(former) == len(now):
+        return [known_to(*pair) for pair in zip(former, now, strict=True)]
+    is_same = now == f"{former}.0" or (former, now) == (None, "")
+    return former if is_same else now
+
+
+def check_contents(broker: Broker, written: dict[str, Any]) -> None:
+    found, former = reading.read(broker), written["contents"]
+    assert (found.keys(), found["topics"].keys()) == (former.keys(), former["topics"].keys())
+    for kind in former:
+        assert known_to(former[kind], found[kind]) == former[kind], kind
+    for topic in former["topics"].keys() - {"table"}:
+        # Files of earlier releases are checked for hidden times in the background.
+        wait_for(partial(is_found_by_time, broker, topic), PATIENCE_S, f"the times of {topic}")
+
+
+def is_found_by_time(broker: Broker, topic: str) -> bool:
+    records = reading.partition(broker, topic, 0)["records"]
+    return all(
+        reading.offset_at(broker, topic, 0, timestamp)
+        == next(each[0] for each in records if each[1] >= timestamp)
+        for _, timestamp, *_ in records[::5] + records[-1:]
+    )
+
+
+def compact_again(broker: Broker) -> None:
+    """This also writes the true times into compacted files."""
+    before = reading.partition(broker, "table", 0)["records"]
+    latest = sorted({ast.literal_eval(each[2])[0]: each for each in before}.values())
+    broker.quorate("topic", "compact", "table", "--now")
+    assert reading.partition(broker, "table", 0)["records"] == latest != before
+    assert is_found_by_time(broker, "table")
+
+
+def continue_work(broker: Broker, written: dict[str, Any]) -> None:
+    """The clients of the former release go on."""
+    producer = clients.Producer(**written["idempotent"])
+    assert clients.produce(broker, "orders", producer.batch(b"once")) == written["offset"]
+    assert clients.produce(broker, "orders", producer.batch(b"next", 1)) == written["offset"] + 1
+    assert clients.Producer.start(broker).producer_id > producer.producer_id
+    if broker.level >= 2:
+
+        def paid() -> int:
+            return reading.offsets(broker, "payers")[0][1]["committed_offset"]
+
+        assert paid() == 1
+        clients.Producer(**written["open"]).end(broker, committed=True)
+        wait_for(lambda: paid() == 3, PATIENCE_S, "the offset of the open transaction")
+        wait_for(
+            lambda: reading.partition(broker, "payments", 0)["offsets"] == [0, 6, 6],
+            PATIENCE_S,
+            "the marker of the open transaction",
+        )
+    if broker.level >= 3:
+        acquired = wait_for(lambda: clients.acquire(broker, "second"), PATIENCE_S, "a record")
+        assert acquired == [(1, 1, 2)], "the released record, for the second time"
+        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512"}
+        login |= {"sasl.username": "alice", "sasl.password": written["password"]}
+        with ConfluentClient(broker.login).consumer(**login) as consumer:
+            assert set(consumer.list_topics(timeout=PATIENCE_S).topics) == {"orders"}
+
+
+def test_every_former_level_has_directories() -> None:
+    assert set(LEVELS.values()) >= set(range(1, LEVEL_MAX))
+
+
+@pytest.mark.parametrize("commit", LEVELS)
+def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_path: Path) -> None:
+    written = unpack(commit, tmp_path)
+    broker = Broker(tmp_path / "broker", LEVELS[commit])
+    broker.settings["log.retention.check.interval.ms"] = 200
+    with broker.running(written["time"]) as process:
+        check_contents(broker, written)
+        said = broker.quorate("cluster", "upgrade")
+        assert f"level {LEVEL_MAX} now, before {broker.level}" in said
+        process.kill()
+    with broker.running(written["time"] + PATIENCE_S):
+        check_contents(broker, written)
+        continue_work(broker, written)
+        if broker.level >= 2:
+            compact_again(broker)
+
+
+@pytest.mark.parametrize("commit", [commit for commit, level in LEVELS.items() if level >= 2])
+async def test_an_embedded_store_has_everything(commit: str, tmp_path: Path) -> None:
+    written = unpack(commit, tmp_path)
+    listen, address = (f"127.0.0.1:{port}" for port in free_ports.pick(2))
+    metadata.restore(tmp_path / "store.saved", tmp_path / "restored", address)
+    expected = [(b"a", b"last"), (b"leased", b"yes"), (b"\xff\x00", bytes(range(256)))]
+    async with metadata.open(tmp_path / "store", written["store"], listen=listen) as store:
+        found = await store.range()
+        assert [(each.key, each.value) for each in found] == expected
+        assert [(each.id, each.keys) for each in await store.leases()] == [(found[1].lease, 1)]
+        past = await store.range(revision=found[0].modified - 1)
+        assert [each.value for each in past[:2]] == [b"4", b"soon"]
+        with pytest.raises(metadata.Compacted):
+            await store.range(revision=found[0].created)
+    async with metadata.open(tmp_path / "restored", address) as store:
+        assert [(each.key, each.value) for each in await store.range()] == expected
+
+
+@pytest.mark.parametrize("commit", [commit for commit, level in LEVELS.items() if level >= 2])
+def test_replicated_objects_have_their_state(commit: str, tmp_path: Path) -> None:
+    written, table = unpack(commit, tmp_path), ReplDict()
+    listen = f"127.0.0.1:{free_ports.pick(1)[0]}"
+    settings = SyncObjConf(directory=str(tmp_path / "objects"), bindAddress=listen)
+    member = SyncObj(written["objects"], [], settings, consumers=[table])
+    try:
+        table.set("new", 1, sync=True, timeout=PATIENCE_S)
+        assert table.rawData() == {"k": {"list": [1, 2.5], "set": {b"x"}}, "new": 1}
+    finally:
+        member.destroy_synchronous()
 
 
 @pytest.fixture

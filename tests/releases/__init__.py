@@ -1,0 +1,30 @@
+"""What each release offered and stored, and the scripts that record it."""
+
+from __future__ import annotations
+
+import io
+import json
+import subprocess
+import tarfile
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parent.parent.parent
+INTERFACES = ROOT / "tests/releases/interfaces"
+PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
+
+
+def check_out(commit: str, directory: Path) -> Path:
+    """Put the packages and the Makefile of a commit into `directory`."""
+    command = ["git", "archive", commit, "Makefile", *PACKAGES]
+    packed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+    with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
+        archive.extractall(directory, filter="data")
+    return directory
+
+
+def unpack(commit: str, directory: Path) -> dict[str, Any]:
+    """Unpack the directories of a release; returns what it wrote down about them."""
+    with tarfile.open(ROOT / f"tests/releases/directories/{commit}.tar.xz") as archive:
+        archive.extractall(directory, filter="data")
+    return json.loads((directory / "written.json").read_text())

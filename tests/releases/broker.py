@@ -1,0 +1,165 @@
+"""One broker of any release, on free ports, and requests to it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from cli.shared_options import Address
+from cli.supervision import processes
+from partitions import wire
+from partitions.wire import ApiKey
+from partitions.wire.messages import Message
+from raftlog import free_ports
+from tests.live import raw
+from tests.live.cluster import controller_named_by
+from tests.live.waiting import wait_for
+from tests.releases import ROOT
+
+PATIENCE_S = 60.0
+CLUSTER_ID = "cmVsZWFzZXMtY2x1c3Rlcg"
+NOT_YET = {3, 5, 6, 14, 15, 16, 51, 100}
+"""Errors of a leader or coordinator that is not there yet."""
+MAIN = """
+import time
+real_ns = time.time_ns
+time.time_ns = lambda: real_ns() - int({behind_s} * 1e9)
+time.time = lambda: time.time_ns() / 1e9
+from cli.main import main
+main()
+"""
+SETTINGS = {
+    1: {
+        "log.message.timestamp.after.max.ms": 2**63 - 1,  # Clients have the real time.
+        "wal.part.bytes": 2**20,
+        "metadata.log.max.record.bytes.between.snapshots": 1500,
+        "offsets.topic.num.partitions": 2,
+        "offsets.topic.replication.factor": 1,
+        "group.initial.rebalance.delay.ms": 0,
+    },
+    2: {
+        "transaction.state.log.num.partitions": 2,
+        "transaction.state.log.replication.factor": 1,
+        "log.cleaner.backoff.ms": 200,
+    },
+    3: {
+        "share.coordinator.state.topic.num.partitions": 2,
+        "share.coordinator.state.topic.replication.factor": 1,
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "group.consumer.max.session.timeout.ms": 1_800_000,
+        "group.consumer.session.timeout.ms": 1_800_000,
+        "super.users": "User:ANONYMOUS",
+    },
+    4: {
+        "group.streams.initial.rebalance.delay.ms": 0,
+        "group.streams.max.session.timeout.ms": 1_800_000,
+        "group.streams.session.timeout.ms": 1_800_000,
+    },
+}
+"""By the first feature level whose release knows them."""
+
+
+class Broker:
+    """The broker of the directory `data`, run by the packages in `code`."""
+
+    def __init__(self, data: Path, level: int, code: Path = ROOT, node: int = 1) -> None:
+        self.data = data
+        self.level = level
+        """The feature level of the release that first wrote the directory."""
+        self.code = code
+        self.node = node
+        self._behind_s = 0.0
+        self.log = data.with_suffix(".log")
+        kafka, admin, self.login, self.peer, self.store = (
+            f"127.0.0.1:{port}" for port in free_ports.pick(5)
+        )
+        self.address = Address("127.0.0.1", int(kafka.rpartition(":")[2]))
+        self.settings = {"node.id": node, "log.dirs": data, "peer.listener": self.peer}
+        self.settings |= {"listeners": f"PLAINTEXT://{kafka}", "admin.listener": admin}
+        for first, settings in SETTINGS.items():
+            self.settings |= settings if first <= level else {}
+        if level >= 2:
+            self.settings["store.listener"] = self.store
+        if level >= 3:
+            self.settings["listeners"] += f",SASL_PLAINTEXT://{self.login}"
+
+    def python(self, *arguments: Any) -> str:
+        """Run Python with the broker's packages; its standard output."""
+        done = subprocess.run(
+            [sys.executable, "-P", *map(str, arguments)],
+            env={
+                **os.environ,
+                "PYTHONPATH": str(self.code),
+                "QUORATE_BOOTSTRAP": str(self.address),
+            },
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=2 * PATIENCE_S,
+            check=False,
+        )
+        assert done.returncode == 0, (arguments, done.stdout, done.stderr)
+        return done.stdout
+
+    def quorate(self, *arguments: Any) -> str:
+        """Run a command of the broker's release."""
+        return self.python(*self._main(), *arguments)
+
+    def _main(self) -> list[str]:
+        return ["-c", MAIN.format(behind_s=self._behind_s)]
+
+    @contextmanager
+    def running(self, now_s: float | None = None) -> Iterator[subprocess.Popen[bytes]]:
+        """`now_s` sets the clock of broker and commands, so that nothing old has expired."""
+        self._behind_s = time.time() - now_s if now_s else 0
+        command = [sys.executable, "-P", *self._main(), "broker", "start", "--stop-with-stdin"]
+        command += [f"--set={name}={value}" for name, value in self.settings.items()]
+        with processes.start(self.log, command, {"PYTHONPATH": str(self.code)}) as process:
+
+            def serves() -> bool:
+                assert process.poll() is None, self.log.read_text()[-3000:]
+                return controller_named_by(self.address) is not None
+
+            try:
+                wait_for(serves, PATIENCE_S, "the broker to serve")
+                with raw.connected(self.address) as self._connection:
+                    yield process
+            finally:
+                process.terminate()
+
+    def ask(self, key: ApiKey, version: int, body: Callable[[Any], Any]) -> Any:
+        """The response as plain data, which has no error. `body` gets the API's message types."""
+
+        def attempt() -> Any:
+            response = plain(self._connection.ask(key, version, body(wire.messages(key))))
+            errors = set(_errors(response))
+            assert errors <= NOT_YET, response
+            return None if errors else response
+
+        return wait_for(attempt, PATIENCE_S, f"a response to {key.name}")
+
+
+def plain(value: Any) -> Any:
+    """A message as JSON would hold it."""
+    if isinstance(value, Message):
+        return {name: plain(getattr(value, name)) for name in value.__slots__}
+    if isinstance(value, list | tuple):
+        return [plain(each) for each in value]
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value).hex()
+    return value if value is None or isinstance(value, int | float | str) else str(value)
+
+
+def _errors(value: Any) -> Iterator[int]:
+    if isinstance(value, dict):
+        yield from (code for name, code in value.items() if name.endswith("error_code") and code)
+        value = list(value.values())
+    if isinstance(value, list):
+        for each in value:
+            yield from _errors(each)

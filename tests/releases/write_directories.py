@@ -1,0 +1,298 @@
+"""Has a release write every kind of data that it knows, and packs the directories.
+
+    python -m tests.releases.write_directories COMMIT FEATURE_LEVEL
+
+The broker is stopped in order halfway, and killed at the end, so that a part of the data is only in
+the write-ahead log. `written.json` has what the release itself reads from a copy.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import sys
+import tarfile
+import tempfile
+import time
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import lz4.frame
+
+from partitions.records.batch import build_batch, iter_records
+from partitions.records.compression import Codec, decompress, has_linked_blocks
+from partitions.records.header import HEADER_BYTES, parse_header
+from partitions.records.record import Record
+from partitions.records.validation import write_crc
+from partitions.wire import ApiKey
+from tests.live.conftest import command
+from tests.live.waiting import wait_for
+from tests.releases import check_out, clients, reading
+from tests.releases.broker import CLUSTER_ID, PATIENCE_S, Broker
+from tests.releases.clients import Producer, commit, create, now_ms, produce
+
+FILL_STORE = """
+def fill(store):
+    for n in range(5):
+        first = store.put("a", b"%d" % n)
+    store.compact(first)
+    store.put("gone", "soon")
+    store.put(b"\\xff\\x00", bytes(range(256)))
+    store.put("leased", "yes", lease=store.grant(3600))
+    store.put("a", "last")
+    store.delete("gone")
+"""
+IN_BROKER = """
+import sys, metadata.blocking
+with metadata.blocking.connect(sys.argv[1]) as store:
+    fill(store)
+"""
+EMBEDDED = """
+import os, sys, metadata.blocking
+from metadata.syncobj import SyncObj, SyncObjConf
+from metadata.syncobj.batteries import ReplDict
+root, address, other = sys.argv[1:]
+with metadata.blocking.open(root + "/store", address) as store:
+    for n in range(20):  # enough for a snapshot
+        store.compact(store.put("large", bytes(1_000_000)))
+    store.delete("large")
+    fill(store)
+    store.save(root + "/store.saved")
+    table = ReplDict()
+    member = SyncObj(other, [], SyncObjConf(directory=root + "/objects"), consumers=[table])
+    table.set("k", {"list": [1, 2.5], "set": {b"x"}}, sync=True)
+    os._exit(0)
+"""
+
+
+def batch(first: int, codec: Codec = Codec.NONE, size: int = 10) -> bytearray:
+    records = [
+        Record(
+            timestamp=now_ms() - 1000 + n,
+            key=b"key %d" % (n % 7),
+            value=None if n % 13 == 12 else b"%d " % n * size,
+            headers=(("trace", b"%d" % n),),
+        )
+        for n in range(first, first + 4)
+    ]
+    return build_batch(records, base_timestamp=records[0].timestamp, codec=codec)
+
+
+def without_max_timestamp(data: bytearray) -> bytearray:
+    """As Sarama writes batches."""
+    data[35:43] = b"\xff" * 8
+    assert parse_header(data).max_timestamp == -1
+    write_crc(data)
+    return data
+
+
+def with_linked_blocks(data: bytearray) -> bytearray:
+    records = decompress(Codec.LZ4, data[HEADER_BYTES:])
+    data[HEADER_BYTES:] = lz4.frame.compress(records, block_linked=True)
+    assert has_linked_blocks(Codec.LZ4, data[HEADER_BYTES:]) and list(iter_records(data))
+    data[8:12] = (len(data) - 12).to_bytes(4, "big")
+    write_crc(data)
+    return data
+
+
+def format_directory(broker: Broker, voter: Broker) -> None:
+    broker.quorate(
+        *("storage", "format", "--data", broker.data, "--node-id", broker.node),
+        *("--cluster-id", CLUSTER_ID, "--voter", f"1@{voter.peer}:{'1' * 32}"),
+    )
+
+
+def write_topics(broker: Broker) -> None:
+    create(broker, "orders", 2, segment_bytes=1024, retention_ms=10**10)
+    create(broker, "stamped", message_timestamp_type="LogAppendTime")
+    create(broker, "deleted")
+    for n in range(20):
+        produce(broker, "orders", batch(4 * n, Codec(n % 5)), n % 2)
+    for topic in ("stamped", "deleted"):
+        produce(broker, topic, batch(0))
+    broker.quorate("topic", "delete", "deleted")
+    broker.quorate("topic", "trim", "orders", "-p", 1, "--before", 20)
+    broker.quorate("topic", "add-partitions", "orders", "--total", 3)
+    broker.quorate("config", "set", "--cluster", "log.retention.ms=700000000")
+    commit(broker, "billing", 3)
+    if broker.level >= 4:
+        create(broker, "sarama", segment_bytes=1024)
+        create(broker, "linked", compression_type="lz4")
+        for n in range(12):
+            produce(broker, "sarama", without_max_timestamp(batch(4 * n, Codec(n % 5))))
+        produce(broker, "linked", batch(0, size=20_000))  # The broker compresses this one.
+        produce(broker, "linked", with_linked_blocks(batch(4, Codec.LZ4, 20_000)))
+
+
+def write_compacted(broker: Broker) -> None:
+    create(broker, "table", cleanup_policy="compact", min_cleanable_dirty_ratio=1)
+    for n in range(10):
+        data = batch(4 * n, Codec(n % 5), 20_000 if n == 8 else 10)
+        produce(broker, "table", without_max_timestamp(data) if broker.level >= 4 else data)
+    broker.quorate("topic", "compact", "table", "--now", "--wait", 60)
+    assert len(reading.partition(broker, "table", 0)["records"]) == 7
+    produce(broker, "table", batch(40))
+    broker.quorate("topic", "compact", "__consumer_offsets", "--now", "--wait", 60)
+
+
+def write_on_a_second_broker(broker: Broker) -> None:
+    """A broker joins, votes, holds a partition for a while, and leaves."""
+    second = Broker(broker.data.with_name("second"), broker.level, broker.code, node=2)
+    format_directory(second, broker)
+    second.settings["broker.heartbeat.interval.ms"] = 500
+    create(broker, "moved")
+    produce(broker, "moved", batch(0))
+    with second.running():
+        broker.quorate("cluster", "voters", "add", 2)
+        broker.quorate("topic", "reassign", "moved", "--brokers", 2, "--wait", 60)
+        produce(second, "moved", batch(4))
+        broker.quorate("topic", "reassign", "moved", "--brokers", 1, "--wait", 60)
+        broker.quorate("cluster", "voters", "remove", 2)
+        broker.quorate("broker", "decommission", 2, "--wait", 60)
+    remove = partial(command, str(broker.address), "broker", "remove", "2")
+    wait_for(lambda: remove().code == 0, PATIENCE_S, "the end of its session")
+    shutil.rmtree(second.data)
+
+
+def write_transactions(broker: Broker) -> Producer:
+    """Returns the producer whose transaction stays open."""
+    create(broker, "payments")
+    for offset, name in enumerate(("committed", "aborted", "open"), 1):
+        producer = Producer.start(broker, name)
+        producer.pay(broker, "payers", offset)
+        if name != "open":
+            producer.end(broker, name == "committed")
+    return producer
+
+
+def write_security(broker: Broker) -> str:
+    """Returns the password of alice."""
+    created = json.loads(broker.quorate("user", "create", "alice", "--generate", "-o", "json"))
+    broker.quorate("acl", "add", "alice", "--consume", "ord", "--group", "reports.", "--prefix")
+    broker.quorate("acl", "add", "everybody", "--deny", "--produce", "*", "--host", "10.0.0.9")
+    broker.quorate("quota", "set", "--user", "alice", "producer_byte_rate=1000000")
+    broker.quorate("quota", "set", "--client-id-default", "consumer_byte_rate=900000000")
+    return created["password"]
+
+
+def write_classic_group(broker: Broker) -> None:
+    topics = bytes.fromhex("0000 00000001 0006") + b"orders"
+    partition_0, no_data = bytes.fromhex("00000001 00000000"), bytes(4)
+
+    def join(m: Any) -> Any:
+        return m.JoinGroupRequest(
+            group_id="classic",
+            session_timeout=1_800_000,
+            rebalance_timeout=60_000,
+            protocol_type="consumer",
+            protocols=[m.JoinGroupRequestProtocol(name="range", metadata=topics + no_data)],
+        )
+
+    joined = broker.ask(ApiKey.JOIN_GROUP, 3, join)
+    member, generation = joined["member_id"], joined["generation_id"]
+
+    def sync(m: Any) -> Any:
+        given = [
+            m.SyncGroupRequestAssignment(
+                member_id=member, assignment=topics + partition_0 + no_data
+            )
+        ]
+        return m.SyncGroupRequest(
+            group_id="classic", generation_id=generation, member_id=member, assignments=given
+        )
+
+    broker.ask(ApiKey.SYNC_GROUP, 3, sync)
+    commit(broker, "classic", 5, member, generation)
+
+
+def write_consumer_group(broker: Broker) -> None:
+    joined = broker.ask(
+        ApiKey.CONSUMER_GROUP_HEARTBEAT,
+        1,
+        lambda m: m.ConsumerGroupHeartbeatRequest(
+            group_id="consumer",
+            member_id="m",
+            rebalance_timeout=60_000,
+            subscribed_topic_names=["orders"],
+        ),
+    )
+    commit(broker, "consumer", 6, "m", joined["member_epoch"])
+
+
+def write_streams_group(broker: Broker) -> None:
+    def join(m: Any) -> Any:
+        part = m.Subtopology(subtopology_id="0", source_topics=["orders"])
+        return m.StreamsGroupHeartbeatRequest(
+            group_id="streams",
+            member_id="m",
+            process_id="p",
+            rebalance_timeout=60_000,
+            topology=m.Topology(epoch=0, subtopologies=[part]),
+        )
+
+    joined = broker.ask(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, join)
+    commit(broker, "streams", 7, "m", joined["member_epoch"])
+
+
+def write_share_group(broker: Broker) -> None:
+    """Of four records, the second is released, the third rejected, and the others accepted."""
+    broker.quorate("queue", "create", "jobs")
+    produce(broker, "jobs", batch(0))
+    acquired = wait_for(lambda: clients.acquire(broker, "first"), PATIENCE_S, "records")
+    assert acquired == [(0, 3, 1)], acquired
+    outcomes = [clients.ACCEPT, clients.RELEASE, clients.REJECT, clients.ACCEPT]
+    clients.acknowledge(broker, "first", outcomes)
+    if broker.level >= 4:
+        wait_for(lambda: reading.offset_at(broker, "dlq.jobs", 0, -1), PATIENCE_S, "a dead letter")
+
+
+def write(broker: Broker) -> dict[str, Any]:
+    """Fill the directory; returns what a test needs to continue."""
+    level, notes = broker.level, {}
+    format_directory(broker, broker)
+    broker.settings |= {"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 500}
+    with broker.running():
+        write_topics(broker)
+        if level >= 2:
+            write_compacted(broker)
+            notes["open"] = vars(write_transactions(broker))
+            broker.python("-c", FILL_STORE + IN_BROKER, broker.store)
+            write_on_a_second_broker(broker)
+        if level >= 3:
+            notes["password"] = write_security(broker)
+    with broker.running() as process:
+        producer = Producer.start(broker)
+        offset = produce(broker, "orders", producer.batch(b"once"))
+        notes |= {"idempotent": vars(producer), "offset": offset}
+        write_classic_group(broker)
+        if level >= 3:
+            write_share_group(broker)
+            write_consumer_group(broker)
+        if level >= 4:
+            write_streams_group(broker)
+        process.kill()
+    return notes
+
+
+def main(commit: str, level: int) -> None:
+    with tempfile.TemporaryDirectory() as scratch:
+        code, root = check_out(commit, Path(scratch, "code")), Path(scratch, "written")
+        root.mkdir()
+        broker = Broker(root / "broker", level, code)
+        notes = {"level": level, **write(broker), "time": time.time()}
+        if level >= 2:
+            broker.python("-c", FILL_STORE + EMBEDDED, root, broker.peer, broker.store)
+            notes |= {"store": broker.peer, "objects": broker.store}
+        copy = Broker(shutil.copytree(broker.data, Path(scratch, "copy")), level, code)
+        with copy.running():
+            notes["contents"] = reading.read(copy)
+        (root / "written.json").write_text(json.dumps(notes, indent=1))
+        with tarfile.open(Path(__file__).parent / f"directories/{commit}.tar.xz", "w:xz") as packed:
+            for each in sorted(root.iterdir()):
+                if each.suffix != ".log":
+                    packed.add(each, each.name)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1], int(sys.argv[2]))
