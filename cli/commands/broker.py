@@ -183,6 +183,13 @@ def drain(broker: int, undo: bool, wait_s: float, output: str, target: Target) -
         )
 
 
+def may_stay_open(directory: str) -> bool:
+    """For `load_settings`, which seldom asks."""
+    from partitions.recover import open_peers
+
+    return open_peers.may_stay_open(directory)
+
+
 def load(
     config: Path | None, overrides: tuple[tuple[str, str], ...], workers: int | None = None
 ) -> BrokerSettings:
@@ -199,6 +206,7 @@ def load(
             dict(overrides) | ({} if workers is None else {"broker.workers": str(workers)}),
             file_name=str(config or "no file"),
             ignored_environment=COMMAND_LINE_VARIABLES,
+            may_stay_open=may_stay_open,
         )
     except (OSError, UnicodeDecodeError) as error:
         raise CommandFailed(f"cannot read {config}: {error}", ExitCode.USAGE) from error

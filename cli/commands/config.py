@@ -271,7 +271,7 @@ def lint(files: tuple[Path, ...], environment: bool, output: str) -> None:
 
 def _lint(file: Path, environment: bool) -> tuple[int, list[str]]:
     """The number of settings in the file, and one sentence for each that is wrong."""
-    from cli.commands.broker import COMMAND_LINE_VARIABLES
+    from cli.commands.broker import COMMAND_LINE_VARIABLES, may_stay_open
     from metadata.settings.loading import InvalidSettings, load_settings
 
     try:
@@ -280,6 +280,7 @@ def _lint(file: Path, environment: bool) -> tuple[int, list[str]]:
             dict(os.environ) if environment else {},
             file_name=str(file),
             ignored_environment=COMMAND_LINE_VARIABLES,
+            may_stay_open=may_stay_open,
         )
     except InvalidSettings as error:
         return 0, list(error.problems)

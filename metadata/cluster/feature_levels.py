@@ -30,7 +30,8 @@ LEVEL_MAX: Final = 5
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What this release supports."""
 FORMER_FEATURES: Final = (FeatureRange(LEVEL_FEATURE, 1, 1),)
-"""What brokers support that do not name their features: releases of level 1."""
+"""What brokers support that do not name their features (releases of level 1), and those that leave
+their peer port open as these releases did."""
 
 COMPACTION: Final = 2
 REASSIGNMENTS: Final = 2

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from metadata.cluster.feature_levels import FEATURES
-from metadata.cluster.records import Listener
+from metadata.cluster.records import FeatureRange, Listener
 from metadata.quorum.controller_operations import (
     EPOCH,
     HEARTBEAT,
@@ -54,6 +54,7 @@ class Registration:
     peer_host: str
     peer_port: int
     rack: str | None
+    features: tuple[FeatureRange, ...] = FEATURES
 
 
 class _Attempt(NamedTuple):
@@ -301,7 +302,7 @@ class BrokerLifecycle:
 
     def _register(self) -> None:
         if self._names_features:
-            fields = [*self._fields(), [list(feature) for feature in FEATURES]]
+            fields = [*self._fields(), [list(feature) for feature in self._registration.features]]
             self._ask(REGISTER_FEATURES, fields, self._registered, EPOCH)
         else:
             self._ask(REGISTER, self._fields(), self._registered, EPOCH)

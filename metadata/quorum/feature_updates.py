@@ -9,6 +9,7 @@ from metadata.cluster.codec import FEATURE
 from metadata.cluster.decisions import raise_feature_level, unconfirmed
 from metadata.cluster.decisions.features import supports
 from metadata.cluster.feature_levels import FEATURES
+from metadata.cluster.records import FeatureRange
 from metadata.quorum.proposals import Proposals
 from metadata.rpc import Answer, OnAnswer, Rpc
 from raftlog.cbor_schema import ANYTHING, Items
@@ -20,11 +21,11 @@ TIMEOUT_US: Final = 1_000_000
 _FEATURES: Final = Items(FEATURE, high=64)
 
 
-def serve_features(rpc: Rpc) -> None:
+def serve_features(rpc: Rpc, features: tuple[FeatureRange, ...] = FEATURES) -> None:
     """Answer the controller, on every broker."""
 
     def answer(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        on_answer(Answer(_FEATURES.pack(FEATURES)))
+        on_answer(Answer(_FEATURES.pack(features)))
 
     rpc.serve(SUPPORTED_FEATURES, Items(ANYTHING, high=0), answer)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from metadata.settings.addresses import Endpoint, parse_address, require_reachable
@@ -26,12 +26,14 @@ _REQUEST_OVERHEAD_BYTES = 4096
 """A request is this much larger than the batch in it, at most (topic names and headers)."""
 
 
-def inconsistencies(values: Mapping[str, ConfigValue]) -> list[str]:
-    """One sentence for each rule that the settings break."""
+def inconsistencies(
+    values: Mapping[str, ConfigValue], may_stay_open: Callable[[str], bool]
+) -> list[str]:
+    """One sentence for each rule that the settings break. `may_stay_open`: see `load_settings`."""
     return [
         *_addresses(values),
         *_http_security(values),
-        *_peer_security(values),
+        *_peer_security(values, may_stay_open),
         *_orders(values),
         *_sizes(values),
         *worker_problems(values),
@@ -153,17 +155,28 @@ def _etcd_beside_secret(values: Mapping[str, Any], tls: bool) -> Iterator[str]:
         )
 
 
-def _peer_security(values: Mapping[str, Any]) -> Iterator[str]:
+def protects_peers(values: Mapping[str, Any]) -> bool:
+    """Whether brokers have to prove who they are."""
+    return values["security.inter.broker.protocol"] == "SSL" or bool(values["peer.secret"])
+
+
+def leaves_peers_open(values: Mapping[str, Any]) -> bool:
+    """Whether anybody can join as a broker, although `unsafe.open.peers` does not ask for that."""
+    host, _ = parse_address(values["peer.listener"])
+    return not (is_loopback(host) or protects_peers(values) or values["unsafe.open.peers"])
+
+
+def _peer_security(
+    values: Mapping[str, Any], may_stay_open: Callable[[str], bool]
+) -> Iterator[str]:
     if values["security.inter.broker.protocol"] == "SSL":
         yield from _certificates(values, "PEER", "SSL", verifies=True)
-        return
-    host, _ = parse_address(values["peer.listener"])
-    if not (is_loopback(host) or values["peer.secret"] or values["unsafe.open.peers"]):
+    elif leaves_peers_open(values) and not may_stay_open(values["log.dirs"]):
+        host, _ = parse_address(values["peer.listener"])
         yield (
             f"peer.listener: whoever reaches {host or 'this port'} could join as a broker. Set "
             "security.inter.broker.protocol=SSL or peer.secret on all brokers. "
-            "unsafe.open.peers=true leaves the port open, for example until all brokers run this "
-            "release"
+            "unsafe.open.peers=true leaves the port open"
         )
 
 

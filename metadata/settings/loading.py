@@ -7,7 +7,7 @@ together, each with the place where the setting was written.
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import NamedTuple
@@ -176,10 +176,12 @@ def load_settings(
     *,
     file_name: str = "the settings file",
     ignored_environment: tuple[str, ...] = (),
+    may_stay_open: Callable[[str], bool] = lambda directory: False,
 ) -> BrokerSettings:
     """The settings of `file_text`, overridden by `environment` (variables that start with
     QUORATE_, except `ignored_environment`), overridden by `flags` (by setting name).
 
+    `may_stay_open` tells whether a data directory may run without protection of its peer port.
     Raises InvalidSettings with everything that is wrong.
     """
     problems: list[str] = []
@@ -192,7 +194,7 @@ def load_settings(
         given.update(_resolve(layer, problems))
     values = _parse(given, problems)
     if not problems:
-        problems += inconsistencies(values)
+        problems += inconsistencies(values, may_stay_open)
     if problems:
         raise InvalidSettings(tuple(problems))
     return BrokerSettings(

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple, Protocol
 import structlog
 
 from metadata.cluster.decisions import Capacity
+from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Listener, ResourceType
@@ -31,6 +32,7 @@ from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.visibility import TopicVisibility
 from metadata.rpc import Rpc
 from metadata.settings import BrokerSettings
+from metadata.settings.consistency import leaves_peers_open
 from partitions.broker.component_settings import (
     balancer_settings,
     compaction_settings,
@@ -227,6 +229,7 @@ class Broker:
             addresses.peer_host,
             addresses.peer_port,
             settings.optional_text("broker.rack"),
+            FORMER_FEATURES if leaves_peers_open(settings.values) else FEATURES,
         )
         life = BrokerLifecycle(
             self._reactor,
@@ -238,7 +241,7 @@ class Broker:
             timeout_us=settings.integer("broker.session.timeout.ms") * 1000,
         )
         life.on_fatal = self._fail
-        serve_features(self.rpc)
+        serve_features(self.rpc, registration.features)
         return life
 
     def _make_services(self, properties: Properties) -> BrokerServices:

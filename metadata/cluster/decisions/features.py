@@ -12,6 +12,10 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import FeatureLevelSet, FeatureRange
 
 _NOBODY: Mapping[int, int] = MappingProxyType({})
+_NEEDS_PROTECTION = (
+    ". Brokers whose peer.listener is not a loopback address also need peer.secret, "
+    "security.inter.broker.protocol=SSL or unsafe.open.peers=true"
+)
 
 
 def supports(features: Iterable[FeatureRange], level: int) -> bool:
@@ -62,6 +66,7 @@ def raise_feature_level(
         raise MetadataError(
             ErrorCode.UNSUPPORTED_VERSION,
             f"feature level {level} is not supported by these brokers, or they are down: "
-            f"{', '.join(missing)}. Upgrade and start them, or use `quorate broker remove`",
+            f"{', '.join(missing)}. Upgrade and start them, or use `quorate broker remove`"
+            + (_NEEDS_PROTECTION if present == 1 else ""),
         )
     return Decision(() if validate_only else (FeatureLevelSet(level),), level)

@@ -20,6 +20,7 @@ from metadata.cluster.decisions import Capacity
 from metadata.cluster.records import Listener as ListenerRecord
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
+from metadata.settings.consistency import leaves_peers_open, protects_peers
 from metadata.settings.topics import INT32
 from partitions.broker.broker import Addresses, Broker
 from partitions.broker.component_settings import quota_windows
@@ -85,6 +86,7 @@ def run_broker(settings: BrokerSettings) -> None:
         structlog.contextvars.bound_contextvars(node=properties.node_id),
     ):
         fs = ReserveFileSystem(root, descriptors, sync=not settings.switch("unsafe.no.fsync"))
+        _note_peer_protection(settings, fs)
         process = _Process(settings, fs, descriptors, files)
         try:
             trio.run(process.run)
@@ -232,6 +234,22 @@ class _Process:
             )
         finally:
             os._exit(EXIT_BROKEN)
+
+
+def _note_peer_protection(settings: BrokerSettings, fs: OsFileSystem) -> None:
+    if leaves_peers_open(settings.values):
+        log.warning(
+            "whoever reaches the peer port can join as a broker",
+            advice="set security.inter.broker.protocol=SSL or peer.secret on all brokers; "
+            "`quorate cluster upgrade` needs one of them, or unsafe.open.peers=true",
+        )
+    elif protects_peers(settings.values):
+        from partitions.recover.open_peers import remember_protection
+
+        try:
+            remember_protection(fs)
+        except OSError as error:  # A broker with a full disk must start.
+            log.warning("cannot record that the peer port is protected", error=str(error))
 
 
 def _say_recovered(properties: Properties) -> None:

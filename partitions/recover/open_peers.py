@@ -1,0 +1,62 @@
+"""Which directories may still run with an open peer port, without `unsafe.open.peers`.
+
+Releases of feature level 1 had neither `peer.secret` nor TLS. Their clusters keep starting with the
+settings that they have, until they get one of the two or a higher level.
+"""
+
+from __future__ import annotations
+
+from random import Random
+
+from metadata.cluster.codec import decode_entry
+from metadata.cluster.image import EMPTY_IMAGE, apply_records
+from metadata.cluster.image.snapshot import decode_snapshot
+from partitions.recover.copies import WAL_DIRECTORY, opened
+from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.overlay import OverlayFileSystem
+from raftlog.disk.properties import read_properties
+from raftlog.disk.segment_log import SegmentLog
+from raftlog.errors import RaftError
+from raftlog.seams import FileSystem
+from raftlog.types import METADATA_GROUP, EntryKind, LogPosition
+from raftlog.wal.wal import PART_BYTES
+
+PROTECTED = "peers.protected"
+"""An empty file in every directory that has run with a secret or TLS."""
+_READ_BYTES = 1024 * 1024
+
+
+def remember_protection(fs: FileSystem) -> None:
+    """The broker runs with a secret or TLS: losing that setting must not open its port."""
+    if not fs.exists(PROTECTED):
+        fs.open(PROTECTED, create=True).close()
+        fs.sync_directory("")
+
+
+def may_stay_open(directory: str) -> bool:
+    """True for a readable directory of a cluster at level 1 that was never protected."""
+    try:
+        fs = OverlayFileSystem(OsFileSystem(directory))
+        if fs.exists(PROTECTED) or not fs.exists(WAL_DIRECTORY):
+            return False
+        found = opened(fs, read_properties(fs), PART_BYTES, [METADATA_GROUP], Random(0))
+        try:
+            log = found.logs.get(METADATA_GROUP)
+            return isinstance(log, SegmentLog) and _level(log) == 1
+        finally:
+            found.close(clean=False)
+    except (RaftError, OSError):
+        return False
+
+
+def _level(log: SegmentLog) -> int:
+    """The feature level at the end of the log, committed or not; 0 for an empty one."""
+    index = log.snapshot().position.index
+    image = decode_snapshot(log.snapshot_bytes()) if index else EMPTY_IMAGE
+    while index < log.last().index:
+        for entry in log.read(index + 1, log.last().index + 1, _READ_BYTES):
+            index = entry.index
+            if entry.kind is EntryKind.DATA:
+                position = LogPosition(index, entry.term, entry.end)
+                image, _ = apply_records(image, decode_entry(entry.payload), position)
+    return image.feature_level
