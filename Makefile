@@ -5,7 +5,7 @@ PYTHON ?= python3
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 
-.PHONY: quorum test verify fix unit sim mutants brokers-sim live soak fuzz matrix interop jepsen bench clean
+.PHONY: quorum test verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed          ## install what is missing and run a cluster on loopback
@@ -46,6 +46,15 @@ soak: $(VENV)/.installed-dev         ## tests that take long: tutorials, the sui
 fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers: FRAMES=how many, SEED=one
 	@$(BIN)/python -m tests.live.fuzz \
 		$(if $(FRAMES),--frames $(FRAMES)) $(if $(SEED),--seed $(SEED))
+
+rolling: $(VENV)/.installed-dev     ## rolling restarts under load, checked by `quorate jepsen`: ROUNDS=10, of 15 seconds each
+	@$(BIN)/python -m cli.main jepsen run --nemesis restart --each $$((15 * $(or $(ROUNDS),10)))
+
+groups-soak: $(VENV)/.installed-dev ## groups and administration while brokers are killed, stopped and drained: SECONDS=120, SEED=one
+	@for workload in subscribe offsets admin; do \
+		$(BIN)/python -m cli.main jepsen run --workload $$workload --nemesis kill,pause,restart,transfer \
+			--time-limit $$((($(or $(SECONDS),120) + 2) / 3)) $(if $(SEED),--seed $(SEED)) || exit; \
+	done
 
 matrix: $(VENV)/.installed-dev      ## consumer groups of five client libraries, members that leave, are killed and stopped
 	@$(BIN)/python -m pytest -q -m live tests/live/group_matrix.py

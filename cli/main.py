@@ -61,15 +61,13 @@ COMMANDS = {
 
 
 def version(ctx: click.Context, parameter: click.Parameter, wanted: bool) -> None:
-    """Print the version. A source tree that is not installed has none."""
+    """Print the version, and the feature levels that it supports."""
     if not wanted:
         return
-    from importlib import metadata
+    from metadata.cluster.feature_levels import LEVEL_MAX, LEVEL_MIN
+    from raftlog import __version__
 
-    try:
-        click.echo(f"quorate {metadata.version('quorate')}")
-    except metadata.PackageNotFoundError:
-        click.echo("quorate, run from a source tree that is not installed")
+    click.echo(f"quorate {__version__} (feature levels {LEVEL_MIN} to {LEVEL_MAX})")
     ctx.exit()
 
 

@@ -7,7 +7,7 @@ For other programs: a small, replicated, linearizable key-value store, embedded 
         await store.put("greeting", "hello")
 
 `metadata.blocking` and `metadata.aio` are the same for threads and for asyncio, `metadata.tooz` is
-a driver for OpenStack's tooz. All names of `__all__` are public; they are loaded on first use.
+a driver for OpenStack's tooz. The names of `__all__` are loaded on first use.
 
 `store` has the replicated state and the members' logic, `host` runs it on trio; `rpc` sends
 requests between nodes, also between brokers.
@@ -23,8 +23,11 @@ Only for the broker:
 from __future__ import annotations
 
 from importlib import import_module
+from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
+from raftlog import __version__ as __version__
+from raftlog.former_names import with_former
 from raftlog.lazy_exports import from_modules
 
 if TYPE_CHECKING:
@@ -130,7 +133,12 @@ if not TYPE_CHECKING:
         frozenset(__all__),
     )
 
-    def __getattr__(name: str) -> object:
+    def _find_or_import(name: str) -> object:
         if name in ("aio", "blocking"):
             return import_module(f"{__name__}.{name}")
         return _find(name)
+
+    _FORMER = f"{__name__}.former_names"  # of the broker, so not in the wheel of the store
+    _homes = import_module(_FORMER).HOMES if find_spec(_FORMER) else {}
+    __getattr__ = with_former(__name__, _homes, _find_or_import)
+    __all__ += [*_homes]  # noqa: PLE0604

@@ -5,8 +5,7 @@ command, save and restore the state), or an `Application` with a `GroupLog` if i
 control. It gets elections, replication, durable votes, linearizable reads, snapshots, membership
 changes and leadership transfer.
 
-The public API is `__all__` here and in `raftlog.host`, `raftlog.engine`, `raftlog.disk`,
-`raftlog.wal` and `raftlog.testing`. Everything else may change without notice.
+`docs/reference/compatibility.md` lists what is public.
 `docs/embed/raftlog.md` is the guide, `docs/examples/counter.py` a minimal service.
 
 - A service: `StateMachine`, given to `raftlog.host.RaftHost` (trio, real sockets and files).
@@ -40,6 +39,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from raftlog import former_names
 from raftlog.lazy_exports import from_modules
 
 if TYPE_CHECKING:
@@ -86,6 +86,9 @@ if TYPE_CHECKING:
         Role,
         SnapshotMeta,
     )
+
+__version__ = "0.3.0"
+"""Of both wheels."""
 
 __all__ = [
     # a service
@@ -139,6 +142,8 @@ __all__ = [
 ]
 
 if not TYPE_CHECKING:
-    __getattr__ = from_modules(
+    _find = from_modules(
         __name__, "types errors ready seams storage core engine", frozenset(__all__)
     )
+    __getattr__ = former_names.with_former(__name__, former_names.OF_ENGINE, _find)
+    __all__ += [*former_names.OF_ENGINE]  # noqa: PLE0604

@@ -70,7 +70,7 @@ def test_it_imports_only_what_it_ships_or_requires() -> None:
 
 def test_it_is_in_step_with_quorate() -> None:
     ours, quorate = described(PROJECT), described(ROOT)
-    assert WheelBuilder(str(PROJECT)).metadata.version == quorate["version"]
+    assert WheelBuilder(str(PROJECT)).metadata.version == WheelBuilder(str(ROOT)).metadata.version
     assert ours["requires-python"] == quorate["requires-python"]
     required = {*ours["dependencies"], *ours["optional-dependencies"]["syncobj"]}
     assert required <= set(quorate["dependencies"])

@@ -9,11 +9,14 @@ from typing import TYPE_CHECKING, Any, cast
 from cli.exits import CommandFailed
 from cli.kafka import clients
 from cli.kafka.cluster_description import running_brokers
-from cli.kafka.connection import NoAnswer, attempt_all, first_answer, silent
+from cli.kafka.connection import NoAnswer, attempt_all, first_answer, refused, silent
 from cli.kafka.group_coordinator import ask_coordinator
 from cli.kafka.group_lists import SHARE, STREAMS, Listed, ask
 from cli.kafka.topic_partitions import Place, positions
 from cli.shared_options import Target
+from cli.terminal.output import note
+from partitions import wire
+from partitions.client_connection import Connection
 
 if TYPE_CHECKING:
     from confluent_kafka.admin import AdminClient, ConsumerGroupDescription
@@ -113,7 +116,7 @@ def describe(client: AdminClient, group: str, target: Target) -> dict[str, Any]:
         "state": state,
         "assignor": about.partition_assignor or None,
         "coordinator": coordinator,
-        **progress(client, committed(client, group, target), owners, target),
+        **progress(client, committed(client, group, target), owners, target, group),
         "members": members,
     }
 
@@ -143,6 +146,7 @@ def progress(
     places: Mapping[Place, int],
     owners: Mapping[Place, Mapping[str, Any] | None],
     target: Target,
+    group: str,
 ) -> dict[str, Any]:
     """Offsets and lag for a description. `places` are the committed offsets; `owners` has the
     members' rows, and None for partitions that no member reads now."""
@@ -150,8 +154,10 @@ def progress(
 
     wanted = sorted({*places, *owners})
     ends = positions(client, dict.fromkeys(wanted, OffsetSpec.latest()), target)
+    texts = _metadata(group, target) if places else {}
     rows = [
         _offset_row(place, places.get(place), ends.offsets.get(place), owners.get(place))
+        | {"metadata": texts.get(place)}
         for place in wanted
     ]
     return {
@@ -159,6 +165,29 @@ def progress(
         "offsets": rows,
         "failures": [failure.message for failure in ends.failures.values()],
     }
+
+
+def _metadata(group: str, target: Target) -> dict[Place, str | None]:
+    """The strings that were committed with the offsets; see `committed`."""
+    types = wire.messages(wire.ApiKey.OFFSET_FETCH)
+    question = types.OffsetFetchRequest(group_id=group, topics=None)
+
+    def fetch(connection: Connection) -> dict[Place, str | None]:
+        answer = connection.call(wire.ApiKey.OFFSET_FETCH, 5, question)
+        if answer.error_code:
+            raise refused(answer.error_code, "the request was refused")
+        return {
+            (topic.name, each.partition_index): each.metadata or None
+            for topic in answer.topics
+            for each in topic.partitions
+        }
+
+    doing = f"asking for the metadata of the offsets of group {group!r}"
+    try:
+        return ask_coordinator(group, target, doing, fetch)
+    except CommandFailed as error:  # The offsets themselves are known.
+        note(f"quorate: {error}")
+        return {}
 
 
 def _offset_row(

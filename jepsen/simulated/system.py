@@ -23,7 +23,6 @@ from partitions.testing.broker import SETTINGS, SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.tasks import Promise
 from raftlog.errors import DiskFailed
-from raftlog.testing.reactor import VirtualProcess
 
 LOSS: Final = 0.3
 COORDINATED: Final = {
@@ -65,28 +64,16 @@ class SimLinks(Links):
                     yield source, target
 
 
-class WithWallClock(VirtualProcess):
-    """A process whose wall clock can be wrong."""
-
-    __slots__ = ("wrong_ms",)
-    wrong_ms: int
-
-    def wall_ms(self) -> int:
-        return super().wall_ms() + getattr(self, "wrong_ms", 0)
-
-
 class SimClocks:
     """See `Clocks`."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._brokers = cluster.brokers
-        for broker in self._brokers.values():
-            broker.process_kind = WithWallClock
 
     def set(self, node: int, wrong_s: float) -> None:
         process = self._brokers[node].process
-        if isinstance(process, WithWallClock):
-            process.wrong_ms = int(wrong_s * 1000)
+        if process is not None:
+            process.wall_skew_ms = int(wrong_s * 1000)
 
 
 class SimSystem:

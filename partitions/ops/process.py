@@ -8,13 +8,12 @@ import platform
 import resource
 from collections.abc import Iterator
 from functools import cache, partial
-from importlib import metadata
 from pathlib import Path
 
 from partitions.ops.exposition import Row, Rows, one
+from raftlog import __version__
 
 _PROC = Path("/proc/self")
-_UNKNOWN = "unknown"
 
 
 def rows(cluster_id: str, node: int) -> Iterator[Rows]:
@@ -35,7 +34,7 @@ def rows(cluster_id: str, node: int) -> Iterator[Rows]:
         )
     yield Rows(
         "quorate_build_info",
-        lambda: [((version(), platform.python_version(), cluster_id, str(node)), 1)],
+        lambda: [((__version__, platform.python_version(), cluster_id, str(node)), 1)],
     )
 
 
@@ -75,12 +74,3 @@ def _started() -> float:
     except (OSError, ValueError, IndexError, StopIteration):
         return 0.0
     return boot + ticks / os.sysconf("SC_CLK_TCK")
-
-
-@cache
-def version() -> str:
-    """The installed release; empty for a source tree that is not installed."""
-    try:
-        return metadata.version("quorate")
-    except metadata.PackageNotFoundError:
-        return _UNKNOWN

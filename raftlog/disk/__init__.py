@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from raftlog import former_names
 from raftlog.lazy_exports import from_modules
 
 if TYPE_CHECKING:
@@ -37,4 +38,6 @@ __all__ = [
 ]
 
 if not TYPE_CHECKING:
-    __getattr__ = from_modules(__name__, "fs properties segment_log", frozenset(__all__))
+    _find = from_modules(__name__, "fs properties segment_log", frozenset(__all__))
+    __getattr__ = former_names.with_former(__name__, former_names.OF_DISK, _find)
+    __all__ += [*former_names.OF_DISK]  # noqa: PLE0604

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
+from raftlog import former_names
 from raftlog.core.membership import configuration_from_disk
 from raftlog.disk.segment_tail import Tail
 from raftlog.disk.segments import Segment, list_segments, segment_path
@@ -384,7 +385,7 @@ class SegmentLog:
 
         return work
 
-    def compact(self, meta: SnapshotMeta) -> None:
+    def compact(self, meta: SnapshotMeta, data: bytes | None = None) -> None:
         """Use the snapshot that `snapshot_job` wrote for `meta`, and drop the log up to it.
 
         A crash may undo that until `release_job`, or a sync job, has run.
@@ -394,6 +395,9 @@ class SegmentLog:
             raise ValueError(f"{self._path}: {index} is not within the log")
         if self.position(index) != meta.position:
             raise ValueError(f"{self._path}: {meta.position} is not a position of the log")
+        if data is not None:
+            former_names.compact(self, meta, data)
+            return
         self._removed += put_in_place(self._fs, self._path, TAKEN)
         self._renames += 1
         term = self.term(index + 1) if index < self._last.index else None

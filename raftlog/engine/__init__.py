@@ -21,6 +21,9 @@ a state machine; `opening.open_groups` recovers a data directory and starts its 
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from raftlog import former_names
 from raftlog.engine.applied import AppliedLog
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Application, Group, Outcome, SnapshotSink
@@ -44,3 +47,7 @@ __all__ = [
     "Transport",
     "open_groups",
 ]
+
+if not TYPE_CHECKING:
+    __getattr__ = former_names.with_former(__name__, former_names.OF_ENGINE)
+    __all__ += [*former_names.OF_ENGINE]  # noqa: PLE0604

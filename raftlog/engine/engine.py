@@ -471,4 +471,5 @@ class Engine:
             frames_in=self._in,
             frames_out=self.links.sent,
             unknown_group=self._unknown,
+            scheduled=len(self._schedule),
         )

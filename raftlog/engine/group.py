@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from enum import Enum
 from typing import Protocol
 
+from raftlog import former_names
 from raftlog.core import Node
 from raftlog.errors import GroupOffline
 from raftlog.ready import SoftState
@@ -120,6 +121,8 @@ class Group:
         self._take_offline = take_offline
         self._next_context = 1
 
+    due_us = property(former_names.due_us)
+
     def propose(
         self,
         kind: EntryKind,
@@ -178,7 +181,7 @@ class Group:
         for callback in listeners:
             callback()
 
-    def read(self, on_done: Callable[[Outcome], None]) -> None:
+    def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
         """Confirm leadership by a round of heartbeats (ReadIndex), then call `on_done`.
 
         If the timing allows lease reads, a valid lease replaces the round. All reads of one pass
@@ -186,6 +189,7 @@ class Group:
         """
         if self.offline:
             raise GroupOffline(f"group {self.id} is offline here: {self.offline}")
+        former_names.ignore_clock("Group.read", now_us)
         self.new_reads.append(on_done)
         self.mark_dirty()
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Generic, Protocol, TypeVar
 
+from raftlog import former_names
 from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine.applied import AppliedLog
 from raftlog.engine.engine import Engine
@@ -58,6 +59,11 @@ class StateMachine(Protocol[R_co]):
         """Replace the state by `snapshot`; ValueError if it cannot be read."""
 
 
+# For `super().apply(command)` in subclasses. Not in the signature, where type checkers would demand
+# a default of every implementation.
+StateMachine.apply.__defaults__ = (None,)
+
+
 class MachineReplica(AppliedLog, Generic[R]):
     """This node's copy of one state machine; an `Application`. `opening.open_groups` starts it."""
 
@@ -81,6 +87,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         self.offline_reason = ""
         self.log: SegmentLog
         """Set by `adopt`."""
+        self._takes_position = former_names.takes_position(machine)
         self._group: Group | None = None
         self._command_bytes_max = command_bytes_max
         self._snapshots = Snapshots(
@@ -144,9 +151,13 @@ class MachineReplica(AppliedLog, Generic[R]):
         entry = self.group.propose(EntryKind.DATA, 1, command, done)
         self._results[entry.index] = None
 
-    def read(self, on_done: Callable[[Outcome], None]) -> None:
+    def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
         """Call back when `machine` holds all commands acknowledged before; see `Group.read`."""
+        former_names.ignore_clock("MachineReplica.read", now_us)
         self.group.read(on_done)
+
+    in_service = former_names.in_service
+    on_leadership = property(fset=former_names.set_on_leadership)
 
     # --- Application
 
@@ -160,8 +171,11 @@ class MachineReplica(AppliedLog, Generic[R]):
 
     def _apply(self, entry: Entry) -> None:
         if entry.kind is EntryKind.DATA:
-            position = LogPosition(entry.index, entry.term, entry.end)
-            result = self.machine.apply(entry.payload, position)
+            if self._takes_position:
+                position = LogPosition(entry.index, entry.term, entry.end)
+                result = self.machine.apply(entry.payload, position)
+            else:
+                result = self.machine.apply(entry.payload)  # type: ignore[call-arg]
             if entry.index in self._results:
                 self._results[entry.index] = result
         self.applied = entry.index

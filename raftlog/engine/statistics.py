@@ -30,3 +30,5 @@ class EngineStatistics:
     frames_in: int
     frames_out: int
     unknown_group: int
+    scheduled: int = 0
+    """Groups that have a timer."""

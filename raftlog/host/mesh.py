@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import socket
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, Protocol
@@ -16,6 +16,7 @@ from typing import NamedTuple, Protocol
 import trio
 from trio.lowlevel import wait_readable
 
+from raftlog import former_names
 from raftlog.addresses import join
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.engine.network.dialing import dials
@@ -141,15 +142,17 @@ class Mesh:
         self,
         me: Hello,
         listener: socket.socket,
-        known_peers: KnownPeers,
+        known_peers: KnownPeers | None = None,
         *,
         voters: frozenset[int],
         max_frame_bytes: int,
         max_pending_bytes: int,
-        run_pass: RunPass,
+        run_pass: RunPass | None = None,
         complaints: Complaints,
         secret: str = "",
         tls: PeerTls | None = None,
+        acquaintances: KnownPeers | None = None,
+        finish_pass: Callable[[], None] | None = None,
     ) -> None:
         """`voters`: the node ids whose addresses every broker is formatted with.
 
@@ -160,10 +163,11 @@ class Mesh:
         self._me = me
         self._voters = voters
         self._listener = listener
-        self._known_peers = known_peers
+        self._known_peers, self.run_pass = former_names.mesh_arguments(
+            known_peers, run_pass, acquaintances, finish_pass
+        )
         self._max_frame_bytes = max_frame_bytes
         self._max_pending_bytes = max_pending_bytes
-        self.run_pass = run_pass
         self._lines = complaints
         self._connector = Connector()
         self._links: dict[int, _Link] = {}
@@ -183,6 +187,11 @@ class Mesh:
         self.bootstrap: Sequence[PeerAddress] = ()
         """Nodes with unknown ids, to find the first peer. Must be set before `run`."""
         self.guests: Guests | None = None
+        self.founders_of: dict[int, tuple[ReplicaId, ...]] = {}
+        """The first quorum that each of `voters` named when it was last dialled."""
+
+    disagreement = former_names.disagreement
+    inquire = former_names.inquire
 
     # --- Transport
 
@@ -406,6 +415,8 @@ class Mesh:
             sock.sendall(sent)
             heard = await read_hello_frame(sock)
             theirs = _identified(sock, heard)
+            if node in self._voters:
+                self.founders_of[node] = theirs.voters
             mine = self._hello(lane, theirs.replica, nonce)
             check_hello(mine, theirs, None if node == ANYBODY else node)
             self._check_unique(theirs)

@@ -20,6 +20,7 @@ from typing import Any, Generic, TypeVar
 
 import trio
 
+from raftlog import former_names
 from raftlog.core import Timing
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.known_peers import FORMATTING_BYTES
@@ -109,7 +110,8 @@ def format_directory(
 class Replicated(Generic[R]):
     """The service's interface to a state machine on one node. Made by `RaftHost.add`."""
 
-    def __init__(self, replica: MachineReplica[R]) -> None:
+    def __init__(self, replica: MachineReplica[R], now_us: object = None) -> None:
+        former_names.ignore_clock("Replicated", now_us)
         self.replica = replica
         self._changed = trio.Event()
         replica.watch_leadership(self._leadership)

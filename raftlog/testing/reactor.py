@@ -15,6 +15,9 @@ from collections.abc import Callable
 from functools import partial
 from heapq import heappop, heappush
 from random import Random
+from typing import Any
+
+from raftlog import former_names
 
 EPOCH_MS = 1_700_000_000_000
 """Wall clock at virtual time 0, milliseconds since 1970 UTC."""
@@ -72,6 +75,7 @@ class VirtualReactor:
         incarnation: int = 0,
         clock_offset_us: int = 0,
         drift_ppm: int = 0,
+        wall_skew_ms: int = 0,
         latency: Latency | None = None,
         kind: type[VirtualProcess] | None = None,
     ) -> VirtualProcess:
@@ -81,7 +85,9 @@ class VirtualReactor:
         """
         random = Random(f"process/{self.seed}/{name}/{incarnation}")
         make = kind or VirtualProcess
-        return make(self, name, random, clock_offset_us, drift_ppm, latency or steady_disk)
+        made = make(self, name, random, clock_offset_us, drift_ppm, latency or steady_disk)
+        made.wall_skew_ms = wall_skew_ms
+        return made
 
     def step(self) -> bool:
         """Run one callback; False when nothing is scheduled."""
@@ -150,6 +156,7 @@ class VirtualProcess:
     """One incarnation of one process; implements `raftlog.seams.Reactor`."""
 
     __slots__ = (
+        "wall_skew_ms",
         "_busy_until",
         "_drift_ppm",
         "_offset_us",
@@ -169,7 +176,11 @@ class VirtualProcess:
         clock_offset_us: int,
         drift_ppm: int,
         latency: Latency,
+        *former: Any,
+        wall_skew_ms: int = 0,
     ) -> None:
+        if former:
+            wall_skew_ms, latency = former_names.skew_before_latency(latency, *former)
         if abs(drift_ppm) >= 1_000_000:
             raise ValueError(f"drift of {drift_ppm} ppm would stop or reverse the clock")
         self.name = name
@@ -180,6 +191,8 @@ class VirtualProcess:
         self._reactor = reactor
         self._offset_us = clock_offset_us
         self._drift_ppm = drift_ppm
+        self.wall_skew_ms = wall_skew_ms
+        """How far its wall clock is ahead."""
         self._paused_until = 0
         self._busy_until = [0, 0]
 
@@ -202,7 +215,7 @@ class VirtualProcess:
 
     def wall_ms(self) -> int:
         """This process's wall clock, milliseconds since 1970 UTC."""
-        return self._reactor.wall_ms()
+        return self._reactor.wall_ms() + self.wall_skew_ms
 
     def call_at(self, when_us: int, callback: Callback) -> VirtualTimer:
         """Run `callback` once this process's `now_us() >= when_us`, unless it crashes before."""

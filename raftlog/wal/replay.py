@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from raftlog import former_names
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPosition
@@ -67,12 +68,13 @@ class Recovered:
     def __init__(
         self,
         groups: dict[int, RecoveredGroup],
-        scanned_groups: ScannedGroups,
-        parts: list[Part],
+        scanned_groups: ScannedGroups | None = None,
+        parts: Sequence[Part] = (),
         *,
         clean: bool,
         cut: str,
         last_round: int,
+        books: ScannedGroups | None = None,
     ) -> None:
         self.groups = groups
         self.clean = clean
@@ -80,8 +82,8 @@ class Recovered:
         self.cut = cut
         """Where the log ended, as text for the operator; "" for a new log."""
         self.last_round = last_round
-        self._cuts = scanned_groups.cuts
-        self._parts = parts
+        self._cuts = former_names.scanned_groups(scanned_groups, books).cuts
+        self._parts = list(parts)
 
     def replay(self, opened: Mapping[int, LogPosition], deliver: Deliver) -> list[int]:
         """Stream the surviving entries of the groups in `opened`, each beyond its position.

@@ -69,6 +69,7 @@ class GroupState:
     __slots__ = (
         "checkpoint",
         "creation",
+        "cut_stamp",
         "group",
         "hard_state",
         "held",
@@ -84,6 +85,8 @@ class GroupState:
         self.hard_state: HardState | None = None
         self.offline = ""
         """Why the replica is out of service; "" while it is not."""
+        self.cut_stamp = 0
+        """`Wal.stamp()` at the last truncation or reset."""
         self.checkpoint: Checkpoint | None = None
         self.trusted = 0
         """Index up to which the GroupLog's own files are durable and part of the current log."""

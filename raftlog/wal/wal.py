@@ -28,6 +28,7 @@ from typing import Final
 
 from crc32c import crc32c
 
+from raftlog import former_names
 from raftlog.core.membership import encode_configuration
 from raftlog.errors import DiskFailed
 from raftlog.seams import File, FileSystem
@@ -90,6 +91,7 @@ class Wal:
     ) -> None:
         groups = {group: scanned.state for group, scanned in opening.scanned_groups.groups.items()}
         self._contents = PartContents(opening.parts, groups, opening.low)
+        self._cuts_staged = 0
         self._open: dict[int, GroupState] = dict(groups)
         """Groups that accept records. `_contents` keeps dropped ones until that is durable."""
         self._rows: list[bytes] = []
@@ -208,14 +210,18 @@ class Wal:
         self._staged_last[group] = state.last
         self._cut(state, first_index)
 
-    def stage_checkpoint(self, group: int, checkpoint: Checkpoint) -> bool:
+    def stage_checkpoint(
+        self, group: int, checkpoint: Checkpoint, as_of: int | None = None
+    ) -> bool:
         """The GroupLog's files are durable up to `checkpoint`, taken before its sync job ran.
 
         The checkpoint must not be from before a truncation or reset: durable files may have been
         cut and written again since, even to the same index and term. Returns False, and stages
-        nothing, if it is older than the current one.
+        nothing, if it is older than the current one, or the log was cut since the stamp `as_of`.
         """
         state = self._open[group]
+        if as_of is not None and state.cut_stamp > as_of:
+            return False
         index = checkpoint.position.index
         if index > state.last:
             raise ValueError(f"group {group}: checkpoint {index} after the last, {state.last}")
@@ -225,6 +231,9 @@ class Wal:
         state.trusted = index
         self._stage_checkpoint(state)
         return True
+
+    checkpoint_of = former_names.checkpoint_of
+    stamp = former_names.stamp
 
     def stage_drop(self, group: int) -> None:
         """Remove the group. Its files may be deleted once this is durable."""
@@ -300,6 +309,7 @@ class Wal:
         self._payload_bytes += len(payload)
 
     def _cut(self, state: GroupState, value: int) -> None:
+        state.cut_stamp = self._cuts_staged = self._cuts_staged + 1
         self._changes.append(PendingChange(state, None, value))
 
     def _stage_creation(self, state: GroupState) -> None:

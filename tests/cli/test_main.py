@@ -12,8 +12,10 @@ from collections.abc import Iterator
 import click
 import pytest
 
+import raftlog
 from cli.exits import ExitCode
 from cli.main import COMMANDS, cli
+from metadata.cluster.feature_levels import LEVEL_MAX
 from tests.cli.conftest import Runner
 
 
@@ -127,7 +129,7 @@ def test_the_overview_imports_neither_client_nor_trio() -> None:
 def test_version(quorate: Runner) -> None:
     result = quorate("--version")
     assert result.code == ExitCode.OK
-    assert result.out.startswith("quorate")
+    assert result.out == f"quorate {raftlog.__version__} (feature levels 1 to {LEVEL_MAX})\n"
 
 
 def test_an_unknown_command_is_a_usage_error(quorate: Runner) -> None:

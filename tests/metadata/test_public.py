@@ -8,9 +8,10 @@ import sys
 import pytest
 
 import metadata
+from metadata import former_names
 
 
-@pytest.mark.parametrize("name", metadata.__all__)
+@pytest.mark.parametrize("name", sorted({*metadata.__all__} - {*former_names.HOMES}))
 def test_every_public_name_is_there(name: str) -> None:
     assert getattr(metadata, name).__name__
 

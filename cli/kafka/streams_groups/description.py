@@ -64,7 +64,11 @@ def describe(
         "topology_epoch": None if about.topology is None else about.topology.epoch,
         "coordinator": coordinator,
         **progress(
-            client, committed(client, group, target), _owners(topology, existing, members), target
+            client,
+            committed(client, group, target),
+            _owners(topology, existing, members),
+            target,
+            group,
         ),
         "members": members,
         "topology": topology,

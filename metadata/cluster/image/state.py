@@ -126,6 +126,9 @@ class MetadataImage:
     """Partition by Raft group id."""
     configs: Mapping[ConfigResource, Mapping[str, str]] = field(default_factory=dict)
     """Dynamic configurations; a resource without any is absent."""
+    next_group_id: int = 1
+    next_producer_id: int = 0
+    next_broker_epoch: int = 0
     configured_groups: int = 0
     """Groups in `configs`; derived, for their limit."""
     acls: Mapping[Acl, bool] = field(default_factory=dict)
@@ -136,9 +139,6 @@ class MetadataImage:
     """By entity and key."""
     voters: tuple[int, ...] = ()
     """The brokers that are to vote in the metadata quorum; empty if that was never recorded."""
-    next_group_id: int = 1
-    next_producer_id: int = 0
-    next_broker_epoch: int = 0
 
     @property
     def feature_level(self) -> int:
