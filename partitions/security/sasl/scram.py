@@ -93,7 +93,7 @@ class ScramExchange:
         found = _FINAL.fullmatch(text)
         if found is None:
             raise LoginFailed("the last message is malformed")
-        # librdkafka before 2.6.1 puts its own nonce before the common one, and Kafka accepts that.
+        # librdkafka before 2.6.1 puts its own nonce before the common one; Kafka 4.4 refuses that.
         if not hmac.compare_digest(found["nonce"][-len(self._nonce) :], self._nonce):
             raise LoginFailed("the nonce is of another login", keys.user)
         if _decoded(found["header"]) != self._header.encode():
