@@ -201,8 +201,8 @@ MEANINGS: dict[E, Meaning] = {
         "Create a new producer.",
     ),
     E.INVALID_TXN_STATE: Meaning(
-        "The request does not fit the state of the transaction: there is none to end, or a batch "
-        "is not part of it.",
+        "The request does not fit the state of the transaction: there is none to end, it has "
+        "timed out, or a batch is not part of it.",
         "Abort the transaction, and repeat it.",
     ),
     E.INVALID_PRODUCER_ID_MAPPING: Meaning(
@@ -219,7 +219,9 @@ MEANINGS: dict[E, Meaning] = {
         "The previous transaction of the transactional id is still being completed.", _CLIENT
     ),
     E.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: Meaning(
-        "The client may not do this with the transactional id.", _DENIED
+        "The client may not do this with the transactional id, or sends a batch of a transaction "
+        "without one.",
+        _DENIED,
     ),
     E.TRANSACTIONAL_ID_NOT_FOUND: Meaning(
         "The transactional id does not exist.", "List the transactions to find the right one."
@@ -280,7 +282,7 @@ MEANINGS: dict[E, Meaning] = {
         _CLIENT,
     ),
     E.UNSUPPORTED_COMPRESSION_TYPE: Meaning(
-        "A batch is compressed with an unknown codec.",
+        "A batch is compressed with an unknown codec, or with zstd in Produce before version 7.",
         _BUG_OF_CLIENT,
     ),
     E.MEMBER_ID_REQUIRED: Meaning(
@@ -338,7 +340,7 @@ MEANINGS: dict[E, Meaning] = {
         "Stop those members first.",
     ),
     E.INVALID_RECORD: Meaning(
-        "A record for a compacted topic has no key. Or a batch is inconsistent.",
+        "A record for a compacted topic has no key. Or a batch is inconsistent or cut off.",
         "Give every record a key, or change the topic's `cleanup.policy`. Anything else is a bug "
         "in the client.",
     ),
