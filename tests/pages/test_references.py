@@ -66,9 +66,11 @@ def is_module_or_name(dotted: str) -> bool:
 
 @cache
 def kafka_names() -> set[str]:
-    """Settings and features whose names look like our modules."""
+    """Settings, features and fields of responses whose names look like our modules."""
     settings = (ROOT / "docs/reference/configuration.md").read_text(encoding="utf-8")
     listed = re.findall(r"^[|-] `([a-z.]+)`", settings, re.MULTILINE)
+    differences = (ROOT / "docs/reference/differences.md").read_text(encoding="utf-8")
+    listed += re.findall(r"`(partitions\.[a-z_.]+)`", differences.partition("field by field")[2])
     return {*listed, "metadata.version", "metadata.max.age.ms", "metadata.broker.list"}
 
 

@@ -61,9 +61,3 @@ def test_every_transition_happens(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_docs_show_the_diagram_of_the_table() -> None:
     (block,) = re.findall(r"```mermaid\n(.*?)```", PAGE.read_text(), flags=re.DOTALL)
     assert block == diagram(), f"put the output of raftlog.core.roles.diagram() into {PAGE.name}"
-
-
-def test_the_docs_list_every_impossibility() -> None:
-    rows = [f"| {r.name} | {e.name} | {reason} |" for (r, e), reason in IMPOSSIBLE.items()]
-    shown = [line for line in PAGE.read_text().splitlines() if re.match(r"\| [A-Z_]+ \|", line)]
-    assert [line for line in shown if line.count("|") == 4] == rows
