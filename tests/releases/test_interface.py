@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from json import loads
 from pathlib import Path
 
 import pytest
@@ -33,6 +34,8 @@ def test_commands_print_all_fields_that_a_release_printed(commit: str, tmp_path:
     broker = Broker(tmp_path / "broker", written["level"])
     with broker.running(written["time"]):
         reading.read(broker)  # until all leaders and coordinators are there
+        (group,) = loads(broker.quorate("group", "describe", "billing", "-o", "json"))
+        assert [each["metadata"] for each in group["offsets"]] == ["née 3"]
         assert sorted(recorded(commit, json=True) - json_fields.describe(broker)) == []
 
 
