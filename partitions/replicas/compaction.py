@@ -99,6 +99,7 @@ class CompactedPartition:
         lag_ms = config.min_compaction_lag_ms
         self.found = replica.compactable(now_ms - lag_ms if lag_ms else _ANY_TIME)
         self.is_due = is_wanted(self.found, self.dirty_ratio, config, now_ms)
+        self.is_due |= replica.log.compacted.hides_times
         if self._wanted_ms > self.completed_ms:
             self._carry_out()
 

@@ -60,18 +60,24 @@ class Times:
             self._next()
 
     def _next_file(self, replica: PartitionReplica) -> BatchFile | None:
-        """The result for a compacted file is not saved, so it is only checked before retention
-        would delete it. A compaction writes true times."""
+        """A compacted file has no place for the result: if it hides times, a compaction writes the
+        true ones. Segments save theirs only after that. So once one has, compacted files are only
+        checked before retention would delete them."""
         if not self._may_change(replica):
             return None
         saves = self._manager.has_leader_clock and not self._manager.disk_nearly_full
+        files, compacted = replica.log.batch_files(), replica.log.compacted
+        saves = saves and not compacted.hides_times
+        has_saved = any(isinstance(file, Segment) and file.times_saved for file in files)
         retention_ms = replica.log.config.retention_ms
-        for file in replica.log.batch_files():
+        for file in files:
             if isinstance(file, Segment):
-                if file.unchecked_bytes or (saves and file.size and not file.times_saved):
+                is_worth_saving = saves and (file.size or compacted.files)
+                if file.unchecked_bytes or (is_worth_saving and not file.times_saved):
                     return file
-            elif file.unchecked_bytes and retention_ms >= 0:
-                if file.max_timestamp < self._reactor.wall_ms() - retention_ms:
+            elif file.unchecked_bytes:
+                is_old = 0 <= retention_ms < self._reactor.wall_ms() - file.max_timestamp
+                if is_old or not has_saved:
                     return file
         return None
 

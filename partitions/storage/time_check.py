@@ -10,6 +10,7 @@ from __future__ import annotations
 from partitions.records import crc_matches, parse_header
 from partitions.records.header import HEADER_BYTES
 from partitions.records.scan import hides_time, latest_timestamp
+from partitions.storage.compaction.files import CompactedFile
 from partitions.storage.segment import BatchFile, Segment, plausible
 from raftlog.seams import File
 
@@ -26,6 +27,8 @@ class TimeCheck:
         self._position = self._reached = 0
         self._latest = -1
         """The largest hidden timestamp so far."""
+        self._is_wrong = False
+        """Is a record later than the header of its batch says?"""
         self._found = [(0, -1)]
         """(position, `_latest` from there on), for this step."""
 
@@ -55,6 +58,7 @@ class TimeCheck:
                 batch = handle.pread(header.size, begin + at)
                 latest = latest_timestamp(batch, header) if crc_matches(batch, header) else -1
                 records += max(header.records_count, STEP_RECORDS // 100 if header.codec else 0)
+                self._is_wrong |= latest > header.max_timestamp
                 if latest > self._latest:
                     self._latest = latest
                     self._found.append((begin + at, latest))
@@ -72,6 +76,8 @@ class TimeCheck:
             ends = [*[position for position, _ in self._found[1:]], stop]
             for (position, latest), end in zip(self._found, ends, strict=True):
                 file.points.raise_times(position, end, latest)
+        if self._is_wrong and isinstance(file, CompactedFile):
+            file.hides_times = True
         file.max_timestamp = max(file.max_timestamp, self._latest)
         self._position, self._found = self._reached, [(self._reached, self._latest)]
         if is_last:

@@ -62,7 +62,7 @@ def check_segments(segments: Sequence[CompactedSegment], end: int) -> None:
 class CompactedFile(BatchFile):
     """One compacted file. Its batches have gaps between them, and it never changes."""
 
-    __slots__ = ("index_path", "segment")
+    __slots__ = ("hides_times", "index_path", "segment")
 
     has_gaps = True
 
@@ -73,6 +73,8 @@ class CompactedFile(BatchFile):
         self.end_offset = segment.end
         self.size = segment.size
         self.max_timestamp = segment.max_timestamp
+        self.hides_times = False
+        """Has a `time_check` found records that are later than the index says?"""
 
     @property
     def file(self) -> File:

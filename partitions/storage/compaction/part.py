@@ -61,6 +61,11 @@ class CompactedPart:
         return sum(each.size for each in self.files)
 
     @property
+    def hides_times(self) -> bool:
+        """Do look-ups by time miss records until the files are written again?"""
+        return any(each.hides_times for each in self.files)
+
+    @property
     def sources(self) -> tuple[Source, ...]:
         """The files, for the next compaction."""
         return tuple([each.source for each in self.files])

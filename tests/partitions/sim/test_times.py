@@ -161,6 +161,32 @@ def test_fresh_records_of_an_earlier_release_outlive_an_old_one_before_them(monk
     keeps_fresh_records(monkeypatch, policy)
 
 
+@pytest.mark.parametrize(
+    ("policy", "upgrades"), [("delete", False), ("compact", False), ("compact", True)]
+)
+def test_records_of_an_earlier_release_are_found_by_time_soon_after_the_start(
+    monkeypatch, policy, upgrades
+):
+    def found():
+        return {each.log.offset_for_timestamp(wanted) is not None for each in replicas(cluster)}
+
+    monkeypatch.setitem(SETTINGS, "log.retention.check.interval.ms", "20000")
+    cluster, client = written_by_level_four(monkeypatch, cleanup_policy=policy)
+    wanted = cluster.reactor.wall_ms() - 20_000
+    if upgrades:
+        cluster.run(client.update_features(LEVEL_FEATURE, LEADER_CLOCK))
+        restart(cluster)
+    wait(cluster, 3)
+    assert found() == {True}
+    assert all(bool(each.log.compacted.files) == (policy != "delete") for each in replicas(cluster))
+    if upgrades:
+        wait(cluster, 20)
+        monkeypatch.delattr(time_check.TimeCheck, "read")  # no file needs another check
+        restart(cluster)
+        wait(cluster, 3)
+        assert found() == {True}
+
+
 def test_mutant_that_trusts_the_headers_of_earlier_releases_is_caught(monkeypatch):
     monkeypatch.setattr(time_check, "hides_time", lambda header: False)
     with pytest.raises(AssertionError):
