@@ -164,7 +164,8 @@ class Group:
 def members_come_and_go(random: Random, client: Client) -> None:
     group = Group(random, client, [client.topic("a", 6), client.topic("b")], shares=True)
     for _ in range(4):
-        if group.members and (len(group.members) == 3 or random.random() < 0.35):
+        # The last one stays until the end: its leaving would share an epoch with the next join.
+        if len(group.members) == 3 or (len(group.members) == 2 and coin(random)):
             group.leave()
         else:
             group.add()

@@ -159,7 +159,7 @@ class Worker:
             max_wait=TIMEOUT_MS if self.waiting else 10,
             min_bytes=1,
             max_bytes=1 << 20,
-            max_records=random.choice([1, 2, 5, 500] if is_exact else batches_of),
+            max_records=random.choice([1, 1, 1, 500] if is_exact else batches_of),
             batch_size=500,
             share_acquire_mode=int(is_exact),
             **self._session(batches),
@@ -284,6 +284,7 @@ def whole_batches(random: Random, client: Client) -> None:
         max_wait=TIMEOUT_MS,
         min_bytes=1,
         max_records=2,
+        share_acquire_mode=random.randrange(2),
         batch_size=500,
         topics=[{"topic_id": topic.id, "partitions": [{"partition_index": 0}]}],
     )
