@@ -54,7 +54,8 @@ class Registration:
     peer_host: str
     peer_port: int
     rack: str | None
-    features: tuple[FeatureRange, ...] = FEATURES
+    features: tuple[FeatureRange, ...] = ()
+    """What it supports, if that is less than its release does."""
 
 
 class _Attempt(NamedTuple):
@@ -302,7 +303,8 @@ class BrokerLifecycle:
 
     def _register(self) -> None:
         if self._names_features:
-            fields = [*self._fields(), [list(feature) for feature in self._registration.features]]
+            features = self._registration.features or FEATURES
+            fields = [*self._fields(), [list(feature) for feature in features]]
             self._ask(REGISTER_FEATURES, fields, self._registered, EPOCH)
         else:
             self._ask(REGISTER, self._fields(), self._registered, EPOCH)

@@ -229,7 +229,7 @@ class Broker:
             addresses.peer_host,
             addresses.peer_port,
             settings.optional_text("broker.rack"),
-            FORMER_FEATURES if leaves_peers_open(settings.values) else FEATURES,
+            FORMER_FEATURES if leaves_peers_open(settings.values) else (),
         )
         life = BrokerLifecycle(
             self._reactor,
@@ -241,7 +241,7 @@ class Broker:
             timeout_us=settings.integer("broker.session.timeout.ms") * 1000,
         )
         life.on_fatal = self._fail
-        serve_features(self.rpc, registration.features)
+        serve_features(self.rpc, registration.features or FEATURES)
         return life
 
     def _make_services(self, properties: Properties) -> BrokerServices:
