@@ -27,6 +27,10 @@ def checkout(directory: Path, former: bool = False) -> Path:
     if former:
         with tarfile.open(FORMER_RELEASE) as archive:
             archive.extractall(directory, filter="data")
+        project = directory / "pyproject.toml"
+        project.write_text(
+            project.read_text().replace('dynamic = ["version"]', 'version = "0.1.0"')
+        )
     return directory
 
 
