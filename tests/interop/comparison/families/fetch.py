@@ -104,6 +104,7 @@ def waiting(random: Random, client: Client) -> None:
     client.call(ApiKey.FETCH, max_wait=20, min_bytes=1, topics=[wanted(topic, {0: end, 1: 0})])
     response = client.another().start(
         ApiKey.FETCH,
+        when="a batch is written during the request",
         max_wait=50_000,
         min_bytes=1,
         isolation_level=random.randrange(2),
