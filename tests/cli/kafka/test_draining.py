@@ -25,7 +25,7 @@ class Asked:
         assert not question.allow_auto_topic_creation
         partitions = [
             M.MetadataResponsePartition(
-                partition_index=number, leader_id=leader, replica_nodes=replicas
+                partition_index=number, leader_id=leader, leader_epoch=1, replica_nodes=replicas
             )
             for number, (leader, replicas) in enumerate(
                 [(1, [1, 2]), (2, [2, 1]), (-1, [3]), (2, [2])]

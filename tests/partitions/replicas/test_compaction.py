@@ -70,7 +70,10 @@ class FakeReplica:
         self.adopted: list[CompactionJob] = []
         self.group_handle = SimpleNamespace(take_offline=self.offline.append)
         compacted = SimpleNamespace(
-            generation=0, begin=lambda now_ms: now_ms, discard=self.discarded.append
+            generation=0,
+            hides_times=False,
+            begin=lambda now_ms: now_ms,
+            discard=self.discarded.append,
         )
         self.log = SimpleNamespace(
             path=f"p/{group}",

@@ -295,7 +295,11 @@ def test_a_broker_whose_copy_of_the_metadata_is_damaged_ends(
     victim = next(b for b in cluster.running() if b is not cluster.controller())
     group = victim.broker.engine.groups[METADATA_GROUP]
 
+    read = type(group.log).read
+
     def rotten(self: MetadataSegment, low: int, high: int, max_bytes: int) -> Any:
+        if self is not group.log:
+            return read(self, low, high, max_bytes)
         raise CorruptLog("entry 7 changed on disk since it was written")
 
     def has_not_applied_all() -> bool:
