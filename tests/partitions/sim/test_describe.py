@@ -11,6 +11,7 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
+from partitions.testing.copies import settle
 from raftlog.types import METADATA_GROUP
 from tests.partitions.sim.test_observers import caught_up
 from tests.partitions.sim.test_offline import (
@@ -235,6 +236,7 @@ def test_all_partitions_that_need_it_and_no_others() -> None:
         first.start()
         await cluster.all_alive()
         await fill(client, first=100)
+        await settle(cluster, TOPIC, 2)
         wrong = {n for n in (0, 1) if cluster.leader(TOPIC, n) is not preferred(cluster, n)}
         results = await elect(cluster, first.node)
         assert set(results) == wrong
