@@ -92,7 +92,16 @@ def _describe_transactions(response: Any) -> None:
                 topic.partitions = list(range(len(topic.partitions)))
 
 
-REWRITES = {"fetch": _fetch, "describe_transactions": _describe_transactions}
+def _delete_topics(response: Any) -> None:
+    """Kafka shuffles the results, and one topic may have two: by its name and by its id."""
+    response.responses = sorted(response.responses, key=lambda each: each.error_code)
+
+
+REWRITES = {
+    "fetch": _fetch,
+    "delete_topics": _delete_topics,
+    "describe_transactions": _describe_transactions,
+}
 
 
 class Normalizer:

@@ -125,6 +125,10 @@ def _quota_changes(random: Random, of_address: bool) -> list[dict]:
 
 def credentials(random: Random, client: Client) -> None:
     users = [client.name("a"), client.name("b"), client.name("ü=,")]
+    for mechanism in (1, 2):
+        # Kafka loses a new credential if the same request deletes the last one of its mechanism.
+        standing = _credential(Random(0), client.name("standing"), mechanism)
+        client.ask(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, upsertions=[standing])
     for _ in range(4):
         deletions, upsertions = [], []
         for user in some(random, users, 0):
