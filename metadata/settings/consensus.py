@@ -33,7 +33,8 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(2, 600_000),
         "Followers wait a random time between the minimum and this before they start an "
-        "election. A leader that hears from no quorum for this long steps down.",
+        "election. A leader that hears from no quorum for this long steps down. It counts as "
+        "at least a tenth more than the minimum.",
         kafka=False,
     ),
     ConfigDef(

@@ -27,7 +27,11 @@ def timing(settings: BrokerSettings) -> Timing:
     return Timing(
         heartbeat_us=settings.integer("raft.heartbeat.interval.ms") * 1000,
         election_min_us=settings.integer("raft.election.timeout.min.ms") * 1000,
-        election_max_us=settings.integer("raft.election.timeout.max.ms") * 1000,
+        # With equal timeouts, candidates split their votes again and again.
+        election_max_us=max(
+            settings.integer("raft.election.timeout.max.ms") * 1000,
+            settings.integer("raft.election.timeout.min.ms") * 1100,
+        ),
         max_inflight_messages=settings.integer("raft.max.inflight.messages"),
         max_inflight_bytes=settings.integer("raft.max.inflight.bytes"),
         max_append_bytes=settings.integer("raft.max.append.bytes"),

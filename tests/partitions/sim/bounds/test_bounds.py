@@ -10,8 +10,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from metadata.settings.groups import OF_ONE_GROUP
+from metadata.settings.loading import load_settings
 from metadata.settings.table import CONFIGS
 from metadata.settings.topics import INT32, INT64
+from partitions.broker.component_settings import timing
 from partitions.storage.compaction import compact
 from tests.partitions.sim.bounds.cases import NUMBERS, Case, every_case, extremes, settings_of
 from tests.partitions.sim.bounds.workload import Workload
@@ -90,6 +92,13 @@ def test_a_sample(name: str) -> None:
 @pytest.mark.parametrize("name", CASES)
 def test_every_bound(name: str) -> None:
     check(CASES[name])
+
+
+def test_equal_election_timeouts_still_vary() -> None:
+    flags = settings_of(CASES["broker:raft.heartbeat.interval.ms=60000"]).brokers
+    assert flags["raft.election.timeout.min.ms"] == flags["raft.election.timeout.max.ms"]
+    found = timing(load_settings(flags=flags))
+    assert found.election_max_us > found.election_min_us
 
 
 def test_every_number_has_cases() -> None:
