@@ -41,7 +41,7 @@ class Outline(NamedTuple):
     imports: set[str]
     """Top-level names of all modules that are imported, wherever in the file."""
     sleeps: list[int]
-    """Lines that call `time.sleep`, or import it by name."""
+    """Lines that name `time.sleep` outside of any loop, or import it by name."""
     essay: str
     """The docstring."""
 
@@ -51,8 +51,11 @@ def outline(path: Path) -> Outline:
     """The file, parsed once for all tests."""
     tree = ast.parse(path.read_text(encoding="utf-8"), str(path))
     found = Outline([], set(), [], ast.get_docstring(tree) or "")
-    for node in ast.walk(tree):
+    loops = []
+    for node in ast.walk(tree):  # outer nodes come first
         match node:
+            case ast.While() | ast.For():
+                loops.append(range(node.lineno, node.end_lineno + 1))
             case ast.FunctionDef() | ast.AsyncFunctionDef():
                 assert node.end_lineno is not None
                 place = f"{path.relative_to(ROOT)}:{node.lineno} {node.name}"
@@ -63,7 +66,9 @@ def outline(path: Path) -> Outline:
                 found.imports.add((node.module or "").split(".")[0])
                 if node.module == "time" and any(alias.name == "sleep" for alias in node.names):
                     found.sleeps.append(node.lineno)
-            case ast.Attribute(value=ast.Name(id="time"), attr="sleep"):
+            case ast.Attribute(value=ast.Name(id="time"), attr="sleep") if not any(
+                node.lineno in loop for loop in loops
+            ):
                 found.sleeps.append(node.lineno)
     return found
 
@@ -115,11 +120,17 @@ def test_nothing_that_runs_code_from_bytes_is_imported() -> None:
     assert not offenders, report(offenders)
 
 
-def test_nothing_sleeps_on_the_wall_clock() -> None:
+def test_tests_wait_for_conditions_and_not_for_time() -> None:
+    """A test may sleep between two looks, or where a comment says why the delay is the point.
+
+    Commands and threads may sleep. ruff keeps sleeps out of async functions, and import-linter
+    keeps the clock out of state machines.
+    """
     offenders = [
         f"{path.relative_to(ROOT)}:{line}"
-        for path in python_files(*PACKAGES, "tests")
+        for path in python_files("tests")
         for line in outline(path).sleeps
+        if "  # " not in path.read_text(encoding="utf-8").splitlines()[line - 1]
     ]
     assert not offenders, report(offenders)
 

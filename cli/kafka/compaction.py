@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
@@ -21,7 +20,6 @@ SETTLE_S = 2.0
 """Until then, the reason of an earlier failure may still be there."""
 DISABLED = "log.cleaner.enable is false on this broker"
 PREFIX = "quorate_partition_"
-_never = threading.Event()
 
 
 @dataclass
@@ -108,7 +106,7 @@ class Watch:
             hopeless = took_s >= SETTLE_S and all(each.error for each in left)
             if not left or hopeless or took_s >= wait_s:
                 return states
-            _never.wait(LOOK_S)
+            time.sleep(LOOK_S)
 
 
 def request(topic: str, states: Sequence[ReplicaState], target: Target) -> int:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Callable
 from typing import NamedTuple
@@ -16,7 +15,6 @@ from cli.terminal.output import note
 from partitions.client_connection import Connection
 
 LOOK_S = 0.2
-_never = threading.Event()
 
 
 class Leaderships(NamedTuple):
@@ -90,4 +88,4 @@ def wait_until_drained(broker: int, ask: Callable[[], Leaderships], wait_s: floa
             note(f"quorate: broker {broker} leads {told}")
         if leads.nothing or leads.stuck or time.monotonic() >= due:
             return leads
-        _never.wait(LOOK_S)
+        time.sleep(LOOK_S)

@@ -8,19 +8,16 @@ from __future__ import annotations
 
 import errno
 import os
-import threading
+import time
 from collections.abc import Sequence
 from mmap import mmap
 from pathlib import Path
-from typing import Final
 
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW, map_flags
 from jepsen.disks.unsynced_pages import UndoLog
 from jepsen.mutants.table import Patch
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.types import Buffer
-
-_never: Final = threading.Event()
 
 
 class FaultyFile(OsFile):
@@ -45,7 +42,7 @@ class FaultyFile(OsFile):
 
     def sync(self) -> None:
         if self._flags[SLOW]:
-            _never.wait(self._flags[SLOW] / 100)
+            time.sleep(self._flags[SLOW] / 100)
         if self._flags[ERROR]:
             self._flags[ERROR] = 0
             raise OSError(errno.EIO, os.strerror(errno.EIO))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import threading
+import time
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -16,7 +16,6 @@ SLOW_MAX: Final = 50
 """In hundredths of a second."""
 STALL_S: Final = 0.3
 """Shorter than the longest sync."""
-_never: Final = threading.Event()
 
 
 class DiskFull(Kill):
@@ -62,7 +61,7 @@ class Power(DiskFull):
         for hundredths in (1, 100):  # quorate moves slow syncs to a thread
             for node in nodes:
                 system.disks[node].set(SLOW, hundredths)
-            _never.wait(STALL_S)
+            time.sleep(STALL_S)
         for node in nodes:
             system.kill(node)
         everything = self.random.random() < 0.5

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import threading
+import time
 from collections.abc import Callable
 from random import Random
 from typing import ClassVar, Final
@@ -15,7 +15,6 @@ from jepsen.systems.system import System
 
 ALONE_S: Final = 0.3
 """Shorter than the time in which a node notices that the others do not answer."""
-_never: Final = threading.Event()
 
 
 class Kill(Fault):
@@ -117,7 +116,7 @@ class Freeze(Isolation):
     def before_heal(self, system: System, nodes: list[int]) -> None:
         for node in nodes:
             system.resume(node)
-        _never.wait(ALONE_S)
+        time.sleep(ALONE_S)
 
 
 class Restart(Fault):

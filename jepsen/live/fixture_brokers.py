@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import sys
+import time
 from collections.abc import Sequence
 from difflib import get_close_matches
 from enum import IntEnum
@@ -16,7 +17,6 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 from random import Random
-from threading import Event
 from time import monotonic
 from typing import Any, Final, TypeVar
 
@@ -43,7 +43,6 @@ CALM_S: Final = (0.0, 1.0)
 LASTS_S: Final = (0.5, 3.0)
 """Short, because tests are short."""
 METADATA_VERSION: Final = 9
-_never: Final = Event()
 
 
 class Brokers(Quorate):
@@ -89,7 +88,7 @@ class Brokers(Quorate):
                 leader = _leader(answer, topic, partition)
                 if leader in running:
                     return leader
-            _never.wait(POLL_S)
+            time.sleep(POLL_S)
         raise Unsuitable(f"partition {partition} of {topic} has no leader to inject a fault into")
 
     def _metadata(self, node: int) -> Any:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import threading
 import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
@@ -26,7 +25,6 @@ from raftlog import free_ports
 READY_S: Final = 60.0
 STOP_S: Final = 15.0
 POLL_S: Final = 0.1
-_never = threading.Event()
 
 
 class Processes:
@@ -120,7 +118,7 @@ class Processes:
             while not serves(node):
                 if not self._runs(node) or time.monotonic() > deadline:
                     raise Unsuitable(f"node {node} does not serve: see {self.directory}/{node}.log")
-                _never.wait(POLL_S)  # other processes have no event to wait for
+                time.sleep(POLL_S)  # other processes have no event to wait for
 
     def leader(self) -> int | None:
         return None
@@ -215,7 +213,7 @@ class Processes:
             except (Failed, Unknown):
                 if time.monotonic() > deadline:
                     raise
-                _never.wait(POLL_S)
+                time.sleep(POLL_S)
 
     def _go_on(self, but: Collection[int] = ()) -> None:
         for node in self._stopped.difference(but):

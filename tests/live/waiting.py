@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -10,7 +9,6 @@ from typing import TypeVar
 Value = TypeVar("Value")
 
 POLL_S = 0.02
-_never = threading.Event()
 
 
 def wait_for(look: Callable[[], Value | None], timeout_s: float, what: str) -> Value:
@@ -19,5 +17,5 @@ def wait_for(look: Callable[[], Value | None], timeout_s: float, what: str) -> V
     while not (value := look()):
         assert time.monotonic() < deadline, f"waited {timeout_s:g} s in vain for {what}"
         # Another process gives no event to wait on.
-        _never.wait(POLL_S)
+        time.sleep(POLL_S)
     return value

@@ -8,7 +8,6 @@ the one plan with two steps, because a damaged replica has to leave before a new
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -35,7 +34,6 @@ RATE_S = 1.0
 """Time between two looks at the bytes, for a rate."""
 PER_REQUEST_MAX = 1_000
 _ALTER, _LIST = wire.ApiKey.ALTER_PARTITION_REASSIGNMENTS, wire.ApiKey.LIST_PARTITION_REASSIGNMENTS
-_never = threading.Event()
 
 
 class Node(NamedTuple):
@@ -188,7 +186,7 @@ def wait(places: set[Place], target: Target, wait_s: float) -> set[Place]:
             note(f"quorate: {', '.join(words)}")
         if not moving or time.monotonic() >= due:
             return set(moving)
-        _never.wait(LOOK_S)
+        time.sleep(LOOK_S)
 
 
 def elect_preferred(target: Target) -> None:
@@ -218,7 +216,7 @@ def list_moving(target: Target, places: set[Place] | None = None) -> list[dict[s
     if not moving:
         return []
     before = sample(_adding(moving), target)
-    _never.wait(RATE_S)
+    time.sleep(RATE_S)
     now = sample(_adding(moving), target)
     return [
         {

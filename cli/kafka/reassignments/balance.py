@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import threading
+import time
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -25,7 +25,6 @@ from metadata.cluster.decisions.balance import (
 )
 from partitions.client_connection import Connection
 
-_never = threading.Event()
 _MEASURES = ("replicas", "bytes", "leaders", "traffic")
 
 
@@ -46,7 +45,7 @@ class Seen(NamedTuple):
 def look(target: Target, sample_s: float) -> Situation:
     """Ask all brokers, twice if `sample_s` is given: traffic is how much partitions grow."""
     before = ask_all(target) if sample_s else {}
-    _never.wait(sample_s)
+    time.sleep(sample_s)
     seen = ask_all(target)
     return situation(reassignments.layout(target), seen, before, sample_s)
 

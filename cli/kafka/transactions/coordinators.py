@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
@@ -24,7 +23,6 @@ DESCRIBED_AT_ONCE = 500
 INIT_VERSION = 4
 AGAIN_S = 0.2
 _ELSEWHERE, _NOT_FOUND = ErrorCode.NOT_COORDINATOR, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
-_never = threading.Event()
 
 
 class Transaction(NamedTuple):
@@ -193,7 +191,7 @@ def exclude_producer(address: Address, known: Transaction, limit_s: float) -> No
             )
         code = attempt(address, left_s, lambda connection: _init_producer(connection, known))
         if code == ErrorCode.CONCURRENT_TRANSACTIONS:
-            _never.wait(AGAIN_S)
+            time.sleep(AGAIN_S)
     if isinstance(code, NoAnswer):
         raise code.failure(f"{doing}: its coordinator, {address}")
     if code:

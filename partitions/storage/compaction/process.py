@@ -13,6 +13,7 @@ import os
 import signal
 import sys
 import threading
+import time
 import traceback
 from contextlib import suppress
 from queue import SimpleQueue
@@ -53,11 +54,10 @@ def main(arguments: list[str]) -> None:
 
 
 def _work(fs: FileSystem, jobs: SimpleQueue[CompactionJob]) -> None:
-    never = threading.Event()
     while True:
         job = jobs.get()
         try:
-            result = attempt(fs, job, never.wait)
+            result = attempt(fs, job, time.sleep)
         except Exception as error:
             traceback.print_exc()
             result = Failure(f"unexpected error, see the log: {error!r}", False)

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
-from threading import Event
 from typing import Any, NamedTuple
 
 from partitions import wire
@@ -31,7 +30,6 @@ TRANSIENT = frozenset(
     }
 )
 _INDEX = load_index()
-_never = Event()
 
 
 class System(NamedTuple):
@@ -161,7 +159,7 @@ class Client:
             settled = until(response) if until else TRANSIENT.isdisjoint(errors(response))
             if settled or time.monotonic() > deadline:
                 return response
-            _never.wait(pause_s)
+            time.sleep(pause_s)
             pause_s = min(2 * pause_s, 0.2)
 
     def send(self, api: ApiKey, version: int, /, **fields: Any) -> None:

@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import signal
 import sys
-import threading
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -61,7 +60,7 @@ def in_threads(number: str, addresses: Sequence[str]) -> None:
                         at = time.monotonic()
                         held.check()
                         say(at, number, token)
-                        threading.Event().wait(USE_S)
+                        time.sleep(USE_S)
             except StoreError:
                 say(LOST, number, token)
 

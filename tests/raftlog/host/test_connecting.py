@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import socket
-import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 
@@ -65,7 +65,7 @@ async def test_a_late_process_takes_the_connection_that_it_has(
     monkeypatch.setattr(connecting, "CONNECT_S", 0.001)
 
     async def busy() -> None:
-        threading.Event().wait(0.05)
+        time.sleep(0.05)  # noqa: ASYNC251 - the loop is to be late
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(busy)
