@@ -11,7 +11,7 @@ from typing import NamedTuple
 import click
 from click.shell_completion import CompletionItem
 
-from cli.exits import ExitCode
+from cli.exits import CommandFailed, ExitCode
 from cli.terminal.output import flush_stdout, is_of_output, output_failed
 
 VARIABLE = "_QUORATE_COMPLETE"
@@ -152,6 +152,13 @@ def _run(arguments: Sequence[str] | None) -> int:
     except click.ClickException as error:
         error.show()
         return error.exit_code
+    except ValueError as error:
+        from metadata.input.files import InvalidFile
+
+        if not isinstance(error, InvalidFile):
+            raise
+        CommandFailed(str(error)).show()
+        return ExitCode.USAGE
     except (click.Abort, KeyboardInterrupt):
         return ExitCode.INTERRUPTED
     except BrokenPipeError:

@@ -1,0 +1,5 @@
+"""What people give to commands: files, values, and the cluster to use.
+
+The modules of `metadata.input` parse; those here are click's types for them, so that every option
+of one kind accepts the same forms, and refuses wrong ones before a command has changed anything.
+"""

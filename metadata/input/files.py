@@ -1,0 +1,399 @@
+"""The one reader of users' files: paths, pipes and standard input.
+
+Text is UTF-8, or UTF-16 or UTF-32 with a byte order mark, and its lines end with LF, CRLF or CR.
+Callers get it without the mark, and with LF. The functions `read_*` return a whole file, which is
+limited by its `Kind`. `lines`, `text_lines` and `blocks` stream, and the limit is for each line.
+All raise InvalidFile, whose message never shows content: it may be a secret.
+"""
+
+from __future__ import annotations
+
+import codecs
+import json
+import os
+import re
+import stat
+import sys
+import tomllib
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import chain
+from pathlib import Path
+from typing import IO, Any, Final, NamedTuple
+
+Source = str | os.PathLike[str] | IO[bytes]
+"""A path, `-` for standard input, or an open binary file, which is left open."""
+
+KIB: Final = 1024
+MIB: Final = 1024 * KIB
+DEPTH_MAX: Final = 100
+"""Levels of lists and objects, in every format."""
+CHUNK_BYTES: Final = 128 * KIB
+"""Small enough that what is parsed from it fits in the processor's cache."""
+
+
+class Kind(NamedTuple):
+    """A kind of file. docs/reference/limits.md lists them."""
+
+    name: str
+    """As in "too large for a settings file"."""
+    bytes_max: int
+    """Of the file if it is read whole, and of each line if it is streamed."""
+
+
+SETTINGS: Final = Kind("a settings file", MIB)
+CLIENT_SETTINGS: Final = Kind("a client's settings", MIB)
+PASSWORDS: Final = Kind("a password", 64 * KIB)
+CERTIFICATES: Final = Kind("certificates or keys", 16 * MIB)
+REPORT: Final = Kind("a report", 256 * MIB)
+PLAN: Final = Kind("a list of partitions", 64 * MIB)
+RECORDS: Final = Kind("a record", 64 * MIB)
+HISTORY: Final = Kind("a history", 64 * MIB)
+
+_WIDE_MARKS: Final = {  # that of UTF-32-LE begins with that of UTF-16-LE
+    codecs.BOM_UTF32_LE: "UTF-32-LE",
+    codecs.BOM_UTF32_BE: "UTF-32-BE",
+    codecs.BOM_UTF16_LE: "UTF-16-LE",
+    codecs.BOM_UTF16_BE: "UTF-16-BE",
+}
+_MARK: Final = codecs.BOM_UTF8
+_DOTTED_KEY: Final = re.compile(
+    r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){2,}+"""
+)
+_TOO_DEEP: Final = f"nested too deep: the limit is {DEPTH_MAX} levels"
+_TOO_MANY_DIGITS: Final = "a number has too many digits"
+
+
+class InvalidFile(ValueError):
+    """A file cannot be used. A command that does not catch it ends with a usage error."""
+
+    def __init__(self, source: Source, cause: str, line: int | None = None) -> None:
+        self.name, self.cause, self.line = name_of(source), cause, line
+        super().__init__(f"{self.name}{'' if line is None else f', line {line}'}: {cause}")
+
+
+class _Unreadable(Exception):
+    """The cause, from code that does not count lines. All before it has been yielded."""
+
+
+def expanded(path: str | os.PathLike[str]) -> Path:
+    """The path with `~` and `~user` replaced."""
+    return Path(os.path.expanduser(path))
+
+
+def extension(path: str | os.PathLike[str]) -> str:
+    """The extension in lower case, with its dot."""
+    return Path(path).suffix.lower()
+
+
+def name_of(source: Source) -> str:
+    """The name of a source in messages."""
+    name = os.fspath(source) if isinstance(source, str | os.PathLike) else None
+    name = name or getattr(source, "name", None)
+    if name in ("-", "<stdin>"):
+        return "standard input"
+    return name if isinstance(name, str) else "the input"
+
+
+def read_bytes(source: Source, kind: Kind) -> bytes:
+    """The whole file, byte for byte."""
+    with _opened(source) as file:
+        return b"".join(_whole(file, source, kind))
+
+
+def read_text(source: Source, kind: Kind, *, latin1: bool = False) -> str:
+    """The whole text. `latin1`: the format's own encoding is ISO 8859-1, so what is not UTF-8 is
+    read as that."""
+    with _opened(source) as file:
+        unlimited = kind._replace(bytes_max=sys.maxsize)
+        text = b"".join(_blocks(_whole(file, source, kind), source, unlimited, binary=False))
+    try:
+        return decoded(text, source)
+    except InvalidFile:
+        if latin1:
+            return text.decode("latin-1")
+        raise
+
+
+def read_json(source: Source, kind: Kind) -> Any:
+    """The value of a JSON file."""
+    return parse_json(read_text(source, kind), source)
+
+
+def blocks(source: Source, kind: Kind, *, binary: bool = False) -> Iterator[bytes]:
+    """Whole lines, many at a time, as soon as they arrive. Each ends with LF, except perhaps the
+    last. UTF-16 and UTF-32 are converted to UTF-8; other bytes are not checked to be UTF-8.
+
+    `binary`: the lines may be any bytes. Then NUL is allowed, what only begins like UTF-16 is left
+    as it is, and a single CR ends lines only in a text without any LF.
+    """
+    with _opened(source) as file:
+        yield from _blocks(_chunks(file, source), source, kind, binary=binary)
+
+
+def lines(source: Source, kind: Kind, *, binary: bool = False) -> Iterator[bytes]:
+    """The lines of `blocks`, without their ends."""
+    for block in blocks(source, kind, binary=binary):
+        yield from block.removesuffix(b"\n").split(b"\n")
+
+
+def text_lines(source: Source, kind: Kind) -> Iterator[str]:
+    """The lines as text, without their ends."""
+    for number, line in enumerate(lines(source, kind), 1):
+        yield decoded(line, source, number)
+
+
+def decoded(data: bytes, source: Source, line: int = 1) -> str:
+    """The text of UTF-8 that begins in this line of `source`."""
+    try:
+        return data.decode()
+    except UnicodeDecodeError as error:
+        line += data.count(b"\n", 0, error.start)
+        raise InvalidFile(source, "this is not UTF-8; save it as UTF-8", line) from None
+
+
+def parse_json(text: str, source: Source, line: int | None = None) -> Any:
+    """The value of JSON that is all of `source`, or this line of it."""
+    try:
+        value = json.loads(text)
+    except json.JSONDecodeError as error:
+        cause = f"this is not JSON: {error.msg.removesuffix(' at')} at column {error.colno}"
+        raise InvalidFile(source, cause, line or error.lineno) from None
+    except RecursionError:
+        raise InvalidFile(source, _TOO_DEEP, line) from None
+    except ValueError:
+        raise InvalidFile(source, _TOO_MANY_DIGITS, line or _line_of_digits(text)) from None
+    if text.count("[") + text.count("{") > DEPTH_MAX:
+        check_depth(value, source, line)
+    return value
+
+
+def parse_toml(text: str, source: Source) -> dict[str, Any]:
+    """The table of TOML that is all of `source`."""
+    for key in _DOTTED_KEY.finditer(text):  # tomllib's cost is the square of a key's parts
+        if key[0].count(".") >= DEPTH_MAX:
+            raise InvalidFile(source, _TOO_DEEP, text.count("\n", 0, key.start()) + 1)
+    try:
+        table = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise InvalidFile(source, f"this is not TOML: {error}") from None
+    except RecursionError:
+        raise InvalidFile(source, _TOO_DEEP) from None
+    except ValueError:
+        raise InvalidFile(source, _TOO_MANY_DIGITS, _line_of_digits(text)) from None
+    check_depth(table, source)
+    return table
+
+
+def check_depth(value: object, source: Source, line: int | None = None) -> None:
+    """Refuse lists and maps that are nested deeper than DEPTH_MAX."""
+    level: list[Any] = [value]
+    for _ in range(DEPTH_MAX + 1):
+        level = [each for each in level if isinstance(each, list | dict)]
+        if not level:
+            return
+        level = [x for each in level for x in (each.values() if isinstance(each, dict) else each)]
+    raise InvalidFile(source, _TOO_DEEP, line)
+
+
+def _line_of_digits(text: str) -> int | None:
+    found = re.search(r"(?<![\d_])[\d_]{600}", text)
+    return None if found is None else text.count("\n", 0, found.start()) + 1
+
+
+def _size(count: int) -> str:
+    for unit, name in ((MIB, "MiB"), (KIB, "KiB")):
+        if count % unit == 0:
+            return f"{count // unit} {name}"
+    return f"{count} bytes"
+
+
+def _reason(error: Exception) -> str:
+    return (getattr(error, "strerror", None) or str(error)).lower()
+
+
+@contextmanager
+def _opened(source: Source) -> Iterator[IO[bytes]]:
+    if not isinstance(source, str | os.PathLike):
+        yield source
+    elif os.fspath(source) == "-":
+        if getattr(sys.stdin, "buffer", None) is None:
+            raise InvalidFile(source, "it is closed")
+        yield sys.stdin.buffer
+    else:
+        try:
+            file = expanded(source).open("rb")
+        except (OSError, ValueError) as error:
+            raise InvalidFile(source, _reason(error)) from error
+        with file:
+            yield file
+
+
+def _chunks(file: IO[bytes], source: Source) -> Iterator[bytes]:
+    read = getattr(file, "read1", file.read)  # does not wait until a pipe has filled the chunk
+    try:
+        while chunk := read(CHUNK_BYTES):
+            yield chunk
+    except OSError as error:
+        raise InvalidFile(source, _reason(error)) from error
+
+
+def _whole(file: IO[bytes], source: Source, kind: Kind) -> Iterator[bytes]:
+    """The chunks of a file within the limit. Only a regular file knows its size beforehand."""
+    cause = f"larger than {_size(kind.bytes_max)}, the limit for {kind.name}; is it the right file?"
+    size = 0
+    with suppress(OSError):
+        status = os.fstat(file.fileno())
+        if stat.S_ISREG(status.st_mode) and status.st_size > kind.bytes_max:
+            raise InvalidFile(source, cause)
+    for chunk in _chunks(file, source):
+        size += len(chunk)
+        if size > kind.bytes_max:
+            raise InvalidFile(source, cause)
+        yield chunk
+
+
+def _blocks(
+    chunks: Iterator[bytes], source: Source, kind: Kind, *, binary: bool
+) -> Iterator[bytes]:
+    chunks = _as_utf8(chunks, binary=binary)
+    chunks = _binary_line_ends(chunks, kind) if binary else _line_ends(_without_nul(chunks))
+    number = 1
+    try:
+        for block in _within_limit(_whole_lines(chunks, kind, binary=binary), kind):
+            if not binary and _MARK in block:  # files were joined
+                block = block.removeprefix(_MARK).replace(b"\n" + _MARK, b"\n")
+            if block:
+                yield block
+            number += block.count(b"\n")
+    except _Unreadable as error:
+        raise InvalidFile(source, str(error), number) from None
+
+
+def _too_long(kind: Kind) -> _Unreadable:
+    return _Unreadable(
+        f"the line is longer than {_size(kind.bytes_max)}, the limit for {kind.name}"
+    )
+
+
+def _whole_lines(chunks: Iterable[bytes], kind: Kind, *, binary: bool) -> Iterator[bytes]:
+    begun = bytearray()
+    for chunk in chunks:
+        end = chunk.rfind(b"\n") + 1
+        if end:
+            block = b"".join((begun, chunk[:end]))
+            begun.clear()
+            yield block.replace(b"\r\n", b"\n") if binary and b"\r" in block else block
+        begun += chunk[end:]
+        if len(begun) > kind.bytes_max + 1:  # with the CR of a CRLF
+            raise _too_long(kind)
+    if begun:
+        yield bytes(begun[:-1] + b"\n" if begun.endswith(b"\r") else begun)
+
+
+def _within_limit(found: Iterable[bytes], kind: Kind) -> Iterator[bytes]:
+    for block in found:
+        start = 0
+        while len(block) - start > kind.bytes_max:
+            end = block.rfind(b"\n", start, start + kind.bytes_max + 1) + 1
+            if not end:
+                yield block[:start]
+                raise _too_long(kind)
+            start = end
+        yield block
+
+
+def _as_utf8(chunks: Iterator[bytes], *, binary: bool) -> Iterator[bytes]:
+    head = b""
+    while any(len(head) < len(mark) and mark.startswith(head) for mark in (_MARK, *_WIDE_MARKS)):
+        if not (chunk := next(chunks, b"")):
+            break
+        head += chunk
+    mark = next((mark for mark in _WIDE_MARKS if head.startswith(mark)), None)
+    if mark is None:
+        yield from chain([head.removeprefix(_MARK)], chunks)
+        return
+    seen = [head[len(mark) :]]
+    if binary and not _begins_as_text(seen, chunks, _WIDE_MARKS[mark]):
+        yield from chain([mark], seen, chunks)
+    else:
+        yield from _converted(chain(seen, chunks), _WIDE_MARKS[mark])
+
+
+def _begins_as_text(seen: list[bytes], chunks: Iterator[bytes], encoding: str) -> bool:
+    """Whether the first line is text in `encoding`. What is read for this is added to `seen`."""
+
+    def reading() -> Iterator[bytes]:
+        yield seen[0]
+        for chunk in chunks:
+            seen.append(chunk)
+            yield chunk
+
+    size = 0
+    try:
+        for text in _converted(reading(), encoding):
+            first, end, _ = text.partition(b"\n")
+            size += len(text)
+            if b"\0" in first:
+                return False
+            if end or size > CHUNK_BYTES:
+                return True
+    except _Unreadable:
+        return False
+    return size > 0 and not seen[-1].endswith(b"\n")
+
+
+def _converted(chunks: Iterable[bytes], encoding: str) -> Iterator[bytes]:
+    decoder = codecs.getincrementaldecoder(encoding)()
+    try:
+        for chunk in chunks:
+            yield decoder.decode(chunk).encode()
+        decoder.decode(b"", final=True)
+    except UnicodeDecodeError as error:
+        yield error.object[: error.start].decode(encoding).encode()
+        raise _Unreadable(
+            f"the file begins as {encoding}, but this is not: {error.reason}"
+        ) from None
+
+
+def _without_nul(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    for chunk in chunks:
+        before, nul, _ = chunk.partition(b"\0")
+        yield before
+        if nul:
+            raise _Unreadable(
+                "this is not text: it has a NUL byte. If it is UTF-16, save it as UTF-8"
+            )
+
+
+def _line_ends(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    after_cr = False
+    for chunk in filter(None, chunks):
+        rest = chunk.removeprefix(b"\n") if after_cr else chunk
+        after_cr = chunk.endswith(b"\r")
+        yield rest.replace(b"\r\n", b"\n").replace(b"\r", b"\n") if b"\r" in rest else rest
+
+
+def _binary_line_ends(chunks: Iterator[bytes], kind: Kind) -> Iterator[bytes]:
+    """Convert CR only if what would be the first line is text, and no LF ends it."""
+    head: list[bytes] = []
+    size = 0
+    for chunk in chunks:
+        head.append(chunk)
+        size += len(chunk)
+        if b"\n" in chunk or size > kind.bytes_max + 1:
+            break
+    is_text = not any(b"\n" in chunk or b"\0" in chunk for chunk in head) and _is_utf8(head)
+    head.reverse()
+    again = chain((head.pop() for _ in range(len(head))), chunks)
+    yield from _line_ends(again) if is_text else again
+
+
+def _is_utf8(chunks: list[bytes]) -> bool:
+    decoder = codecs.getincrementaldecoder("utf-8")()
+    try:
+        for chunk in chunks:
+            decoder.decode(chunk)
+    except UnicodeDecodeError:
+        return False
+    return True
