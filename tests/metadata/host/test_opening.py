@@ -79,9 +79,9 @@ async def test_members_with_other_secrets_found_no_store(
             waiting(tmp_path / "1", addresses, "secret"),
             waiting(tmp_path / "2", addresses[::-1], "other"),
         ):
-            while sum(line["event"] == "client refused" for line in logs) < 10:
-                await trio.lowlevel.checkpoint()
-    assert all("a different secret" in line["reason"] for line in logs)
+            # A member that stops in the middle of a greeting is refused for another reason.
+            while sum("a different secret" in line.get("reason", "") for line in logs) < 6:  # noqa: ASYNC110
+                await trio.sleep(0.01)
     assert not founded(tmp_path)
 
 
