@@ -260,7 +260,7 @@ class RemoteStore(Store):
         return f"no response within {self._timeout_s:g} s: {what}; {self.problem}"
 
     async def status(self) -> Status:
-        return Status(*await self.ask("status", None))
+        return Status(*await self.ask("status", len(Status._fields)))
 
     async def _snapshot(self) -> AsyncIterator[bytes]:
         await self.ask("snapshot", None)

@@ -4,7 +4,7 @@
 - A member consists of `member`, `writes` (forwarded to the leader), `reads` (confirmed by the
   leader), `lessor` (expiry of leases), `watchers`, and the caller's `client_session`.
 - `bootstrap` decides which member creates a new store; `membership` applies the replicated list of
-  members.
+  members; `upgrades` raises the feature level.
 - `snapshots` saves a store as a file, and creates a new store from one.
 - `values` and `errors` are the types of the public API.
 

@@ -20,6 +20,7 @@ from metadata.store.reads import Reads
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.state.members import Listed
 from metadata.store.state.transactions import read_bytes, visited
+from metadata.store.upgrades import Survey, Upgrades, ask_members
 from metadata.store.values import Status
 from metadata.store.watchers import Watchers
 from metadata.store.writes import Writes
@@ -66,9 +67,10 @@ class Member:
         founders: tuple[Listed, ...],
         hears: Callable[[ReplicaId], bool],
         fixed: str = "",
+        survey: Survey | None = None,
     ) -> None:
         """`Membership` describes `founders` and `hears`. `fixed`: the reason why members cannot
-        change."""
+        change. `survey` replaces asking the members for their feature levels."""
         assert isinstance(replica.machine, StoreMachine)
         self.machine = replica.machine
         self.me = me
@@ -78,7 +80,9 @@ class Member:
         self.limits = limits
         self._fixed = fixed
         self.reads = Reads(reactor, rpc, replica, me)
-        self.writes = Writes(reactor, rpc, replica, me.node)
+        survey = survey or (lambda found: ask_members(rpc, self.membership.listed, found))
+        self.upgrades = Upgrades(reactor, rpc, replica, me, survey)
+        self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)
         self.lessor = Lessor(reactor, rpc, replica, self.machine, self.writes, me)
         self.watchers = Watchers(self.machine)
         self.session = Session(self.writes, reactor.random)
@@ -131,6 +135,7 @@ class Member:
             bytes_used=keys.bytes_used,
             quota_bytes=self.limits.quota_bytes,
             age_ms=None if age_us is None else age_us // 1000,
+            feature_level=self.machine.level,
         )
 
     def _applied(self) -> None:
@@ -174,11 +179,12 @@ def member_of(
     limits: StoreLimits,
     *,
     fixed: str = "",
+    survey: Survey | None = None,
 ) -> Member:
     """Create the member whose directory has these `properties`."""
     founders = tuple([Listed(v.node_id, v.directory_id, v.address) for v in properties.voters])
     me, hears = properties.replica, engine.reachability.hears
-    return Member(engine.reactor, rpc, replica, me, limits, founders, hears, fixed)
+    return Member(engine.reactor, rpc, replica, me, limits, founders, hears, fixed, survey)
 
 
 def _grows(operation: Operation) -> bool:

@@ -225,6 +225,11 @@ def writes(operation: Operation) -> bool:
     return type(operation) is not Range
 
 
+def level_of(operation: Operation) -> int:
+    """The feature level that the store needs for this operation (`state.feature_levels`)."""
+    return 1 if _NUMBERS[type(operation)] <= _NUMBERS[Call] else 2
+
+
 # --- as lists
 
 

@@ -10,7 +10,7 @@
 - `unwatch`: its number -> null.
 - `keep_alive`: a lease -> its remaining milliseconds, or GONE.
 - `leases`: a lease -> those with higher ids, as from `Lessor.leases`.
-- `status`: null -> the fields of a `Status`.
+- `status`: how many fields the client knows, null for those of level 1 -> these of a `Status`.
 - `snapshot`: null -> null; then `snapshot_part`: null -> bytes, empty after the last.
 
 `changes` is a long poll: it waits for changes, for up to POLL_US. So nothing is queued for slow
@@ -52,6 +52,7 @@ WAIT_US: Final = 30_000_000
 """Time limit of a client's request that waits for a majority."""
 WATCHES_MAX: Final = 10_000
 ROWS_MAX: Final = 10_000
+STATUS_FIELDS_MIN: Final = 9
 REFUSED: Final = "REFUSED"
 UNAVAILABLE: Final = "UNAVAILABLE"
 
@@ -290,7 +291,8 @@ class StoreService:
     # --- the store as a whole
 
     def _status(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        on_answer(Answer(list(self._member.status())))
+        known = arguments if type(arguments) is int else STATUS_FIELDS_MIN
+        on_answer(Answer(list(self._member.status())[:known]))
 
     def _snapshot(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def begin() -> None:

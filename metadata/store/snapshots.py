@@ -18,6 +18,7 @@ from typing import Final
 from crc32c import crc32c
 
 from metadata.store.errors import Unavailable
+from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.rows import MODIFIED
 from raftlog.errors import CannotSave
@@ -61,6 +62,7 @@ def read(file: bytes) -> StoreMachine:
 def successor(saved: StoreMachine) -> StoreMachine:
     """The initial state of a new store with the keys and leases of a saved one."""
     new = StoreMachine()
+    new.level = LEVEL_MAX
     for lease, ttl in saved.keys.leases.captured():
         new.keys.leases.grant(lease, ttl)
     revision = saved.keys.revision + GAP

@@ -102,6 +102,8 @@ class Status(NamedTuple):
     age_ms: int | None
     """Writes acknowledged longer ago than this are applied here; None: unknown, because there was
     no read."""
+    feature_level: int = 1
+    """Which formats the members may use; it rises when all of them support a higher one."""
 
 
 def as_bytes(key: Key) -> bytes:

@@ -13,9 +13,18 @@ from typing import Any, Final
 from metadata.rpc import Answer as Reply
 from metadata.rpc import OnAnswer as OnReply
 from metadata.rpc import Rpc
-from metadata.store.errors import Refused
+from metadata.store import errors
+from metadata.store.errors import InvalidRequest, Refused
 from metadata.store.operations import REQUEST_BYTES_MAX
-from metadata.store.state.machine import Answer, StoreMachine, checked_write, encode_entry
+from metadata.store.state.feature_levels import LEVEL_MAX
+from metadata.store.state.machine import (
+    Answer,
+    StoreMachine,
+    checked_write,
+    encode_entry,
+    level_of_write,
+)
+from metadata.store.upgrades import Upgrades
 from raftlog.cbor_schema import Bytes, Items
 from raftlog.engine import MachineReplica, Outcome
 from raftlog.errors import GroupOffline, NotLeader, Overloaded, PeerFault
@@ -60,7 +69,10 @@ class _PendingWrite:
 class Writes:
     """The pending writes of one member."""
 
-    def __init__(self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[None], me: int) -> None:
+    def __init__(
+        self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[None], me: int, upgrades: Upgrades
+    ) -> None:
+        self._upgrades = upgrades
         self._reactor = reactor
         self._rpc = rpc
         self._replica = replica
@@ -68,6 +80,8 @@ class Writes:
         self._waiting: dict[Key, _PendingWrite] = {}
         """Pending writes, the oldest first."""
         self._unsent: dict[Key, _PendingWrite] = {}
+        self._held: dict[Key, _PendingWrite] = {}
+        """Writes that wait for a higher feature level."""
         self._scheduled = False
         self._led_by: tuple[int, int] | None = None
         """Term and node of the leader that has got all pending writes."""
@@ -83,12 +97,32 @@ class Writes:
 
     def submit(self, key: Key, write: bytes, on_answer: OnAnswer) -> None:
         """Apply an encoded write; `on_answer` is called once, unless the write is forgotten."""
+        level = self._machine.level
+        if level < LEVEL_MAX and (needed := level_of_write(write)) > level:
+            self._hold(key, _PendingWrite(write, on_answer), needed)
+            return
         self._waiting[key] = self._unsent[key] = _PendingWrite(write, on_answer)
         self._send_soon()
 
+    def _hold(self, key: Key, held: _PendingWrite, level: int) -> None:
+        """Submit the write once the store has that level, or refuse it."""
+
+        def reached(obstacle: str) -> None:
+            del self._held[key]
+            if obstacle:
+                error = errors.encode(InvalidRequest(obstacle))
+                held.on_answer((self._machine.keys.revision, error, None), False)
+            else:
+                self.submit(key, held.write, held.on_answer)
+
+        self._held[key] = held
+        self._reactor.call_soon(
+            lambda: self._upgrades.reach(level, reached, lambda: self._held.get(key) is held)
+        )
+
     def forget(self, key: Key) -> bool:
         """Stop waiting for a write. Returns True if it may have been applied, or may still be."""
-        asked = self._waiting.pop(key, None)
+        asked = self._waiting.pop(key, None) or self._held.pop(key, None)
         self._unsent.pop(key, None)
         return asked is None or asked.sent > 0
 
@@ -168,7 +202,8 @@ class Writes:
     def _propose(self, writes: Iterable[bytes], on_done: OnDone = _ignore) -> bool:
         try:
             for batch in _batches(dict(enumerate(writes))):
-                self._replica.propose(encode_entry(list(batch.values())), on_done)
+                entry = encode_entry(list(batch.values()), self._machine.level)
+                self._replica.propose(entry, on_done)
         except (NotLeader, Overloaded, GroupOffline):
             return False
         return True

@@ -132,7 +132,9 @@ class Broker:
         self.rpc = Rpc(reactor, self.me, self.engine.send_app_frame)
         self.engine.on_app_frame = self.rpc.receive
         self.metadata = self._make_metadata(properties, recovered)
-        self.store = make_store(self._settings, properties, recovered, self.engine, self.rpc)
+        self.store = make_store(
+            self._settings, properties, recovered, self.engine, self.rpc, self.metadata
+        )
         self.live = self._make_live(properties)
         self.leader_notices = LeaderNotices(reactor, self.rpc, self.me, lambda: self.metadata.image)
         self.draining, self.slow_disk = self._make_draining()

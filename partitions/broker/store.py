@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Final
 
 import structlog
 
+from metadata.cluster.feature_levels import STORE_LEVEL_2
 from metadata.quorum.groups import STORE_GROUP
+from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Rpc
 from metadata.settings import BrokerSettings
 from raftlog.disk.properties import Properties
@@ -24,7 +26,12 @@ FIXED: Final = (
 
 
 def make_store(
-    settings: BrokerSettings, properties: Properties, recovered: Recovered, engine: Engine, rpc: Rpc
+    settings: BrokerSettings,
+    properties: Properties,
+    recovered: Recovered,
+    engine: Engine,
+    rpc: Rpc,
+    metadata: MetadataReplica,
 ) -> Member | None:
     """This broker's member, if it serves clients or the other members need it.
 
@@ -39,6 +46,11 @@ def make_store(
         return None
     from metadata.store.member import StoreLimits, member_of
     from metadata.store.state.machine import ENTRY_BYTES_MAX, StoreMachine  # most brokers need none
+    from metadata.store.upgrades import OnSupport, Support
+
+    def survey(on_support: OnSupport) -> None:
+        level = 2 if metadata.image.feature_level >= STORE_LEVEL_2 else 1
+        on_support(Support(level, "the cluster's level is too low: run `quorate cluster upgrade`"))
 
     replica = MachineReplica(StoreMachine(), command_bytes_max=ENTRY_BYTES_MAX)
-    return member_of(engine, rpc, replica, properties, StoreLimits(), fixed=FIXED)
+    return member_of(engine, rpc, replica, properties, StoreLimits(), fixed=FIXED, survey=survey)

@@ -25,6 +25,7 @@ _COLUMNS = {
     "leases": "LEASES",
     "bytes_used": "BYTES",
     "quota_bytes": "QUOTA",
+    "feature_level": "LEVEL",
 }
 
 

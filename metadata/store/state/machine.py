@@ -1,8 +1,8 @@
 """The store's Raft state machine: it applies batches of writes, and returns answers.
 
-An entry of the log is a version byte and a CBOR list of writes, `[session, number, arrived,
-operation]`; one entry has all writes that a leader got in one pass of its loop. An answer is
-`[revision, error or None, value]`: plain data, because the session stores it.
+An entry of the log is a byte with the feature level and a CBOR list of writes, `[session, number,
+arrived, operation]`; one entry has all writes that a leader got in one pass of its loop. An answer
+is `[revision, error or None, value]`: plain data, because the session stores it.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ from metadata.store.operations import (
     checked,
     decode,
     encode,
+    level_of,
 )
+from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_level
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.members import Members
 from metadata.store.state.rows import KEY, VALUE, Row
@@ -46,10 +48,8 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_plain
 
 GROUP: Final = 1
 """Id of a store's Raft group."""
-ENTRY_VERSION: Final = 1
 ENTRY_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * 1024
 """Size of the largest request with its envelope."""
-SNAPSHOT_VERSION: Final = 1
 SLICE_ITEMS: Final = 500
 SLICE_BYTES: Final = 1024 * 1024
 """Maximum items and bytes of one part of a snapshot, which takes about a millisecond."""
@@ -116,9 +116,14 @@ def checked_write(write: Any) -> tuple[tuple[int, int], Operation]:
     return (session, number), checked(operation)
 
 
-def encode_entry(writes: Sequence[bytes]) -> bytes:
-    """The payload of an entry with these writes."""
-    return b"".join([_ENTRY_HEAD.pack(ENTRY_VERSION, _ARRAY, len(writes)), *writes])
+def level_of_write(write: bytes) -> int:
+    """The feature level that a valid write needs."""
+    return level_of(decode(cbor2.loads(write)[3]))
+
+
+def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
+    """The payload of an entry with these writes, which raises the store to that feature level."""
+    return b"".join([_ENTRY_HEAD.pack(level, _ARRAY, len(writes)), *writes])
 
 
 class Objects(Protocol):
@@ -140,6 +145,8 @@ class StoreMachine:
 
     def __init__(self, objects: Objects | None = None) -> None:
         self.objects = objects
+        self.level = LEVEL_MIN
+        """The store's feature level."""
         self.keys = Keyspace()
         self.sessions = Sessions()
         self.members = Members()
@@ -151,11 +158,10 @@ class StoreMachine:
 
     def apply(self, command: bytes, position: LogPosition) -> None:
         """Apply one entry. CorruptLog for one of a later release."""
-        if command[0] != ENTRY_VERSION:
-            raise CorruptLog(
-                f"entry {position.index} of the store has version {command[0]}, this release reads "
-                f"{ENTRY_VERSION}: upgrade this member"
-            )
+        if command[0] != self.level:
+            if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
+                raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
+            self.level = max(self.level, command[0])
         for session, number, arrived, fields in cbor2.loads(command[1:]):
             answer = self._write(session, number, arrived, decode(fields))
             self.on_answer(session, number, answer)
@@ -237,16 +243,16 @@ class StoreMachine:
         keys = self.keys
         sessions, answers = self.sessions.captured()
         members = self.members.captured()
-        header = [SNAPSHOT_VERSION, keys.revision, keys.compacted, sessions, members]
+        header = [self.level, keys.revision, keys.compacted, sessions, members]
         objects = self.objects.captured() if self.objects is not None else []
         return _parts(header, keys.leases.captured(), answers, objects, keys.captured())
 
     def restore(self, snapshot: bytes) -> None:
         """Replace the state by a snapshot; ValueError when it is invalid."""
         parts = _read_parts(snapshot)
-        version, *header = next(parts)
-        if version != SNAPSHOT_VERSION:
-            raise ValueError(f"a snapshot of version {version}; this release reads version 1")
+        level, *header = next(parts)
+        if level not in range(LEVEL_MIN, LEVEL_MAX + 1):
+            raise ValueError(unknown_level("the snapshot", level))
         revision, compacted, sessions, members = header
         keys, answers, objects = Keyspace(), list[Any](), list[Any]()
 
@@ -267,7 +273,7 @@ class StoreMachine:
             self._objects().restore(objects)
         self.sessions.restore(sessions, answers)
         self.members.restore(members)
-        self.keys = keys
+        self.keys, self.level = keys, level
         self.on_restored()
 
 

@@ -128,8 +128,8 @@ def test_a_snapshot_that_is_cut_off_or_of_a_later_release_is_not_read() -> None:
     snapshot = b"".join(machine.machine.snapshot())
     with pytest.raises(ValueError, match="ends inside"):
         restored(snapshot[:-1])
-    header = module._part([module.SNAPSHOT_VERSION + 1])
-    with pytest.raises(ValueError, match="version 2"):
+    header = module._part([module.LEVEL_MAX + 1])
+    with pytest.raises(ValueError, match="levels up to"):
         restored(header)
 
 
@@ -163,7 +163,7 @@ def test_a_deleted_key_leaves_its_lease() -> None:
 
 def test_an_entry_of_a_later_release_takes_the_copy_out_of_service() -> None:
     entry = bytearray(encode_entry([encode_write(0, 0, 0, Compact(1))]))
-    entry[0] += 1
+    entry[0] = module.LEVEL_MAX + 1
     with pytest.raises(CorruptLog, match="upgrade"):
         StoreMachine().apply(bytes(entry), ZERO_POSITION)
 

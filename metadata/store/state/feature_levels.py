@@ -1,0 +1,29 @@
+"""Feature levels: which formats the members of a store may use.
+
+A store has one level, which is part of its replicated state. It never falls. The version of a log
+entry, and that of a snapshot, is the level at which it was written: so the first entry of a higher
+version raises the level, and a release that does not know the level stops there.
+
+| Level | What may be used from this level on |
+|---|---|
+| 1 | |
+| 2 | the operations after `Call` in `operations.KINDS` |
+
+A new format belongs to a new level, unless the newest level was never in use.
+`metadata.store.upgrades` raises the level.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+LEVEL_MIN: Final = 1
+LEVEL_MAX: Final = 2
+
+
+def unknown_level(what: str, level: object) -> str:
+    """The refusal of an entry or a snapshot of a later release."""
+    return (
+        f"{what} has version {level}, and this release supports the store's feature levels up to "
+        f"{LEVEL_MAX}: upgrade it"
+    )

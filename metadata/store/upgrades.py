@@ -1,0 +1,154 @@
+"""Raises a store's feature level (`state.feature_levels`) as soon as all members support it.
+
+The leader asks every member for its highest level, repeatedly, and writes an empty entry of the
+lowest one. A member that is down keeps the level where it is.
+
+    store_level  null   ->  the highest level that the member supports
+    store_raise  level  ->  "" if the leader is raising the level, or else why it cannot
+
+Releases of level 1 know neither operation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from metadata.rpc import TEXT, UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN
+from metadata.store.state.machine import StoreMachine, encode_entry
+from metadata.store.state.members import Listed
+from raftlog.cbor_schema import ANYTHING, Int
+from raftlog.engine import MachineReplica
+from raftlog.errors import GroupOffline, NotLeader, Overloaded
+from raftlog.seams import Reactor, Timer
+from raftlog.types import ReplicaId
+
+SUPPORTED: Final = "store_level"
+RAISE: Final = "store_raise"
+INTERVAL_US: Final = 1_000_000
+"""Pause between two rounds of questions, and the time limit of one."""
+RETRY_US: Final = 100_000
+
+
+class Support(NamedTuple):
+    """The highest level that may be used."""
+
+    level: int
+    obstacle: str = ""
+    """Why it is not higher."""
+
+
+OnSupport = Callable[[Support], None]
+Survey = Callable[[OnSupport], None]
+"""Finds out which level all members support, and calls back once."""
+
+
+def ask_members(rpc: Rpc, members: Iterable[Listed], on_support: OnSupport) -> None:
+    """A `Survey`. Members that were never started have no data, and do not count."""
+    started = [member for member in members if member.directory]
+    found: list[Support] = []
+
+    def answered(member: Listed, answer: Answer) -> None:
+        earlier = f"the member at {member.address} runs an earlier release: upgrade it"
+        if answer.error is None:
+            found.append(Support(answer.value, earlier))
+        elif answer.error == UNSUPPORTED:
+            found.append(Support(LEVEL_MIN, earlier))
+        else:
+            silent = f"the member at {member.address} does not respond: start or remove it"
+            found.append(Support(LEVEL_MIN, silent))
+        if len(found) == len(started):
+            on_support(min(found))
+
+    for member in started:
+        rpc.call(member.node, SUPPORTED, None, partial(answered, member), INTERVAL_US, Int(1))
+
+
+class Upgrades:
+    """One member's part in raising the level."""
+
+    def __init__(
+        self,
+        reactor: Reactor,
+        rpc: Rpc,
+        replica: MachineReplica[None],
+        me: ReplicaId,
+        survey: Survey,
+    ) -> None:
+        assert isinstance(replica.machine, StoreMachine)
+        self._machine = replica.machine
+        self._reactor = reactor
+        self._rpc = rpc
+        self._replica = replica
+        self._me = me
+        self._survey = survey
+        self._timer: Timer | None = None
+        self._proposed = (0, 0)
+        """Term and level of the last proposal."""
+        rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(Answer(LEVEL_MAX)))
+        rpc.serve(RAISE, Int(1), self._serve_raise)
+        replica.watch_leadership(lambda state: self._poll())
+
+    def reach(self, level: int, on_done: Callable[[str], None], wanted: Callable[[], bool]) -> None:
+        """Call back with "" once this member has applied the level, or with the reason why the
+        store cannot have it. Without a leader, this goes on while `wanted()`.
+
+        The local level alone is no reason to refuse: this member may lag, or the store may be new.
+        """
+
+        def answered(answer: Answer) -> None:
+            if answer.error == UNSUPPORTED:
+                refuse("its leader runs an earlier release: upgrade it")
+            elif answer.error is None and answer.value:
+                refuse(answer.value)
+            else:
+                again = partial(self.reach, level, on_done, wanted)
+                self._reactor.call_at(self._reactor.now_us() + RETRY_US, again)
+
+        def refuse(why: str) -> None:
+            if wanted():
+                on_done(f"this needs feature level {level} of the store, but {why}")
+
+        leader = self._replica.state.leader
+        if not wanted():
+            return
+        if self._machine.level >= level:
+            on_done("")
+        elif leader is None:
+            answered(Answer(""))
+        else:
+            self._rpc.call(leader.node, RAISE, level, answered, 2 * INTERVAL_US, TEXT)
+
+    # --- as the leader
+
+    def _leads(self) -> bool:
+        return self._replica.state.leader == self._me and self._replica.state.confirmed
+
+    def _poll(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._machine.level < LEVEL_MAX and self._leads():
+            self._timer = self._reactor.call_at(self._reactor.now_us() + INTERVAL_US, self._poll)
+            self._survey(self._propose)
+
+    def _propose(self, support: Support) -> None:
+        level = min(support.level, LEVEL_MAX)
+        proposal = (self._replica.state.term, level)
+        if level > self._machine.level and proposal != self._proposed:
+            try:
+                self._replica.propose(encode_entry([], level), lambda outcome, result: None)
+            except (NotLeader, Overloaded, GroupOffline):
+                return  # the next round tries again
+            self._proposed = proposal
+
+    def _serve_raise(self, sender: ReplicaId, level: Any, on_answer: OnAnswer) -> None:
+        def surveyed(support: Support) -> None:
+            self._propose(support)
+            on_answer(Answer("" if support.level >= level else support.obstacle))
+
+        if self._machine.level >= level or not self._leads():
+            on_answer(Answer(""))  # the caller asks again
+        else:
+            self._survey(surveyed)
