@@ -2,21 +2,19 @@
 
 The brokers run in separate processes, which end with the block or with this process, even if it is
 killed. `partitions.pytest_plugin` makes fixtures of it. Both are imported into the tested program,
-so they use only the standard library, and no module called `cli`, a name that the program may use
-itself.
+so they import none of our packages by name: the program may have its own `raftlog` or `cli`.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import subprocess
-import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cached_property, partial
 from pathlib import Path
+from runpy import run_path
 from threading import Lock
 from time import monotonic
 from typing import IO, TYPE_CHECKING, Any
@@ -204,16 +202,14 @@ class Process:
 @contextmanager
 def _quorate(*command: str) -> Iterator[Process]:
     """Start a subprocess, which ends with the block or with this process."""
-    code = str(Path(__file__).resolve().parent.parent)
-    path = os.pathsep.join(filter(None, [code, os.environ.get("PYTHONPATH")]))
+    launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/__init__.py"))
     with (
         tempfile.TemporaryFile() as complaints,
         subprocess.Popen(
-            [sys.executable, "-P", "-m", "cli.main", *command],
+            launcher["quorate"](*command),
             stdin=subprocess.PIPE,  # the process stops when this is closed
             stdout=subprocess.PIPE,
             stderr=complaints,
-            env={**os.environ, "PYTHONPATH": path},
             start_new_session=True,  # Ctrl-C is handled by the tests, which stop it gracefully
         ) as process,
     ):

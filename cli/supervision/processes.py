@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+
+from raftlog import launcher
 
 GRACE_S = 10.0
 """Time for a broker to stop after SIGTERM, before SIGKILL."""
@@ -14,8 +15,7 @@ GRACE_S = 10.0
 
 def start_command(options: Sequence[str]) -> list[str]:
     """The `quorate broker start` command, with this interpreter and this code."""
-    python = [sys.executable, "-P", "-m", "cli.main"]
-    return [*python, "broker", "start", *options, "--stop-with-stdin"]
+    return launcher.quorate("broker", "start", *options, "--stop-with-stdin")
 
 
 def start(
@@ -37,18 +37,7 @@ def _start(
         stdin=subprocess.PIPE,
         stdout=output,
         stderr=None if output is None else subprocess.STDOUT,
-        env={**_environment(), **(environment or {})},
+        env={**os.environ, "PYTHONUNBUFFERED": "1", **(environment or {})},
         # Ctrl-C in the terminal only reaches the supervisor, which stops the brokers in order.
         start_new_session=True,
     )
-
-
-def _environment() -> dict[str, str]:
-    """This process's environment, with this code first on the path (-P removes the directory)."""
-    root = str(Path(__file__).resolve().parent.parent.parent)
-    inherited = os.environ.get("PYTHONPATH")
-    return {
-        **os.environ,
-        "PYTHONPATH": f"{root}{os.pathsep}{inherited}" if inherited else root,
-        "PYTHONUNBUFFERED": "1",
-    }

@@ -17,6 +17,7 @@ from pkgutil import resolve_name
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
+from raftlog import launcher
 
 START_S: Final = 15
 """Time limit for importing and creating the client."""
@@ -32,7 +33,7 @@ class SubprocessClient:
     def __init__(self, client: str, *arguments: str, limit_s: int = LIMIT_S) -> None:
         """`client` is `module:class`; `limit_s` is the time limit of an operation."""
         self._process = subprocess.Popen(
-            [sys.executable, "-P", "-m", __name__, str(limit_s), client, *arguments],
+            launcher.command(__name__, str(limit_s), client, *arguments),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

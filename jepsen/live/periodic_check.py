@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import logging
 import subprocess
-import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 import trio
+
+from raftlog import launcher
 
 PAUSE_S: Final = 1.0
 SHARE: Final = 0.1
@@ -23,7 +24,7 @@ async def check_periodically(directory: Path, found: Callable[[dict[str, int]], 
     """Check until cancelled, and report the number of occurrences of each anomaly to `found`."""
     start = partial(
         trio.run_process,
-        [sys.executable, "-P", "-m", "jepsen.checker_process", str(directory)],
+        launcher.command("jepsen.checker_process", str(directory)),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         check=False,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import builtins
-import multiprocessing
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -18,6 +17,7 @@ from jepsen.live.runner import Plan
 from jepsen.mutants.table import MUTANTS
 from jepsen.mutants.trials import Trial
 from jepsen.simulated import run_seed
+from raftlog import launcher
 
 SEEDS_MAX: Final = 50
 TIME_LIMIT_S: Final = 60.0
@@ -53,7 +53,7 @@ def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[Row]:
     """Run all attempts one by one, because live runs would disturb each other."""
     attempts = [Attempt(each, 1 + n * SEEDS_MAX, store) for each in trials for n in range(times)]
     # a mutant cannot be removed from its process
-    with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
+    with launcher.pool(1, tasks_max=1) as pool:
         found = zip(attempts, pool.imap(make, attempts), strict=True)
         for trial, ended in groupby(found, key=lambda pair: pair[0].trial):
             yield row(trial, [caught for _, caught in ended])

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import builtins
 import gc
-import multiprocessing
 import signal
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from jepsen.mutants.table import MUTANTS
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.runner import Outcome, simulate
+from raftlog import launcher
 
 RUNS_MAX: Final = 50
 """The number of runs per process, because each one leaves fragmented memory behind."""
@@ -29,8 +30,7 @@ def sweep(plans: Sequence[Plan], processes: int) -> Iterator[Outcome]:
     if len(plans) == 1:
         yield simulate(plans[0])
         return
-    context = multiprocessing.get_context("spawn")
-    with context.Pool(processes, _begin, (mutants,), RUNS_MAX) as pool:
+    with launcher.pool(processes, partial(_begin, mutants), RUNS_MAX) as pool:
         yield from pool.imap_unordered(_brief, plans)
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Sequence
 from typing import Final
 
 from jepsen.systems.processes import Processes
+from raftlog import launcher
 
-QUORATE: Final = (sys.executable, "-P", "-m", "cli.main")
+QUORATE: Final = tuple(launcher.quorate())
 
 
 class QuorateNodes(Processes):
@@ -23,4 +23,4 @@ class QuorateNodes(Processes):
         broken = [*self.disks.arguments(node), *self.mutants]
         if not broken:
             return [*QUORATE, *arguments]
-        return [sys.executable, "-m", "jepsen.mutants", *broken, "--", *arguments]
+        return launcher.command("jepsen.mutants", *broken, "--", *arguments)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import socket
-import sys
 from typing import Any, ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown
 from jepsen.systems.processes import Processes
+from raftlog import launcher
 
 TIMEOUT_S: Final = 5.0
 
@@ -24,14 +24,7 @@ class SyncObj(Processes):
             f"{self.links.listens(node)}:{ports[node]}" for ports in (self.clients, self.peers)
         ]
         members = [self.for_peers(node), *(self.for_peers(n) for n in self.nodes if n != node)]
-        return [
-            sys.executable,
-            "-m",
-            "jepsen.systems.syncobj_node",
-            self.engine,
-            *listens,
-            *members,
-        ]
+        return launcher.command("jepsen.systems.syncobj_node", self.engine, *listens, *members)
 
     def start(self) -> None:
         self.heal()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -14,6 +13,7 @@ from partitions.server.host.threads import in_thread
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
 from partitions.storage.compaction.process import NO_FSYNC
+from raftlog import launcher
 from raftlog.errors import PeerFault
 from raftlog.framing import FrameSplitter
 from raftlog.seams import Reactor
@@ -66,7 +66,7 @@ class CompactionProcesses:
         module = "partitions.storage.compaction.process"
         start = partial(
             trio.run_process,
-            [sys.executable, "-P", "-m", module, *self._arguments],
+            launcher.command(module, *self._arguments),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             check=False,

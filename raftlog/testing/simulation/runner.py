@@ -6,13 +6,13 @@ reproduces it.
 
 from __future__ import annotations
 
-import multiprocessing
 import textwrap
 import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from raftlog import launcher
 from raftlog.testing.invariants.history import Violation, verdict
 from raftlog.testing.simulation.cluster import Result, SimCluster
 from raftlog.testing.simulation.options import Options
@@ -122,8 +122,7 @@ def _outcomes(draws: Iterable[Options], processes: int) -> Iterator[Result | Fai
     if processes == 1:
         yield from map(run_seed, draws)
         return
-    context = multiprocessing.get_context("spawn")
-    with context.Pool(processes) as pool:
+    with launcher.pool(processes) as pool:
         yield from pool.imap(run_seed, draws, chunksize=2)
 
 
