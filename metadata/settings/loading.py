@@ -15,6 +15,7 @@ from typing import NamedTuple
 from metadata.settings.addresses import Endpoint, Voter, parse_address
 from metadata.settings.consistency import inconsistencies
 from metadata.settings.definition import ConfigValue
+from metadata.settings.environment import is_injected
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.security import LISTENER_PREFIX, listener_value, protocols_of
 from metadata.settings.table import (
@@ -269,6 +270,8 @@ def _from_environment(
 ) -> Iterator[tuple[str, _Given]]:
     for variable, text in sorted(environment.items()):
         if not variable.startswith(ENVIRONMENT_PREFIX) or variable in ignored:
+            continue
+        if is_injected(variable, text):
             continue
         name = _BY_VARIABLE.get(variable)
         if name is None:

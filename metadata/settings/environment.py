@@ -1,0 +1,41 @@
+"""Variables in a broker's environment that look like settings, and are none."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+_OF_A_PORT: Final = re.compile(r".+_PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?")
+_OF_A_SERVICE: Final = re.compile(r".+_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)")
+_LINK: Final = re.compile(r"(tcp|udp|sctp)://.+")
+_NAMES_SHOWN: Final = 20
+
+
+def is_injected(variable: str, text: str) -> bool:
+    """Whether Kubernetes sets this variable for a Service in the pod's namespace, such as
+    QUORATE_SERVICE_HOST or KAFKA_HEADLESS_PORT_9092_TCP. No setting has such a name."""
+    if variable.endswith("_PORT") and _LINK.fullmatch(text):
+        return True
+    return bool(_OF_A_PORT.fullmatch(variable) or _OF_A_SERVICE.fullmatch(variable))
+
+
+def kafka_variables(environment: Mapping[str, str]) -> dict[str, str]:
+    """The variables with which Kafka's container images are configured."""
+    return {
+        variable: text
+        for variable, text in sorted(environment.items())
+        if variable.startswith("KAFKA_") and not is_injected(variable, text)
+    }
+
+
+def unused_variables(environment: Mapping[str, str]) -> str:
+    """A sentence on the `KAFKA_*` variables, or an empty text if there are none."""
+    names = list(kafka_variables(environment))
+    if not names:
+        return ""
+    more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
+    return (
+        f"ignored: {', '.join(names[:_NAMES_SHOWN])}{more}. Only the container image applies "
+        "KAFKA_* variables; here those of settings begin with QUORATE_"
+    )

@@ -1,0 +1,112 @@
+"""Decides for each of Kafka's settings whether it is used, ignored or refused."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Final
+
+from metadata.settings.definition import ConfigDef, Never, OneOf
+from metadata.settings.errors import InvalidConfig
+from metadata.settings.kafka.listeners import translate_listeners
+from metadata.settings.kafka.result import Translation
+from metadata.settings.table import ALIASES, BROKER_CONFIGS, broker_definition
+
+_SECURITY: Final = re.compile(
+    r"(^|[._-])(ssl|tls|sasl|jaas|acls?|auth|rbac|ldap|fips|super|users?|policy)($|[._-])"
+    r"|secur|authori[sz]|authenticat|oauth|kerberos|principal|passw|credential|secret|certific"
+    r"|keystore|truststore|encrypt|^config\.providers|^max\.connections\.per\.ip\.overrides"
+)
+"""Names of settings that protect something. It errs on the side of refusing."""
+_AS_A_CLIENT: Final = re.compile(
+    r"(zookeeper|confluent\.(metrics\.reporter|license|telemetry)|producer|consumer)\..*"
+    r"|(listener\.name\..+\.)?("
+    r"sasl\.mechanism\.(inter\.broker|controller)\.protocol"
+    r"|sasl\.(login|client)\..+|sasl\.kerberos\.(kinit|min|ticket)\..+"
+    r"|sasl\.oauthbearer\.(assertion|client|token|jwt\.retriever)\..+"
+    r"|ssl\.(endpoint\.identification|keymanager|trustmanager)\.algorithm"
+    r"|ssl\.(keystore|truststore)\.password|ssl\.allow\.(dn|san)\.changes"
+    r"|ssl\.secure\.random\.implementation)"
+)
+"""Those among them that only say how Kafka connects to others, or how Java reads its stores."""
+_PREFERRED: Final = (
+    ("node.id", "broker.id"),
+    ("log.dirs", "log.dir"),
+    ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),
+    ("log.roll.ms", "log.roll.hours"),
+)
+"""Names of one setting. Kafka takes the first that is given."""
+_STORE_TYPES: Final = {"jks": "JKS", "p12": "PKCS12", "pfx": "PKCS12"}
+
+
+def translate(
+    given: Mapping[str, str],
+    *,
+    host: str = "localhost",
+    overrides: Mapping[str, str] = MappingProxyType({}),
+) -> Translation:
+    """Translate the settings of a Kafka broker, among which may be quorate's own.
+
+    `host` is this machine's name, which Kafka advertises for a listener without a host. `overrides`
+    are the settings that the caller puts on top of the result, by quorate's names.
+    """
+    result = Translation()
+    rest = {name: text.strip() for name, text in given.items() if text.strip()}
+    for names in _PREFERRED:
+        for name in [name for name in names if name in rest][1:]:
+            result.ignored.append(name)
+            del rest[name]
+    if rest.get("process.roles") == "controller":
+        del rest["process.roles"]
+        result.refused["process.roles"] = (
+            "every voter is a broker too. Give it the roles broker,controller and a listener for "
+            "clients, or make the brokers the voters and leave this one out"
+        )
+    translate_listeners(rest, result, host, overrides)
+    for name, text in rest.items():
+        _sort(name, text, result)
+    _complete(result)
+    return result
+
+
+def _sort(name: str, text: str, result: Translation) -> None:
+    definition = None
+    try:
+        definition = ALIASES[name][0] if name in ALIASES else broker_definition(name)
+        definition.parse(text, name)
+    except InvalidConfig as error:
+        if _SECURITY.search(name) and not _AS_A_CLIENT.fullmatch(name):
+            why = error.message if definition else "quorate has no such setting"
+            result.refused[name] = f"this is about security, and cannot be honoured: {why}"
+        elif definition is None or _is_a_missing_feature(definition, text):
+            result.ignored.append(name)
+        else:
+            result.put(name, text)
+        return
+    result.put(name, text)
+    if not definition.effect and name != "process.roles":
+        result.ignored.append(name)
+
+
+def _is_a_missing_feature(definition: ConfigDef, text: str) -> bool:
+    """Whether a refused value is right for Kafka, and not a mistake."""
+    rule = definition.rule
+    if isinstance(rule, OneOf):
+        return text in dict(rule.refused) or definition.name.endswith(".class")
+    return not definition.effect or (isinstance(rule, Never) and text.lower() == "true")
+
+
+def _complete(result: Translation) -> None:
+    """Add what Kafka needs no setting for."""
+    settings = result.settings
+    for name, text in list(settings.items()):
+        kind = _STORE_TYPES.get(text.rpartition(".")[2].lower())
+        of_type = name.removesuffix("location") + "type"
+        if kind and name.endswith("store.location") and of_type not in settings:
+            result.put(of_type, kind, result.sources[name])
+    request, queued = "socket.request.max.bytes", "queued.max.request.bytes"
+    if re.fullmatch("[0-9]{1,10}", settings.get(request, "")):
+        needed = 2 * int(settings[request])
+        if settings.get(queued, "-1") == "-1" and needed > int(BROKER_CONFIGS[queued].default or 0):
+            result.put(queued, str(needed), request)
