@@ -131,6 +131,8 @@ def cli() -> None:
     """A Kafka-protocol message broker with Raft inside.
 
     Start with `quorate dev`: it runs three brokers on this machine and suggests first commands.
+
+    Durations and sizes take units, in options and in settings: 10s, 1h30m, 7d, 1GB, 512MiB.
     """
 
 

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 import click
 
+from cli.input.values import Seconds
 from cli.kafka.security import client_settings
 from raftlog.addresses import InvalidAddress, join, split
 
@@ -155,10 +156,9 @@ def wait_option(text: str, default_s: float = 600.0) -> Callable[[Command], Comm
     return click.option(
         "--wait",
         "wait_s",
-        type=Number(min=0, max=86_400),
+        type=Seconds(min=0, max=86_400),
         default=default_s,
         show_default=True,
-        metavar="SECONDS",
         help=text,
     )
 
@@ -249,10 +249,9 @@ def _timeout_option() -> Callable[[Any], Any]:
     return click.option(
         "--timeout",
         "timeout_s",
-        type=Number(min=0.1, max=3600),
+        type=Seconds(min=0.1, max=3600),
         default=DEFAULT_TIMEOUT_S,
         show_default=True,
-        metavar="SECONDS",
         help="Time limit for a response.",
     )
 

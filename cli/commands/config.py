@@ -156,7 +156,7 @@ def _hint(name: str, known: dict[str, Any], cluster: bool) -> str:
 
 @config.command(
     "set",
-    epilog="Example: quorate config set --topic orders retention.ms=3600000 segment.bytes=16777216",
+    epilog="Example: quorate config set --topic orders retention.ms=7d segment.bytes=16MiB",
 )
 @owner_options
 @click.argument(
@@ -219,10 +219,14 @@ def alter_and_report(
     owner: Owner, changes: list[Change], target: Target, output: str, validate_only: bool
 ) -> None:
     """Change settings and print the outcome of each."""
-    from cli.kafka.configs import alter
+    from cli.kafka.configs import alter, plain_value
 
     if not changes:
         raise CommandFailed("no change is given: see --help", ExitCode.USAGE)
+    changes = [
+        c if c.value is None else c._replace(value=plain_value(owner.kind, c.name, c.value))
+        for c in changes
+    ]
     alter(owner, changes, target, validate_only=validate_only)
     rows = [
         {

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
 from cli.terminal.output import emit_json, emit_rows, note
 
@@ -84,10 +85,9 @@ def debug() -> None:
 @click.option(
     "--size-limit",
     "limit_mib",
-    type=click.IntRange(1, 1024),
+    type=Mebibytes(1, 1024),
     default=DEFAULT_LIMIT_MIB,
     show_default=True,
-    metavar="MIB",
     help="Maximum size of the content, before compression.",
 )
 @output_option
@@ -100,7 +100,7 @@ def bundle(
     directories: tuple[Path, ...],
     configs: tuple[Path, ...],
     logs: tuple[Path, ...],
-    limit_mib: int,
+    limit_mib: float,
     output: str,
     target: Target,
 ) -> None:
@@ -123,7 +123,7 @@ def bundle(
     if path is not None:
         _check(path)
     made = datetime.now(UTC)
-    contents = Contents(limit_mib << 20)
+    contents = Contents(int(limit_mib * 2**20))
     wish = BundleRequest(target, admin, directories, configs, logs)
     found = collect(contents, wish)
     document = _write(path, contents, wish, found, made)

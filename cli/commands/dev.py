@@ -14,7 +14,8 @@ import click
 
 from cli import parent_exit
 from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import DEFAULT_BOOTSTRAP, Number, output_option
+from cli.input.values import Seconds
+from cli.shared_options import DEFAULT_BOOTSTRAP, output_option
 from cli.terminal.output import emit_json, note
 
 if TYPE_CHECKING:
@@ -72,10 +73,9 @@ NODES_MAX = 9
 @click.option(
     "--ready-timeout",
     "ready_timeout_s",
-    type=Number(min=1, max=3600),
+    type=Seconds(min=1, max=3600),
     default=60.0,
     show_default=True,
-    metavar="SECONDS",
     help="Fail when the cluster is not ready after this time.",
 )
 @click.option(

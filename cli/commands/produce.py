@@ -10,14 +10,16 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
 from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
 from cli.records.rendering import ENCODINGS
-from cli.shared_options import Number, Setting, Target, output_option, target_options
+from cli.shared_options import Setting, Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts, Terminated
 from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting
+from metadata.input.units import BYTES, MILLISECONDS
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer
@@ -66,8 +68,8 @@ class Tally:
 @click.option(
     "--key-separator",
     "-K",
-    default=None,
-    help="Text between key and value. A line without it has no key.",
+    type=Separator(),
+    help="Text between key and value, such as : or \\t. A line without it has no key.",
 )
 @click.option(
     "--input",
@@ -121,9 +123,9 @@ class Tally:
     default=None,
     help="Let the broker drop duplicates from retries. [default: on with --acks all]",
 )
-@click.option("--linger-ms", type=click.IntRange(min=0, max=900_000), default=5, show_default=True)
+@click.option("--linger-ms", type=Amount(MILLISECONDS, 0, 900_000), default=5, show_default=True)
 @click.option(
-    "--batch-bytes", type=click.IntRange(min=1, max=2**31 - 1), default=1_000_000, show_default=True
+    "--batch-bytes", type=Amount(BYTES, 1, 2**31 - 1), default=1_000_000, show_default=True
 )
 @click.option(
     "--compression",
@@ -134,10 +136,9 @@ class Tally:
 @click.option(
     "--delivery-timeout",
     "delivery_timeout_s",
-    type=Number(min=0.1, max=3600),
+    type=Seconds(min=0.1, max=3600),
     default=60.0,
     show_default=True,
-    metavar="SECONDS",
     help="Time after which an unacknowledged record counts as failed.",
 )
 @output_option
@@ -145,7 +146,7 @@ class Tally:
 def produce(
     topic: str,
     source: IO[bytes],
-    key_separator: str | None,
+    key_separator: bytes | None,
     form: str,
     headers: tuple[tuple[str, str], ...],
     key_encoding: str,
@@ -168,7 +169,7 @@ def produce(
     """
     if idempotent and acks != "all":
         raise CommandFailed("--idempotent needs --acks all", ExitCode.USAGE)
-    how = Text(_encoded(key_separator or None), key_encoding, value_encoding, _encoded(null))
+    how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null))
     lines = reader(source, form, how)
     settings = {
         "acks": acks,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
+from math import inf
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
@@ -11,6 +11,7 @@ import click
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Command, Setting, Target, output_option, passed_as, target_options
 from cli.terminal.output import emit_rows
+from metadata.input.units import bytes_per_second, is_bare
 
 if TYPE_CHECKING:
     from partitions.client_connection import Connection
@@ -34,8 +35,6 @@ FACTORS: Final[Mapping[str, int]] = {
     "Mi": 2**20,
     "Gi": 2**30,
 }
-_VALUE: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?) ?(?:(k|M|G|Ki|Mi|Gi|)(B/s)|(%)|(/s))?")
-"""Case matters: Mb/s would be megabits."""
 COLUMNS: Final = {"user": "USER", "client_id": "CLIENT ID", "ip": "ADDRESS", "quota": "QUOTA"}
 KINDS: Final = {"user": "user", "client_id": "client-id", "ip": "ip"}
 """Kafka's names of entities, by the names of the options."""
@@ -156,13 +155,17 @@ def parse(name: str, text: str) -> float:
             f"there is no quota {name!r}.{suggestion(name, UNITS)} See `quorate quota --help`",
             ExitCode.USAGE,
         )
-    found = _VALUE.fullmatch(text)
-    if found is not None:
-        number, prefix, *units = found.groups()
-        if next(filter(None, units), unit) == unit:
-            return float(number) * FACTORS[prefix or ""]
-    example = {"B/s": "10MB/s, 512KiB/s", "%": "50%", "/s": "5/s"}[unit]
-    raise CommandFailed(f"{name} = {text!r} is not a limit such as {example}", ExitCode.USAGE)
+    reason = ""
+    try:
+        number = text if unit == "B/s" else text.removesuffix(unit)
+        if is_bare(number) and 0 <= float(number) < inf:
+            return float(number)
+        if unit == "B/s":
+            return float(bytes_per_second(text))
+    except ValueError as error:
+        reason = f": {error}"
+    example = {"B/s": "", "%": " such as 50%", "/s": " such as 5/s"}[unit]
+    raise CommandFailed(f"{name} = {text[:80]!r} is not a limit{example}{reason}", ExitCode.USAGE)
 
 
 def shown(name: str, value: float) -> str:

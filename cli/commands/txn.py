@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Address, Number, Target, output_option, target_options
+from cli.input.values import Seconds
+from cli.shared_options import Address, Target, output_option, target_options
 from cli.terminal.completion import complete_topics, complete_transactional_ids
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
 
@@ -59,8 +60,7 @@ def txn() -> None:
 @click.option(
     "--longer-than",
     "longer_than_s",
-    type=Number(min=0),
-    metavar="SECONDS",
+    type=Seconds(min=0),
     help="List only transactions that have been open for longer. [default with --hanging: "
     "transaction.max.timeout.ms]",
 )

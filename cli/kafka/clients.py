@@ -19,6 +19,7 @@ from cli.kafka.dialing import dial, reason_of
 from cli.kafka.error_codes import code_name
 from cli.shared_options import Address, Target
 from cli.terminal.progress import run_in_background, waiting
+from metadata.input.units import unit_of
 from partitions.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -103,8 +104,17 @@ def settings(target: Target, **more: Any) -> dict[str, Any]:
         "reconnect.backoff.max.ms": 1000,
         "allow.auto.create.topics": False,
         **more,
-        **dict(target.client_settings),
+        **{name: _plain(name, text) for name, text in target.client_settings},
     }
+
+
+def _plain(name: str, text: str) -> str:
+    """`linger.ms=1s` as librdkafka takes it. It also reads hexadecimal numbers."""
+    unit = unit_of(name)
+    try:
+        return text if unit is None or text.startswith("0x") else unit.plain(text)
+    except ValueError as error:
+        raise CommandFailed(f"{name} = {text[:80]!r}: {error}", ExitCode.USAGE) from error
 
 
 def admin(target: Target) -> AdminClient:

@@ -68,6 +68,22 @@ class Change(NamedTuple):
     value: str | None = None
 
 
+def plain_value(kind: int, name: str, text: str) -> str:
+    """A setting's value without units, as brokers take it. They also judge names and ranges."""
+    from metadata.settings import table
+    from metadata.settings.errors import InvalidConfig
+
+    look_up = {TOPIC: table.topic_definition, GROUP: table.group_definition}
+    try:
+        definition = look_up.get(kind, table.broker_definition)(name)
+    except InvalidConfig:
+        return text
+    try:
+        return definition.plain(text, name)
+    except InvalidConfig as error:
+        raise CommandFailed(error.message) from error
+
+
 def describe(owner: Owner, target: Target) -> list[dict[str, Any]]:
     """Every setting of `owner` with value, source, type, documentation and synonyms."""
     m = wire.messages(wire.ApiKey.DESCRIBE_CONFIGS)

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from cli.exits import CommandFailed, ExitCode
+from metadata.input.units import ESCAPE, unescape
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
@@ -28,9 +29,8 @@ _KNOWN = (
     "%t topic, %p partition, %o offset, %k key, %s value, %h headers, %T timestamp (ms), "
     "%K and %S bytes of key and value"
 )
-FORMAT_HELP = f"{_KNOWN}, \\n \\t."
-_TOKEN = re.compile(r"%.?|\\[ntr0\\]", re.DOTALL)
-_ESCAPES = {"\\n": b"\n", "\\t": b"\t", "\\r": b"\r", "\\0": b"\0", "\\\\": b"\\", "%%": b"%"}
+FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
+_TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
 
 
 def formatter(template: str, key: str = "text", value: str = "text") -> Printer:
@@ -43,7 +43,8 @@ def formatter(template: str, key: str = "text", value: str = "text") -> Printer:
     position = 0
     for match in _TOKEN.finditer(template):
         parts.append(template[position : match.start()].encode())
-        part = fields.get(match.group()) or _ESCAPES.get(match.group())
+        token = match.group()
+        part = unescape(token) if token.startswith("\\") else fields.get(token)
         if part is None:
             raise CommandFailed(
                 f"--format: {match.group()} is not known; {_KNOWN} and %% for a % are",
@@ -61,6 +62,7 @@ def formatter(template: str, key: str = "text", value: str = "text") -> Printer:
 
 def _fields(key: Encoder, value: Encoder) -> dict[str, Printer]:
     return {
+        "%%": lambda message: b"%",
         "%t": lambda message: (message.topic() or "").encode(),
         "%p": lambda message: b"%d" % (message.partition() or 0),
         "%o": lambda message: b"%d" % (message.offset() or 0),

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import Enum, IntEnum
 from typing import NamedTuple, Protocol
 
+from metadata.input.units import Unit, duration_ms, unit_of
 from metadata.settings.addresses import Endpoint, Voter
 from metadata.settings.errors import InvalidConfig
 
@@ -27,10 +28,7 @@ ConfigValue = (
 VALUE_CHARACTERS_MAX = 32_768
 _DECIMAL = re.compile(r"[+-]?([0-9]{1,20}(\.[0-9]{0,20})?|\.[0-9]{1,20})([eE][+-]?[0-9]{1,3})?")
 _INT = re.compile(r"[+-]?[0-9]{1,20}")
-_DURATION = re.compile(
-    r"P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?",
-    re.ASCII | re.IGNORECASE,
-)
+BY_DURATION = "by_duration:"
 
 
 class ConfigType(IntEnum):
@@ -45,6 +43,9 @@ class ConfigType(IntEnum):
     LIST = 7
     CLASS = 8
     PASSWORD = 9
+
+
+_NUMBERS = (ConfigType.INT, ConfigType.SHORT, ConfigType.LONG, ConfigType.DOUBLE)
 
 
 class Scope(Enum):
@@ -200,15 +201,6 @@ class Parsed:
         return self.parser(text)
 
 
-def parse_duration(text: str) -> int:
-    """An ISO duration of days, hours, minutes and seconds (PnDTnHnMnS), as ms."""
-    found = _DURATION.fullmatch(text)
-    if found is None:
-        raise ValueError(f"{text[:80]!r} is not like P1D, PT30M or P1DT12H")
-    days, hours, minutes, seconds = (float(part or 0) for part in found.groups())
-    return int((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000)
-
-
 class Alias(NamedTuple):
     """Another name for a broker's setting; a value under it is multiplied by `factor`."""
 
@@ -252,9 +244,29 @@ class ConfigDef:
 
     @property
     def unit(self) -> str:
-        """What a number counts: "ms", "bytes", or "" for a plain count."""
+        """What a number counts, if the name ends with it: "ms", "bytes", or ""."""
         last = self.name.rpartition(".")[2]
         return last if last in ("ms", "bytes") else ""
+
+    @property
+    def measure(self) -> Unit | None:
+        """The unit of a duration, a size or a rate; None for other settings."""
+        return unit_of(self.name) if self.type in _NUMBERS else None
+
+    def plain(self, text: str, name: str = "") -> str:
+        """What a person typed, as Kafka takes it: `7d` is 604800000 for `retention.ms`.
+
+        Only input passes through here. Kafka's API and the metadata log have no units.
+        """
+        try:
+            if self.measure is not None and text.strip():
+                return self.measure.plain(text)
+            if self.name.endswith("auto.offset.reset") and re.match(f"{BY_DURATION}[0-9]", text):
+                seconds, rest = divmod(int(duration_ms(text.removeprefix(BY_DURATION))), 1000)
+                return f"{BY_DURATION}PT{seconds}{f'.{rest:03}' if rest else ''}S"
+        except ValueError as error:
+            raise self._refusal(text, name or self.name, error) from error
+        return text
 
     def parse(self, text: str, name: str = "") -> ConfigValue:
         """The value of `text`; InvalidConfig says the setting, the value and what is allowed.
@@ -270,11 +282,12 @@ class ConfigDef:
         try:
             return self.rule.parse(text.strip())
         except ValueError as error:
-            reason = f": {error}" if str(error) else ""
-            shown = "(hidden)" if self.type is ConfigType.PASSWORD else repr(text[:80])
-            raise InvalidConfig(
-                name, f"{name} = {shown} is not {self.rule.allowed}{reason}"
-            ) from error
+            raise self._refusal(text, name, error) from error
+
+    def _refusal(self, text: str, name: str, error: ValueError) -> InvalidConfig:
+        reason = f": {error}" if str(error) else ""
+        shown = "(hidden)" if self.type is ConfigType.PASSWORD else repr(text[:80])
+        return InvalidConfig(name, f"{name} = {shown} is not {self.rule.allowed}{reason}")
 
     def normal(self, text: str, name: str = "") -> str:
         """`text` as it is stored: checked like `parse`, and stripped. Padding could make a number

@@ -23,6 +23,10 @@ variable is `QUORATE_` and its name in capitals with `_` for `.`: `log.dirs` is 
 In TOML `log.dirs = "/var/lib/quorate"` may also be written as `dirs` in a table `[log]`; a name
 that another name begins with needs quotes (`"max.connections" = 100`). Unknown names are refused.
 
+Durations, sizes and rates take [units](values.md) in the file, the environment, flags and quorate's
+commands: `7d`, `512MiB`, `10MB/s`. They are stored and shown as Kafka's numbers, and other Kafka
+clients must send those.
+
 Every setting of Apache Kafka 4.4 is known, except those for Kafka's own tests. Some are [accepted
 without effect](#accepted-without-effect). Others belong to features that are not implemented,
 and [only their defaults are accepted](#not-available).

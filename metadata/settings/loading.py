@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import NamedTuple
 
+from metadata.input.units import is_bare
 from metadata.settings.addresses import Endpoint, Voter, parse_address
 from metadata.settings.consistency import inconsistencies
 from metadata.settings.definition import ConfigValue
@@ -312,10 +313,11 @@ def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[s
 
 def _canonical(written: str, text: str) -> tuple[str, str]:
     if written not in ALIASES:
-        return broker_definition(written).broker_name, text
+        definition = broker_definition(written)
+        return definition.broker_name, definition.plain(text, written)
     definition, alias = ALIASES[written]
-    if alias.factor == 1:
-        return definition.broker_name, text
+    if alias.factor == 1 or not is_bare(text):
+        return definition.broker_name, definition.plain(text, written)
     value = definition.parse(text, written)
     if isinstance(value, int) and value > 0:  # -1 means no limit in every unit
         text = str(value * alias.factor)

@@ -9,10 +9,11 @@ import pytest
 from confluent_kafka import ConsumerGroupState, KafkaError
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Duration, Moment
 from cli.kafka import clients, group_coordinator, groups
 from cli.kafka.connection import NoAnswer
 from cli.kafka.group_lists import Listed
-from cli.kafka.offsets.resets import Duration, Goal, Moment, Move, move
+from cli.kafka.offsets.resets import Goal, Move, move
 from cli.shared_options import Address
 from partitions.errors import ErrorCode
 from tests.cli.conftest import Runner

@@ -15,6 +15,7 @@ from tests.cli.conftest import Runner
         ("producer_byte_rate", "1000", 1000),
         ("producer_byte_rate", "1000B/s", 1000),
         ("producer_byte_rate", "10MB/s", 10_000_000),
+        ("producer_byte_rate", "10MB", 10_000_000),
         ("producer_byte_rate", "1.5 kB/s", 1500),
         ("consumer_byte_rate", "512KiB/s", 524_288),
         ("consumer_byte_rate", "2GiB/s", 2**31),
@@ -31,7 +32,6 @@ def test_units(name: str, text: str, value: float) -> None:
     ("name", "text"),
     [
         ("producer_byte_rate", "10Mb/s"),
-        ("producer_byte_rate", "10MB"),
         ("producer_byte_rate", "10%"),
         ("producer_byte_rate", "-1"),
         ("request_percentage", "10MB/s"),

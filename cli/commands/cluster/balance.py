@@ -9,7 +9,8 @@ import click
 
 from cli.commands.reassign import until_moved
 from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Number, Target, output_option, target_options
+from cli.input.values import Seconds
+from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
 
 if TYPE_CHECKING:
@@ -23,9 +24,8 @@ if TYPE_CHECKING:
 @click.option(
     "--sample",
     "sample_s",
-    type=Number(min=0, max=3600),
+    type=Seconds(min=0, max=3600),
     default=0.0,
-    metavar="SECONDS",
     help="Measure for this long how much is written to each partition, and balance that too.",
 )
 @click.option(

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Duration, Moment
 from cli.kafka import clients
-from cli.kafka.offsets.resets import Duration, Goal, Moment, ago
+from cli.kafka.offsets.resets import Goal, ago
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, Place
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_groups, complete_topics

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from cli.commands.jepsen.suite import CODES, choice, emit_verdict, mutant_option, store_option
+from cli.input.values import Seconds
 from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
 
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 WEEK_S: Final = 604_800
 time_limit_option: Final = partial(
-    click.option, "--time-limit", type=Number(1, WEEK_S), default=30.0, show_default=True
+    click.option, "--time-limit", type=Seconds(1, WEEK_S), default=30.0, show_default=True
 )
 
 
@@ -74,7 +75,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @click.option(
     "--each",
     "each_s",
-    type=Number(1, WEEK_S),
+    type=Seconds(1, WEEK_S),
     help="Instead of random faults: each fault in turn, for this many seconds. --time-limit has no "
     "effect then.",
 )

@@ -15,8 +15,10 @@ import click
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document, shown
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import emit_json, emit_record, note
+from metadata.input.units import SECONDS
 
 if TYPE_CHECKING:
     import trio
@@ -31,10 +33,9 @@ SIGNALLED = 128
 
 ttl_option = click.option(
     "--ttl",
-    type=click.IntRange(min=1),
+    type=Amount(SECONDS, min=1),
     default=10,
     show_default=True,
-    metavar="SECONDS",
     help="If this machine fails or is cut off, others can take over after this time.",
 )
 _WITH_COMMAND = {"allow_interspersed_args": False}

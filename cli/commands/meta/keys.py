@@ -11,8 +11,9 @@ import click
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.lease import LEASE
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Seconds
 from cli.records.rendering import json_value
-from cli.shared_options import Members, Number, members_options, output_option
+from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import emit_json, emit_record, emit_rows
 
 if TYPE_CHECKING:
@@ -26,9 +27,8 @@ revision_option = click.option(
 )
 max_age_option = click.option(
     "--max-age",
-    type=Number(min=0),
+    type=Seconds(min=0),
     default=0.0,
-    metavar="SECONDS",
     help="Accept a response that is stale by this much; inf: any member responds, without a "
     "majority.",
 )

@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import ask, use
+from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import emit_json, emit_record, emit_rows
+from metadata.input.units import SECONDS
 
 if TYPE_CHECKING:
     from metadata import Store
@@ -27,11 +29,11 @@ def lease() -> None:
 
 
 @lease.command(epilog="Example: quorate meta put me up --lease $(quorate meta lease grant 60)")
-@click.argument("seconds", type=click.IntRange(min=1))
+@click.argument("seconds", type=Amount(SECONDS, min=1))
 @output_option
 @members_options
 def grant(seconds: int, output: str, members: Members) -> None:
-    """Grant a lease with a time-to-live in seconds, and print its id."""
+    """Grant a lease with a time-to-live (seconds, or like 5m), and print its id."""
     made = str(ask(members, lambda store: store.grant(seconds)))
     if output == "json":
         emit_json({"lease": made, "ttl": seconds})

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
 from cli.shared_options import (
     DEFAULT_META,
@@ -70,10 +71,9 @@ if TYPE_CHECKING:
 @click.option(
     "--quota",
     "quota_mib",
-    type=click.IntRange(min=1),
+    type=Mebibytes(min=1),
     default=1024,
     show_default=True,
-    metavar="MIB",
     help="Maximum memory of keys, values and history. Above it, only deletes are accepted.",
 )
 @click.option(
@@ -98,7 +98,7 @@ def serve(
     listen: Address | None,
     peers: tuple[tuple[Address, ...], ...],
     etcd: Address | None,
-    quota_mib: int,
+    quota_mib: float,
     history: int,
     log_format: str,
     output: str,
@@ -112,7 +112,7 @@ def serve(
 
     configure(log_format, "stderr")
     write_on_request()
-    limits = StoreLimits(history, quota_mib * 1024 * 1024)
+    limits = StoreLimits(history, int(quota_mib * 2**20))
     others = [str(each) for some in peers for each in some]
     try:
         where = str(address), others, str(listen or address)

@@ -16,12 +16,13 @@ from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
 from cli.commands.queue.work import work
 from cli.commands.topic import settle
 from cli.exits import CommandFailed
+from cli.input.values import Seconds, Separator
 from cli.kafka import clients, configs
 from cli.kafka.share_groups.counting import RecordCounter
 from cli.kafka.share_groups.progress import progress
 from cli.kafka.topic_partitions import positions
 from cli.records.parsing import Headers, Outgoing, Text
-from cli.shared_options import Number, Setting, Target, output_option, target_options
+from cli.shared_options import Setting, Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_record, emit_rows
 
@@ -56,10 +57,9 @@ queue.add_command(dead_letters)
 @click.option(
     "--lock",
     "lock_s",
-    type=Number(1, 3600),
+    type=Seconds(1, 3600),
     default=30.0,
     show_default=True,
-    metavar="SECONDS",
     help="When others get the messages of a worker that hangs. Workers renew their locks, so "
     "commands may take longer.",
 )
@@ -86,7 +86,7 @@ def create(
         "errors.deadletterqueue.topic.name": letters,
         "share.auto.offset.reset": "earliest",
         "share.delivery.count.limit": str(deliveries),
-        "share.record.lock.duration.ms": str(int(lock_s * 1000)),
+        "share.record.lock.duration.ms": str(round(lock_s * 1000)),
     }
     # Before the topic: workers must not begin with the default settings.
     changes = [configs.Change("set", key, value) for key, value in settings.items()]
@@ -144,7 +144,12 @@ def create_topic(
     default="-",
     help="File with a message per line, if none is given as an argument; `-` is standard input.",
 )
-@click.option("--key-separator", "-K", help="Text between key and message in a line.")
+@click.option(
+    "--key-separator",
+    "-K",
+    type=Separator(),
+    help="Text between key and message, such as : or \\t.",
+)
 @click.option(
     "--header",
     "-H",
@@ -159,7 +164,7 @@ def send(
     name: str,
     messages: tuple[str, ...],
     source: IO[bytes],
-    key_separator: str | None,
+    key_separator: bytes | None,
     headers: tuple[tuple[str, str], ...],
     output: str,
     target: Target,
@@ -170,7 +175,7 @@ def send(
     options, and works as well.
     """
     require_queue(name, target)
-    how = Text(key_separator.encode() if key_separator else None)
+    how = Text(key_separator or None)
     given = [Outgoing(None, each.encode()) for each in messages]
     common: Headers = [(key, value.encode()) for key, value in headers]
     lines = given or reader(source, "text", how)

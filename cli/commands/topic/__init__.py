@@ -42,7 +42,7 @@ topic.add_command(trim)
 
 
 @topic.command(epilog="Example: quorate topic create orders --partitions 6 --replication-factor 3")
-@click.argument("name")
+@click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @click.option(
     "--partitions",
     "-p",
@@ -64,13 +64,13 @@ topic.add_command(trim)
     type=Setting(),
     multiple=True,
     shell_complete=complete_assignments,
-    help="A setting of the topic, for example retention.ms=3600000. May be repeated.",
+    help="A setting of the topic, for example retention.ms=7d. May be repeated.",
 )
-@click.option("--if-not-exists", is_flag=True, help="Succeed if the topic already exists.")
+@click.option("--if-not-exists", is_flag=True, help="Succeed if a topic already exists.")
 @output_option
 @target_options
 def create(
-    name: str,
+    names: tuple[str, ...],
     partitions: int | None,
     replication_factor: int | None,
     configs: tuple[tuple[str, str], ...],
@@ -78,23 +78,41 @@ def create(
     output: str,
     target: Target,
 ) -> None:
-    """Create a topic; returns when the cluster has accepted it."""
+    """Create topics; returns when the cluster has accepted them.
+
+    Each topic's outcome is reported, also when others fail.
+    """
     from confluent_kafka import KafkaError
     from confluent_kafka.admin import NewTopic
 
+    from cli.kafka.configs import TOPIC, plain_value
+
+    config = {key: plain_value(TOPIC, key, text) for key, text in configs}
+    names = tuple(dict.fromkeys(names))
     client = clients.admin(target)
-    new = NewTopic(
-        name,
-        num_partitions=-1 if partitions is None else partitions,
-        replication_factor=-1 if replication_factor is None else replication_factor,
-        config=dict(configs),
+    futures = client.create_topics(
+        [
+            NewTopic(name, partitions or -1, replication_factor or -1, config=config)
+            for name in names
+        ],
+        request_timeout=target.timeout_s,
+        operation_timeout=target.timeout_s,
     )
-    future = client.create_topics(
-        [new], request_timeout=target.timeout_s, operation_timeout=target.timeout_s
-    )[name]
     ignored = KafkaError.TOPIC_ALREADY_EXISTS if if_not_exists else None
-    created = settle(future, target, f"creating topic {name!r}", ignored)
-    _emit_outcomes(output, [(name, "created" if created else "exists already", None)])
+    outcomes: list[Outcome] = []
+    failures = []
+    for name in names:
+        try:
+            done = settle(futures[name], target, f"creating topic {name!r}", ignored)
+            outcomes.append((name, "created" if done else "exists already", None))
+        except CommandFailed as error:
+            if len(names) == 1:
+                raise
+            failures.append(error)
+            outcomes.append((name, "failed", error.message))
+    _emit_outcomes(output, outcomes)
+    if failures:
+        raise failed_of(failures, len(names))
 
 
 @topic.command("list", epilog="Example: quorate topic list --output json")

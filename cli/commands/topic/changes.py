@@ -11,7 +11,7 @@ from cli.terminal.completion import complete_assignments, complete_settings, com
 from cli.terminal.output import emit_rows
 
 
-@click.command(epilog="Example: quorate topic alter orders --config retention.ms=3600000")
+@click.command(epilog="Example: quorate topic alter orders --config retention.ms=7d")
 @click.argument("name", shell_complete=complete_topics)
 @click.option(
     "--config",

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Mapping
-from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, NamedTuple
-
-import click
+from typing import TYPE_CHECKING, NamedTuple
 
 from cli.exits import CommandFailed
 from cli.kafka.topic_partitions import Place, positions
 from cli.shared_options import Target
-from metadata.settings.definition import parse_duration
 
 if TYPE_CHECKING:
     from confluent_kafka.admin import AdminClient
@@ -34,40 +30,6 @@ class Move(NamedTuple):
     new: int
     remark: str | None
     """Why the new offset differs from the request."""
-
-
-class Moment(click.ParamType[int]):
-    """An ISO date and time, as ms since 1970; UTC when it has no zone, as in Kafka's tool."""
-
-    name = "YYYY-MM-DDTHH:MM:SS[.mmm][zone]"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        if isinstance(value, int):
-            return value
-        try:
-            moment = datetime.fromisoformat(str(value))
-        except ValueError:
-            self.fail(f"{value!r} is not like 2026-11-28T13:30:00 or ...+02:00", param, ctx)
-        if moment.tzinfo is None:
-            moment = moment.replace(tzinfo=UTC)
-        milliseconds = (moment - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(milliseconds=1)
-        if milliseconds < 0:
-            self.fail(f"{value!r} is before 1970", param, ctx)
-        return milliseconds
-
-
-class Duration(click.ParamType[int]):
-    """An ISO duration of days, hours, minutes and seconds (PnDTnHnMnS), as ms."""
-
-    name = "PnDTnHnMnS"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        if isinstance(value, int):
-            return value
-        try:
-            return parse_duration(str(value))
-        except ValueError as error:
-            self.fail(str(error), param, ctx)
 
 
 def ago(duration_ms: int) -> Goal:

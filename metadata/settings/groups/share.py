@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from math import inf
 
+from metadata.input.units import iso_duration_ms
 from metadata.settings.definition import (
+    BY_DURATION,
     Boolean,
     ConfigDef,
     ConfigType,
@@ -16,19 +18,16 @@ from metadata.settings.definition import (
     Pattern,
     Scope,
     Whole,
-    parse_duration,
 )
 from metadata.settings.groups.overrides import overrides
 from metadata.settings.groups.timeouts import timeouts
 from metadata.settings.topics import INT32
 
-_DURATION = "by_duration:"
-
 
 def _first_age_ms(text: str) -> float:
     """How old the first record may be."""
-    if text.startswith(_DURATION):
-        return float(parse_duration(text.removeprefix(_DURATION)))
+    if text.startswith(BY_DURATION):
+        return float(iso_duration_ms(text.removeprefix(BY_DURATION)))
     return {"latest": 0.0, "earliest": inf}[OneOf(("latest", "earliest")).parse(text)]
 
 

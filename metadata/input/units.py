@@ -1,0 +1,160 @@
+"""Durations, sizes, rates and separators as people type them: `7d`, `512MiB`, `10MB/s`, `\\t`.
+
+A number without a unit is in the unit of its option or setting. Every ValueError has a sentence
+that completes "... is not allowed: ".
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from fractions import Fraction
+from typing import Final, NamedTuple
+
+CHARACTERS_MAX: Final = 100
+_NUMBER: Final = r"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)"
+_BARE: Final = re.compile(rf"[+-]?{_NUMBER}(?:[eE][+-]?[0-9]{{1,3}})?")
+_PART: Final = re.compile(rf"({_NUMBER}) *([A-Za-z]+) *")
+_ISO: Final = re.compile(
+    r"P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?",
+    re.ASCII | re.IGNORECASE,
+)
+_SIZE: Final = re.compile(rf"({_NUMBER}) *(?:([kmgtp])(i?))?(b|bytes?)?", re.ASCII | re.IGNORECASE)
+_BITS: Final = re.compile(r"([KMGTP]i?|k|[0-9 ])b$")
+_DAY_MS: Final = 86_400_000
+_LENGTHS_MS: Final = {
+    word: length
+    for length, words in {
+        1: "ms msec msecs millis millisecond milliseconds",
+        1000: "s sec secs second seconds",
+        60_000: "m min mins minute minutes",
+        3_600_000: "h hr hrs hour hours",
+        _DAY_MS: "d day days",
+        7 * _DAY_MS: "w week weeks",
+        365 * _DAY_MS: "y year years",
+    }.items()
+    for word in words.split()
+}
+ESCAPE: Final = re.compile(r"\\(?:x[0-9a-fA-F]{2}|u(?![dD][89a-fA-F])[0-9a-fA-F]{4}|[0abfnrtv\\])")
+_CONTROLS: Final = dict(zip("0abfnrtv\\", "\0\a\b\f\n\r\t\v\\", strict=True))
+
+
+def iso_duration_ms(text: str) -> int:
+    """An ISO duration of days, hours, minutes and seconds (PnDTnHnMnS), the form Kafka reads."""
+    found = _ISO.fullmatch(text)
+    if found is None:
+        raise ValueError(f"{text[:80]!r} is not like P1D, PT30M or P1DT12H")
+    days, hours, minutes, seconds = (Fraction(part or 0) for part in found.groups())
+    return int((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000)
+
+
+def duration_ms(text: str) -> Fraction:
+    """`90s`, `1h30m`, `1.5 hours` or `PT30M`. A number without a unit is refused."""
+    text = _trimmed(text)
+    if _ISO.fullmatch(text):
+        return Fraction(iso_duration_ms(text))
+    parts = _PART.findall(text)
+    words = [word for _, word in parts]
+    if words == ["M"] or any(word.lower() in ("mo", "month", "months") for word in words):
+        raise ValueError("months differ in length: write days (30d), or minutes as 5m")
+    lengths = [_LENGTHS_MS.get(word.lower(), 0) for word in words]
+    descending = lengths == sorted(set(lengths), reverse=True)
+    if not parts or _PART.sub("", text) or not all(lengths) or not descending:
+        raise ValueError("a duration is like 500ms, 10s, 1h30m or 7d")
+    each = [Fraction(number) * length for (number, _), length in zip(parts, lengths, strict=True)]
+    return sum(each, Fraction(0))
+
+
+def size_bytes(text: str) -> Fraction:
+    """`1GB` and `1G` are 10^9, `1GiB` and `1Gi` 2^30; rounded to whole bytes."""
+    found = _SIZE.fullmatch(_trimmed(text))
+    if found is None:
+        raise ValueError("a size is like 100kB, 512MiB or 1.5GB")
+    number, prefix, binary, _ = found.groups()
+    power = "kmgtp".index(prefix.lower()) + 1 if prefix else 0
+    return Fraction(round(Fraction(number) * (1024 if binary else 1000) ** power))
+
+
+def bytes_per_second(text: str) -> Fraction:
+    """A size, with or without `/s`."""
+    size = _trimmed(text).removesuffix("/s").removesuffix("/sec").rstrip()
+    if _BITS.search(size):
+        raise ValueError("a small b can mean bits: write bytes, like 10MB/s")
+    try:
+        return size_bytes(size)
+    except ValueError:
+        raise ValueError("a rate is like 10MB/s or 512KiB/s") from None
+
+
+def _trimmed(text: str) -> str:
+    """With plain spaces, also for those that come with text from a page."""
+    if len(text) > CHARACTERS_MAX:
+        raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
+    return " ".join(text.split())
+
+
+class Unit(NamedTuple):
+    """What the number of an option or setting counts."""
+
+    name: str
+    read: Callable[[str], Fraction]
+    """Reads a value with its own unit, as milliseconds or bytes."""
+    size: int = 1
+    """In milliseconds or bytes."""
+
+    def amount(self, text: str) -> Fraction:
+        """How many of this unit `text` is."""
+        return Fraction(_trimmed(text)) if is_bare(text) else self.read(text) / self.size
+
+    def plain(self, text: str) -> str:
+        """`text` as a whole number of this unit. A number without a unit stays as it is."""
+        if is_bare(text):
+            return text
+        amount = self.amount(text)
+        if amount.denominator != 1:
+            raise ValueError(f"only whole {self.name} are possible")
+        return str(amount)
+
+
+MILLISECONDS: Final = Unit("milliseconds", duration_ms)
+SECONDS: Final = Unit("seconds", duration_ms, 1000)
+MINUTES: Final = Unit("minutes", duration_ms, 60_000)
+HOURS: Final = Unit("hours", duration_ms, 3_600_000)
+BYTES: Final = Unit("bytes", size_bytes)
+MEBIBYTES: Final = Unit("MiB", size_bytes, 2**20)
+BYTES_PER_SECOND: Final = Unit("bytes per second", bytes_per_second)
+
+_UNITS_BY_NAME: Final = (
+    (r"bytes\.per\.second$|throttled\.rate$", BYTES_PER_SECOND),
+    (r"\.ms(\.|$)|\.time\.before\.relogin$", MILLISECONDS),
+    (r"\.(seconds|secs)$", SECONDS),
+    (r"\.minutes$", MINUTES),
+    (r"\.hours$", HOURS),
+    (r"\.bytes(\.|$)|(^|\.)(buffer|receive|batch|request)\.size$|^buffer\.memory$", BYTES),
+    (r"\.kbytes$", Unit("KiB", size_bytes, 1024)),
+)
+
+
+def unit_of(setting: str) -> Unit | None:
+    """The unit that the name of a numeric setting tells, of brokers and of clients."""
+    return next((unit for name, unit in _UNITS_BY_NAME if re.search(name, setting)), None)
+
+
+def is_bare(text: str) -> bool:
+    """True for a number without a unit."""
+    return _BARE.fullmatch(text.strip()) is not None
+
+
+def unescape(text: str) -> bytes:
+    """The bytes of an argument with escapes: `\\t`, `\\0`, `\\x1f`, `\\u00a7`, `\\\\`.
+
+    Any other backslash stands for itself.
+    """
+    return ESCAPE.sub(_unescaped, text).encode(errors="surrogateescape")
+
+
+def _unescaped(found: re.Match[str]) -> str:
+    letter, digits = found.group()[1], found.group()[2:]
+    if letter == "x":
+        return bytes.fromhex(digits).decode(errors="surrogateescape")
+    return chr(int(digits, 16)) if digits else _CONTROLS[letter]
