@@ -25,6 +25,7 @@ The modules, from the inside out:
 - `wal`: the write-ahead log and its recovery.
 - `disk`: the data directory: its identity, the file system and a generic GroupLog.
 - `engine`: runs many groups over one WAL and one link per peer, also without I/O of its own.
+- `system`: all that differs between operating systems and builds of Python.
 - `host`: trio sockets, timers and storage threads for an engine. Not imported from here.
 - `testing`: virtual time, network and disk; the invariants; the simulated cluster.
 

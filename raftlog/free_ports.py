@@ -7,7 +7,8 @@ import os
 import random
 import socket
 from collections import deque
-from pathlib import Path
+
+from raftlog import system
 
 LOWEST_PICKED = 10_000
 ATTEMPTS_MAX = 10_000
@@ -22,7 +23,7 @@ def pick(count: int) -> list[int]:
     They are outside the kernel's ephemeral range. Otherwise an outgoing connection could take the
     port of a broker that is down, and the broker could not restart.
     """
-    highest = _ephemeral_low() - 1
+    highest = max(system.lowest_ephemeral_port(), LOWEST_PICKED + 1000) - 1
     picked: list[int] = []
     for _ in range(ATTEMPTS_MAX):
         port = random.randint(LOWEST_PICKED, highest)
@@ -38,24 +39,15 @@ def pick(count: int) -> list[int]:
 def _reserve(port: int) -> bool:
     """Reserve a port against other clusters that start at the same time (pytest-xdist).
 
-    The socket is bound but does not listen. SO_REUSEADDR is set after binding, so that another
-    `pick` finds the port taken, but the broker can bind it.
+    The reservation is the UDP port of that number, which leaves the TCP port to the broker.
     """
-    with socket.socket() as sock:
+    with socket.socket(type=socket.SOCK_DGRAM) as reservation, socket.socket() as probe:
         try:
-            sock.bind(("127.0.0.1", port))
+            reservation.bind(("127.0.0.1", port))
+            probe.bind(("127.0.0.1", port))
         except OSError:
             return False
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        _reserved.append(sock.detach())
+        _reserved.append(reservation.detach())
     if len(_reserved) > RESERVED_MAX:
         os.close(_reserved.popleft())
     return True
-
-
-def _ephemeral_low() -> int:
-    try:
-        text = Path("/proc/sys/net/ipv4/ip_local_port_range").read_text(encoding="ascii")
-        return max(int(text.split()[0]), LOWEST_PICKED + 1000)
-    except (OSError, ValueError, IndexError):
-        return 32768

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import select
 import sys
 import time
 from collections.abc import Iterator
@@ -28,6 +27,7 @@ from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S, Progress, Reachability, waiting
+from raftlog.system import reader_left
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
@@ -228,16 +228,9 @@ def watched(
     for batch in source:
         yield batch
         interrupts.check()
-        if reader_left(sink):
+        if reader_left(sink.fileno()):
             raise BrokenPipeError
         there.look()
-
-
-def reader_left(sink: IO[bytes]) -> bool:
-    """True for a pipe whose reader has gone (`| head`), without a write."""
-    poll = select.poll()
-    poll.register(sink.fileno(), 0)
-    return any(events & select.POLLERR for _, events in poll.poll(0))
 
 
 def assignment(

@@ -80,8 +80,8 @@ def dump(
 
 
 def _warn_if_running(root: Path) -> None:
-    from cli.offline.dump.readonly import lock_holder
     from raftlog.disk.properties import LOCK_NAME
+    from raftlog.system import lock_holder
 
     holder = lock_holder(root / LOCK_NAME)
     if holder is not None:

@@ -15,11 +15,12 @@ from cli.debug_bundle.locations import Place, read_settings
 from cli.kafka.dialing import reason_of
 from cli.offline.dump.directory import Selection
 from cli.offline.dump.directory import dump as lines
-from cli.offline.dump.readonly import ReadOnlyFile, lock_holder
+from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.trust import WAL, root_of
 from metadata.settings.table import ALIASES, BROKER_CONFIGS
 from raftlog.disk.known_peers import FILE_NAME as ACQUAINTANCES
 from raftlog.disk.properties import FILE_NAME, LOCK_NAME
+from raftlog.system import lock_holder
 
 LOG_BYTES_MAX = 1 << 20
 """Bytes to include from the end of each log."""

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import errno
-import os
 import socket
 from collections.abc import Iterable
-from pathlib import Path
 
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Address
-
-_LISTENING = "0A"
+from raftlog import system
 
 
 def check(addresses: Iterable[Address]) -> None:
@@ -47,12 +44,13 @@ def try_to_listen(address: Address) -> OSError | None:
 
 def _by_whom(port: int) -> str:
     """The process that uses the port, and how to stop it."""
-    pid = holder(port)
-    if pid is None:
+    pid = system.listener_of(port)
+    process = None if pid is None else system.describe(pid)
+    if process is None:
         return "; stop the process that listens there"
-    who = f" by {_name(Path('/proc') / str(pid))} (pid {pid})"
-    dev = supervisor_of(pid)
-    if dev is None:
+    who = f" by {process.name} (pid {pid})"
+    dev = process.parent
+    if not _is_dev(dev):
         return f"{who}; stop that process"
     return (
         f"{who}, a broker of the `quorate dev` with pid {dev}, which would start it again; stop "
@@ -60,61 +58,7 @@ def _by_whom(port: int) -> str:
     )
 
 
-def supervisor_of(pid: int) -> int | None:
-    """The pid of the `quorate dev` that is the parent of `pid`, or None."""
-    try:
-        # After the name in parentheses, which may contain anything: the state, then the parent.
-        stat = (Path("/proc") / str(pid) / "stat").read_text(encoding="utf-8", errors="replace")
-        parent = int(stat.rpartition(")")[2].split()[1])
-        line = (Path("/proc") / str(parent) / "cmdline").read_bytes().split(b"\0")
-    except (OSError, ValueError, IndexError):
-        return None
-    runs_us = any(word == b"cli.main" or word.endswith(b"quorate") for word in line)
-    return parent if runs_us and b"dev" in line else None
-
-
-def holder(port: int) -> int | None:
-    """The pid of the process that listens on `port`; None if /proc does not show it."""
-    inodes = _listening_inodes(port)
-    if not inodes:
-        return None
-    wanted = {f"socket:[{inode}]" for inode in inodes}
-    for process in sorted(Path("/proc").glob("[0-9]*"), key=lambda path: int(path.name)):
-        if any(_link(descriptor) in wanted for descriptor in _entries(process / "fd")):
-            return int(process.name)
-    return None
-
-
-def _listening_inodes(port: int) -> list[str]:
-    inodes = []
-    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-        try:
-            lines = Path(table).read_text(encoding="ascii").splitlines()[1:]
-        except OSError:
-            continue
-        for line in lines:
-            fields = line.split()
-            if fields[3] == _LISTENING and int(fields[1].rsplit(":", 1)[1], 16) == port:
-                inodes.append(fields[9])
-    return inodes
-
-
-def _entries(directory: Path) -> list[Path]:
-    try:
-        return list(directory.iterdir())
-    except OSError:  # another user's process, or one that just ended
-        return []
-
-
-def _link(path: Path) -> str:
-    try:
-        return os.readlink(path)
-    except OSError:
-        return ""
-
-
-def _name(process: Path) -> str:
-    try:
-        return (process / "comm").read_text(encoding="utf-8", errors="replace").strip()
-    except OSError:
-        return "a process"
+def _is_dev(pid: int) -> bool:
+    """True for a process of `quorate dev`."""
+    words = process.arguments if (process := system.describe(pid)) else []
+    return "dev" in words and any(word == "cli.main" or "quorate" in word for word in words)

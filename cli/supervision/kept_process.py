@@ -13,7 +13,9 @@ import trio
 from cli.exits import ExitCode
 from cli.supervision.processes import GRACE_S
 from cli.supervision.restarts import RestartPolicy
+from raftlog import system
 
+POLL_S = 0.05
 FINAL = (ExitCode.USAGE, ExitCode.PRECONDITION)
 """Invalid settings, or a problem with the data directory: a restart does not help."""
 
@@ -118,13 +120,15 @@ class KeptProcess:
 
 async def _end_of(process: Popen[bytes]) -> int:
     """Wait for the process to exit; returns its exit status."""
-    if process.poll() is not None:
-        return process.returncode
-    descriptor = os.pidfd_open(process.pid)
-    try:
-        await trio.lowlevel.wait_readable(descriptor)
-    finally:
-        os.close(descriptor)
+    while process.poll() is None:
+        descriptor = system.exit_descriptor(process.pid)
+        if descriptor is None:
+            await trio.sleep(POLL_S)
+            continue
+        try:
+            await trio.lowlevel.wait_readable(descriptor)
+        finally:
+            os.close(descriptor)
     return process.wait()
 
 

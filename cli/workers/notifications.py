@@ -1,48 +1,39 @@
 """What workers report to their supervisor: they serve clients, or their event loop runs.
 
 They use the protocol of sd_notify(3), as they would under systemd (`partitions.server.host
-.systemd`). Any user of this machine can send to the socket, so the kernel says who did.
+.systemd`).
 """
 
 from __future__ import annotations
 
-import socket
-import struct
 from collections.abc import Callable
+from contextlib import closing, suppress
 
 import trio
+
+from raftlog import system
 
 MESSAGE_BYTES_MAX = 4096
 CHECKS_MAX = 3
 """A worker hangs if it was silent for more checks than this."""
-_CREDENTIALS = struct.Struct("3i")
 
 
 class NotificationSocket:
     """The socket of NOTIFY_SOCKET for all workers."""
 
     def __init__(self) -> None:
-        self._sock = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
-        self._sock.bind("")  # the kernel picks an abstract name
-
-    @property
-    def name(self) -> str:
+        self._socket = system.NotifySocket()
+        self.name = self._socket.name
         """The value of NOTIFY_SOCKET."""
-        name: bytes = self._sock.getsockname()
-        return "@" + name[1:].decode("ascii")
 
     async def run(self, receive: Callable[[int, list[str]], None]) -> None:
         """Call `receive` with the sender's process id and the lines of each message."""
-        self._sock.setblocking(False)
-        with trio.socket.from_stdlib_socket(self._sock) as sock:
+        with closing(self._socket):
             while True:
-                data, ancillary, _, _ = await sock.recvmsg(
-                    MESSAGE_BYTES_MAX, socket.CMSG_SPACE(_CREDENTIALS.size)
-                )
-                for level, kind, value in ancillary:
-                    if (level, kind) == (socket.SOL_SOCKET, socket.SCM_CREDENTIALS):
-                        pid = _CREDENTIALS.unpack(value)[0]
+                await trio.lowlevel.wait_readable(self._socket.sock)
+                with suppress(BlockingIOError):
+                    pid, data = self._socket.receive(MESSAGE_BYTES_MAX)
+                    if pid:
                         receive(pid, data.decode("utf-8", "replace").split("\n"))
 
 

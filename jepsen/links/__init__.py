@@ -1,7 +1,6 @@
 """Network links between nodes and to clients, which can be cut, slowed and healed.
 
 Links have one direction: messages from node 1 to node 2 may be lost while the replies arrive.
-`links` has the interface. `namespaces` implements it for root, `proxies` for all users, with
-`socket_owners` to identify the sender of a connection. `kinds` selects the implementation. `relay`
-is how a proxy can modify the data of a connection.
+`links` has the interface. `namespaces` implements it for root, `proxies` for all users.
+`kinds` selects the implementation. `relay` is how a proxy can modify the data of a connection.
 """

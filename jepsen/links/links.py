@@ -7,6 +7,7 @@ from threading import Lock
 from typing import ClassVar, Final, Literal
 
 from jepsen.links.relay import PassThrough, Relay
+from raftlog.addresses import join
 
 CLIENT: Final = 254
 """The number of the test itself, for all clients."""
@@ -46,6 +47,10 @@ class Links:
     def listens(self, node: int) -> str:
         """The address on which the node's process listens, with the same ports."""
         return self.address(node)
+
+    def listens_at(self, node: int, port: int) -> str:
+        """`listens` as host:port, with brackets for IPv6."""
+        return join(self.listens(node), port)
 
     def publish(self, node: int, port: int, relay: Callable[[], Relay] = PassThrough) -> None:
         """Make this port reachable. Call it before the node starts.

@@ -161,7 +161,7 @@ def _rules(lost: Mapping[str, Sequence[str]]) -> str:
 
 
 def _enter(pid: int) -> list[str]:
-    return ["nsenter", f"--net=/proc/{pid}/ns/net"]
+    return ["nsenter", f"--target={pid}", "--net"]
 
 
 def _free_subnet() -> int:

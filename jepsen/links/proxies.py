@@ -2,12 +2,12 @@
 
 A node listens on one address in 127.0.0.0/8, and is known by another one, where its proxies listen.
 A proxy asks the kernel which node has opened a connection. So each link can be cut or slowed
-separately, and in one direction only.
+separately, and in one direction only. Where loopback has only one IPv4 address, as on macOS, nodes
+listen on ::1, and proxies on 127.0.0.1.
 """
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -15,20 +15,22 @@ from itertools import product
 
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
 from jepsen.links.relay import PassThrough, Relay
-from jepsen.links.socket_inodes import Address, inode
-from jepsen.links.socket_owners import SocketOwners
 from jepsen.live.proxy import NO_DELAY, Direction, Directions, ProxyThread
+from raftlog import system
+from raftlog.system import Address
 
 
 def missing() -> str | None:
     """Returns the reason if this machine cannot have such links, else None."""
-    if sys.platform != "linux":
-        return "only Linux has all of 127.0.0.0/8 as loopback addresses"
-    try:
-        inode(("127.0.0.1", 1))
-    except OSError as error:
-        return f"this kernel cannot look up the owner of a connection: {error.strerror}"
+    if not (_has_aliases() or system.is_own_address("::1")):
+        return "loopback has neither all of 127.0.0.0/8 nor ::1"
+    if not system.tells_owners():
+        return "this system does not tell the owner of a connection: install lsof"
     return None
+
+
+def _has_aliases() -> bool:
+    return system.is_own_address("127.0.2.1")
 
 
 def lacks() -> dict[Effect, str]:
@@ -46,16 +48,17 @@ class Proxies(Links):
         self._lacks = lacks()
         hosts = [*range(1, nodes + 1), CLIENT]
         self._thread = thread
-        self._owners = SocketOwners()
+        self._pids: dict[int, int] = {}
+        self._aliases = _has_aliases()
         self._directions: dict[Link, Direction] = {
             link: Direction() for link in product(hosts, hosts)
         }
 
     def address(self, node: int) -> str:
-        return f"127.0.2.{node}"
+        return f"127.0.2.{node}" if self._aliases else "127.0.0.1"
 
     def listens(self, node: int) -> str:
-        return f"127.0.1.{node}"
+        return f"127.0.1.{node}" if self._aliases else "::1"
 
     def publish(self, node: int, port: int, relay: Callable[[], Relay] = PassThrough) -> None:
         address = self.address(node), port
@@ -63,11 +66,13 @@ class Proxies(Links):
         self._thread.open(address, target, relay, partial(self._directions_of, node, address))
 
     def _directions_of(self, node: int, address: Address, client: Address) -> Directions:
-        other = self._owners.of(client, address)
+        nodes = {pid: each for each, pid in list(self._pids.items())}
+        pid = system.owner_of(client, address, nodes)
+        other = CLIENT if pid is None else nodes[pid]
         return Directions(self._directions[other, node], self._directions[node, other])
 
     def started(self, node: int, pid: int) -> None:
-        self._owners.started(node, pid)
+        self._pids[node] = pid
 
     def _apply(self) -> None:
         cut, slow, reorder = self._all("cut"), self._all("slow"), self._all("reorder")

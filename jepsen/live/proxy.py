@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import logging
 import random
-import select
 import socket
 import struct
 import threading
@@ -24,8 +23,8 @@ from typing import Final, NamedTuple, TypeVar
 import trio
 
 from jepsen.links.relay import Chunk, PassThrough, Relay
-from jepsen.links.socket_inodes import Address, inode
-from raftlog import free_ports
+from raftlog import free_ports, system
+from raftlog.system import Address
 
 T = TypeVar("T")
 Delay = tuple[float, float]
@@ -189,9 +188,8 @@ class Proxy:
 
     async def run(self, task_status: trio.TaskStatus[None]) -> None:
         """Run the proxy. It reports its start after its first check for the server."""
-        with trio.socket.socket() as self._socket:
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            await self._socket.bind(self.address)
+        await self._bind()
+        try:
             self._look()
             task_status.started()
             async with trio.open_nursery() as nursery:
@@ -201,18 +199,29 @@ class Proxy:
                         self._look()
                     else:
                         await self._accept(nursery, self._accepting)
+                        self._socket.close()  # the portable way to stop listening
+                        await self._bind()
+        finally:
+            self._socket.close()
+
+    async def _bind(self) -> None:
+        self._socket = trio.socket.socket()
+        try:
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            await self._socket.bind(self.address)
+        except BaseException:
+            self._socket.close()
+            raise
 
     def _look(self) -> None:
         """Start listening if the server listens."""
-        with suppress(OSError):  # no file descriptors are left
-            if inode(self._target) is not None:
-                self._socket.listen(BACKLOG)
-                self._accepting = trio.CancelScope()
+        if system.is_listening(self._target):
+            self._socket.listen(BACKLOG)
+            self._accepting = trio.CancelScope()
 
     def _refuse(self) -> None:
         """Stop listening, because the server does not listen any more."""
         if self._accepting is not None:
-            self._socket.shutdown(socket.SHUT_RD)
             self._accepting.cancel()
             self._accepting = None
 
@@ -231,7 +240,7 @@ class Proxy:
             try:
                 directions = self._directions(address)
                 await directions.until_healed()
-                if _has_left(client):
+                if system.has_closed(client.socket.fileno()):
                     return  # none of its data ever got through
                 server = await trio.open_tcp_stream(*self._target)
             except OSError:
@@ -243,13 +252,6 @@ class Proxy:
                     await _Connection(client, server, directions, self._relay()).run()
                 except Exception:  # from the relay, which may not expect this data
                     log.exception("closing a connection through %s:%d on error", *self.address)
-
-
-def _has_left(client: trio.SocketStream) -> bool:
-    """True if the client has closed the connection; its data is not read."""
-    poll = select.poll()
-    poll.register(client.socket.fileno(), select.POLLRDHUP)
-    return bool(poll.poll(0))
 
 
 class ProxyThread:

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from raftlog import system
+
 SOURCE: Final = Path(__file__).with_name("clock.c")
 _WRONG_NS: Final = struct.Struct("=q")
 
@@ -27,6 +29,8 @@ class Clocks:
         compiler = shutil.which("cc")
         if self._reason:
             return self._reason
+        if not system.can_preload():
+            return "this system has no LD_PRELOAD"
         if compiler is None:
             return "no C compiler, cc, is installed (Debian: gcc)"
         command = [

@@ -37,14 +37,13 @@ class Etcd(Processes):
         """Nodes that join a running cluster when they start for the first time."""
 
     def command(self, node: int) -> list[str]:
-        listens = f"http://{self.links.listens(node)}"
         peers = {each: f"http://{self.for_peers(each)}" for each in self.nodes}
         settings = {
             "name": node,
             "data-dir": self.directory / str(node),
-            "listen-client-urls": f"{listens}:{self.clients[node]}",
+            "listen-client-urls": f"http://{self.links.listens_at(node, self.clients[node])}",
             "advertise-client-urls": f"http://{self.for_clients(node)}",
-            "listen-peer-urls": f"{listens}:{self.peers[node]}",
+            "listen-peer-urls": f"http://{self.links.listens_at(node, self.peers[node])}",
             "initial-advertise-peer-urls": peers[node],
             "initial-cluster": ",".join(f"{each}={url}" for each, url in peers.items()),
             "initial-cluster-state": "existing" if node in self._replaced else "new",

@@ -18,6 +18,7 @@ from jepsen.links.links import Links
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.brokers import Brokers
 from jepsen.workloads import share
+from raftlog.addresses import join
 
 OPTIONS: Final = (
     *("-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"),
@@ -100,7 +101,8 @@ class Kafka(Brokers):
         """The content of a broker's file."""
         voters = [f"{each}@{self.for_peers(each)}" for each in self.nodes]
         bound, advertised = (
-            f"PLAINTEXT://{host}:{self.clients[node]},CONTROLLER://{host}:{self.peers[node]}"
+            f"PLAINTEXT://{join(host, self.clients[node])},"
+            f"CONTROLLER://{join(host, self.peers[node])}"
             for host in (self.links.listens(node), self.links.address(node))
         )
         copies, in_sync = len(self.nodes), len(self.nodes) // 2 + 1

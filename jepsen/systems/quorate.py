@@ -140,15 +140,14 @@ class Quorate(QuorateNodes, Brokers):
             subprocess.run([*QUORATE, *asked], stdout=status, timeout=READY_S, check=False)
 
     def settings(self, node: int) -> dict[str, str | int]:
-        listens = self.links.listens(node)
         others = [self.for_peers(each) for each in self.nodes if each != node]
         joins = {"controller.quorum.bootstrap.servers": ",".join(others)}
         return {
             **(joins if node in self._replaced else {}),
             "node.id": node,
-            "listeners": f"PLAINTEXT://{listens}:{self.clients[node]}",
+            "listeners": f"PLAINTEXT://{self.links.listens_at(node, self.clients[node])}",
             "advertised.listeners": f"PLAINTEXT://{self.for_clients(node)}",
-            "peer.listener": f"{listens}:{self.peers[node]}",
+            "peer.listener": self.links.listens_at(node, self.peers[node]),
             "peer.advertised.listener": self.for_peers(node),
             "unsafe.open.peers": True,
             "log.dirs": str(self.directory / str(node)),

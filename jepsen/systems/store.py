@@ -29,7 +29,7 @@ class Store(QuorateNodes):
         where = {
             "--directory": str(self.directory / str(node)),
             "--address": self.for_clients(node),
-            "--listen": f"{self.links.listens(node)}:{self.clients[node]}",
+            "--listen": self.links.listens_at(node, self.clients[node]),
         }
         options = [word for option in where.items() for word in option]
         return self.quorate(node, "meta", "serve", *options, *peers)
@@ -93,7 +93,7 @@ class StoreAsEtcd(Store):
         return self._ports()
 
     def command(self, node: int) -> list[str]:
-        return [*super().command(node), "--etcd", f"{self.links.listens(node)}:{self.apis[node]}"]
+        return [*super().command(node), "--etcd", self.links.listens_at(node, self.apis[node])]
 
     def client(self, kind: str, node: int) -> Client:
         return etcd_client(kind, self.links.address(node), self.apis[node])

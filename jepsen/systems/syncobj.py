@@ -20,9 +20,7 @@ class SyncObj(Processes):
     engine = "metadata.syncobj"
 
     def command(self, node: int) -> list[str]:
-        listens = [
-            f"{self.links.listens(node)}:{ports[node]}" for ports in (self.clients, self.peers)
-        ]
+        listens = [self.links.listens_at(node, ports[node]) for ports in (self.clients, self.peers)]
         members = [self.for_peers(node), *(self.for_peers(n) for n in self.nodes if n != node)]
         return launcher.command("jepsen.systems.syncobj_node", self.engine, *listens, *members)
 

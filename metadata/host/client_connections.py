@@ -18,6 +18,7 @@ import trio
 from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Answer, Rpc
 from metadata.store.member import Member
 from metadata.store.service import StoreService
+from raftlog import system
 from raftlog.addresses import split
 from raftlog.cbor_schema import ANYTHING, Kind
 from raftlog.engine.network.handshake import other_secret
@@ -123,8 +124,7 @@ class Connections:
         self, sock: socket.socket, begun: Callable[[int], None] = lambda number: None
     ) -> int:
         """Exchange frames until either side closes the connection; returns its number."""
-        limit_ms = int(UNACKNOWLEDGED_S * 1000)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, limit_ms)
+        system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
         self._last += 1
         number, stream = self._last, Stream(sock, max_pending_bytes=PENDING_BYTES_MAX)
         self._streams[number] = stream

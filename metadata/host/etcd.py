@@ -28,6 +28,7 @@ from metadata.host.client_connections import (
     serve_connections,
 )
 from metadata.store.member import Member
+from raftlog import system
 from raftlog.addresses import is_loopback, join, split
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host import RaftHost
@@ -167,10 +168,8 @@ class EtcdPort:
         await serve_connections(listener, self._meet, connections_max, self._complaints)
 
     async def _meet(self, sock: socket.socket) -> None:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, IDLE_S)
-        limit_ms = int(UNACKNOWLEDGED_S * 1000)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, limit_ms)
+        system.keep_alive(sock, IDLE_S)
+        system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
         if self._tls is None:
             await self._serve(sock)
         else:

@@ -15,6 +15,7 @@ import trio
 from metadata.etcd.bbolt.reader import is_database
 from metadata.store.snapshots import read, successor
 from metadata.store.state.machine import GROUP, StoreMachine
+from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
 from raftlog.disk.fs import OsFileSystem
@@ -38,7 +39,7 @@ async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
             async for piece in pieces:
                 size += await file.write(piece)
             await file.flush()
-            await trio.to_thread.run_sync(os.fsync, file.fileno())
+            await trio.to_thread.run_sync(system.sync, file.fileno())
         draft.rename(path)
     finally:
         draft.unlink(missing_ok=True)

@@ -8,12 +8,11 @@ import platform
 import resource
 from collections.abc import Iterator
 from functools import cache, partial
-from pathlib import Path
 
 from partitions.ops.exposition import Row, Rows, one
-from raftlog import __version__
+from raftlog import __version__, system
 
-_PROC = Path("/proc/self")
+_started = cache(system.start_time)
 
 
 def rows(cluster_id: str, node: int) -> Iterator[Rows]:
@@ -43,34 +42,12 @@ def _by_generation(generations: list[dict[str, int]], key: str) -> list[Row]:
 
 
 def _memory() -> Iterator[Rows]:
-    try:
-        virtual, resident = (_PROC / "statm").read_text("ascii").split()[:2]
-    except (OSError, ValueError):
-        return
-    page = os.sysconf("SC_PAGE_SIZE")
-    yield one("process_virtual_memory_bytes", int(virtual) * page)
-    yield one("process_resident_memory_bytes", int(resident) * page)
+    if used := system.memory_used():
+        yield one("process_virtual_memory_bytes", used.virtual)
+        yield one("process_resident_memory_bytes", used.resident)
 
 
 def _descriptors() -> Iterator[Rows]:
-    try:
-        count = len(os.listdir(_PROC / "fd")) - 1  # less the one that lists them
-    except OSError:
-        return
-    yield one("process_open_fds", count)
+    if count := system.open_descriptors():
+        yield one("process_open_fds", count)
     yield one("process_max_fds", resource.getrlimit(resource.RLIMIT_NOFILE)[0])
-
-
-@cache
-def _started() -> float:
-    """Start time in seconds since 1970; 0 if unknown."""
-    try:
-        ticks = int((_PROC / "stat").read_text("utf-8").rpartition(")")[2].split()[19])
-        boot = next(
-            int(line.split()[1])
-            for line in Path("/proc/stat").read_text("ascii").splitlines()
-            if line.startswith("btime ")
-        )
-    except (OSError, ValueError, IndexError, StopIteration):
-        return 0.0
-    return boot + ticks / os.sysconf("SC_CLK_TCK")

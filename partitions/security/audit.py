@@ -20,7 +20,7 @@ import structlog
 
 from partitions.security.authorizer import Caller, Operation, Resource
 from partitions.wire import ApiKey
-from raftlog.line_limit import LineLimit
+from raftlog.logs import LineLimit
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()

@@ -11,12 +11,11 @@ import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from raftlog import system
 from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
+from raftlog.system import VECTORS_MAX, write_at
 from raftlog.types import Buffer
-
-VECTORS_MAX = 1000
-"""Buffers per pwritev call; the kernel's limit (IOV_MAX) is 1024."""
 
 _FLAGS = os.O_RDWR | os.O_CLOEXEC
 
@@ -38,7 +37,7 @@ class OsFile:
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         """Write all of `buffers` (byte-sized items only) at `offset`, or raise OSError."""
         total = sum(map(len, buffers))
-        if len(buffers) <= VECTORS_MAX and os.pwritev(self._fd, buffers, offset) == total:
+        if len(buffers) <= VECTORS_MAX and write_at(self._fd, buffers, offset) == total:
             return
         # Too many vectors, or the kernel took only a part (at most 2 GiB per call, a full
         # disk, a signal): writing the same bytes again is harmless, so start over in slices.
@@ -48,7 +47,7 @@ class OsFile:
     def _write_slice(self, buffers: Sequence[Buffer], offset: int) -> int:
         rest = [memoryview(buffer) for buffer in buffers if len(buffer)]
         while rest:
-            written = os.pwritev(self._fd, rest, offset)
+            written = write_at(self._fd, rest, offset)
             offset += written
             while rest and written >= len(rest[0]):
                 written -= len(rest.pop(0))
@@ -69,9 +68,9 @@ class OsFile:
         return b"".join(pieces)
 
     def sync(self) -> None:
-        """fdatasync. After an error the kernel may have dropped the pages: never call again."""
+        """After an error the kernel may have dropped the pages: never call it again."""
         if self._syncs:
-            os.fdatasync(self._fd)
+            system.sync(self._fd, data_only=True)
 
     def truncate(self, size: int) -> None:
         """Cut or extend with zeros to `size` bytes."""
@@ -149,7 +148,7 @@ class OsFileSystem:
             return
         fd = os.open(self._resolve(path), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(fd)
+            system.sync(fd)
         finally:
             os.close(fd)
 

@@ -3,7 +3,7 @@
 Only this package (and the other `host` modules) imports trio. It is built for a cheap hot path: one
 task per connection reads from a non-blocking socket and dispatches without spawning tasks; output
 is written directly at the end of a pass, and a task waits only if the socket is full; one
-long-lived thread does every fdatasync of the WAL, signalled through eventfd.
+long-lived thread does every sync of the WAL, and wakes the loop through a descriptor.
 
 Start with `reactor.TrioReactor`, then `stream.Stream` (a framed, buffered socket) and `mesh.Mesh`
 (two connections per pair of brokers, each begun by an `authentication`); `peer_listener` makes both

@@ -35,7 +35,9 @@ async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.soc
                 lines.error("cannot accept connections", peer=OURSELVES, reason=str(error))
                 await trio.sleep(PAUSE_S)
             continue
-        return sock, f"{normal_host(address[0])}:{address[1]}"
+        if address:
+            return sock, f"{normal_host(address[0])}:{address[1]}"
+        sock.close()  # macOS has no address for a client that has gone
 
 
 class Newcomers:

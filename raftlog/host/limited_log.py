@@ -11,8 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from raftlog.line_limit import LineLimit
-from raftlog.logs import get_logger
+from raftlog.logs import LineLimit, get_logger
 from raftlog.seams import Reactor
 
 log = get_logger()

@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol
 import trio
 from trio.lowlevel import wait_readable
 
-from raftlog import former_names
+from raftlog import former_names, system
 from raftlog.addresses import join
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.engine.network.dialing import dials
@@ -346,8 +346,7 @@ class Mesh:
         """Exchange hellos, over TLS if that is wanted. Returns None, and logs the reason, if the
         other side is refused."""
         sock.setblocking(False)
-        limit_ms = int(UNACKNOWLEDGED_S * 1000)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, limit_ms)
+        system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
         try:
             with trio.fail_after(HANDSHAKE_TIMEOUT_S):
                 if self._tls is not None and await self._uses_tls(self._tls, sock, node):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import threading
 import time
 from collections import deque
@@ -14,6 +13,8 @@ from typing import TypeVar
 
 import trio
 from trio.lowlevel import Abort, current_task, reschedule, wait_readable, wait_task_rescheduled
+
+from raftlog import system
 
 ROUNDS_PER_PASS = 4
 """Callbacks that call `call_soon` again are run in the same pass, up to this depth."""
@@ -70,12 +71,12 @@ class TrioTimer:
 
 
 class _Lane:
-    """One thread that runs jobs in order and reports through an eventfd."""
+    """One thread that runs jobs in order and reports through a descriptor."""
 
     def __init__(self, name: str) -> None:
         self.jobs: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
         self.results: deque[tuple[Done, BaseException | None]] = deque()
-        self.event = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        self.event = system.Wakeup()
         self.thread = threading.Thread(target=self._run, name=name, daemon=True)
         self.thread.start()
 
@@ -88,13 +89,13 @@ class _Lane:
                 self.results.append((done, error))
             else:
                 self.results.append((done, None))
-            os.eventfd_write(self.event, 1)
+            self.event.set()
 
     async def deliver(self) -> None:
         """Run the `done` callbacks on the loop."""
         while True:
-            await wait_readable(self.event)
-            os.eventfd_read(self.event)
+            await wait_readable(self.event.descriptor)
+            self.event.clear()
             while self.results:
                 done, error = self.results.popleft()
                 done(error)
@@ -103,7 +104,7 @@ class _Lane:
         """Finish the queued jobs and end the thread."""
         self.jobs.put(None)
         self.thread.join()
-        os.close(self.event)
+        self.event.close()
 
 
 class TrioReactor:

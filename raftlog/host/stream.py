@@ -14,7 +14,6 @@ TLS is below the stream, in the socket: see `tls`.
 from __future__ import annotations
 
 import socket
-import sys
 import threading
 from collections.abc import Callable
 from itertools import islice
@@ -23,8 +22,10 @@ from typing import Protocol
 import trio
 from trio.lowlevel import wait_readable, wait_writable
 
+from raftlog import system
 from raftlog.host.reactor import Wake
 from raftlog.host.tls_socket import TlsSocket
+from raftlog.system import VECTORS_MAX
 from raftlog.types import Buffer
 
 RECEIVE_BYTES = 256 * 1024
@@ -32,9 +33,6 @@ GROWTH = 8
 """A frame's buffer is at most this many times as large as the data received (and at least
 `_Pool.STEP_BYTES`). That means one or two copies for frames of a megabyte, and bounds the memory
 for frames that are never completed."""
-_IOV_MAX = 1000
-_LAST_ACK = slice(56, 60)
-"""The field tcpi_last_ack_recv of Linux's `struct tcp_info`, in milliseconds."""
 
 Consume = Callable[[memoryview], tuple[int, int]]
 """Handles the whole frames at the start of a view. Returns (bytes consumed, size of the next frame
@@ -118,8 +116,7 @@ class Stream:
     ) -> None:
         """`on_sent(bytes)` is called whenever the kernel has taken written bytes."""
         sock.setblocking(False)
-        if sock.family != socket.AF_UNIX:
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        system.send_at_once(sock)
         self._sock = sock
         self._tls = sock.session if isinstance(sock, TlsSocket) else None
         self._received, self._pool = _buffers.received, _buffers.pool
@@ -165,7 +162,7 @@ class Stream:
     def _send(self) -> None:
         out = self._out
         while out:
-            batch = out if len(out) <= _IOV_MAX else list(islice(out, _IOV_MAX))
+            batch = out if len(out) <= VECTORS_MAX else list(islice(out, VECTORS_MAX))
             try:
                 sent = self._sock.sendmsg(batch)
             except BlockingIOError:
@@ -204,11 +201,8 @@ class Stream:
             self._blocked = False
 
     def unacknowledged_s(self) -> float:
-        """Seconds since the peer's kernel last acknowledged data; inf if disconnected."""
-        if self.closed:
-            return float("inf")
-        info = self._sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _LAST_ACK.stop)
-        return int.from_bytes(info[_LAST_ACK], sys.byteorder) / 1000
+        """Seconds since the peer's kernel last acknowledged data; inf if that is unknown."""
+        return float("inf") if self.closed else system.unacknowledged_s(self._sock)
 
     # --- reading
 

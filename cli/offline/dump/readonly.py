@@ -11,8 +11,6 @@ from typing import NoReturn
 
 from raftlog.types import Buffer
 
-LOCKS = Path("/proc/locks")
-
 
 class ReadOnlyFile:
     """Implements `raftlog.seams.File`; writes raise OSError."""
@@ -100,22 +98,3 @@ class ReadOnlyFileSystem:
 
 def _refuse() -> NoReturn:
     raise OSError(errno.EROFS, "this file system is read-only")
-
-
-def lock_holder(path: Path) -> int | None:
-    """The pid of the process that holds an flock on the file, from /proc/locks; None if there is
-    none.
-
-    Trying to lock the file would work too, but could prevent a broker from starting at that moment.
-    """
-    try:
-        about = path.stat()
-        lines = LOCKS.read_text(encoding="ascii").splitlines()
-    except OSError:
-        return None
-    place = f"{os.major(about.st_dev):02x}:{os.minor(about.st_dev):02x}:{about.st_ino}"
-    for line in lines:
-        fields = line.split()  # number, FLOCK, ADVISORY, WRITE, pid, device:inode, start, end
-        if len(fields) >= 6 and fields[1] == "FLOCK" and fields[5] == place:
-            return int(fields[4])
-    return None

@@ -14,7 +14,6 @@ import resource
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NoReturn, TypeVar
@@ -25,6 +24,7 @@ import trio
 from metadata.settings import BrokerSettings
 from partitions.broker.descriptor_budget import RESERVE, divide, require_enough
 from partitions.storage.files import OPEN_FILES_MAX, FileLimits
+from raftlog import system
 from raftlog.disk.fs import OsFile, OsFileSystem
 
 log = structlog.get_logger()
@@ -43,11 +43,7 @@ _NAMES = {errno.EMFILE: "ulimit -n", errno.ENFILE: "fs.file-max"}
 
 def raise_limit() -> int:
     """Raise the soft limit to the hard one (`ulimit -Hn`); returns the new limit."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = LIMIT_MAX if hard == resource.RLIM_INFINITY else min(hard, LIMIT_MAX)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        with suppress(OSError, ValueError):  # the system has a lower limit
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+    system.raise_descriptor_limit(LIMIT_MAX)
     return _limit()
 
 
@@ -90,7 +86,7 @@ class Descriptors:
         """Complete the reserve; returns the name of the limit that prevents that."""
         try:
             while len(self._reserve) < RESERVE:
-                self._reserve.append(os.open("/", os.O_PATH | os.O_CLOEXEC))
+                self._reserve.append(system.spare_descriptor())
                 self._refilled.set()
         except OSError as error:
             return _NAMES.get(error.errno or 0, str(error))

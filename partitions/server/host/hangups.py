@@ -1,47 +1,52 @@
 """Detects clients that close their connection while it is not read.
 
 The end of a stream is normally detected by reading. While a request is delayed, nothing is read, so
-epoll reports it instead: otherwise a group would wait for a consumer that was killed while joining.
+it is watched instead: otherwise a group would wait for a consumer that was killed while joining.
 """
 
 from __future__ import annotations
 
-import select
 from collections.abc import Callable
-from contextlib import suppress
 
-from trio.lowlevel import wait_readable
+import trio
+
+from raftlog import system
+
+CHECK_S = 0.25
+"""The interval on systems that report no closed connections."""
 
 
 class Hangups:
-    """The connections of one listener, in one epoll set."""
+    """The connections of one listener."""
 
     def __init__(self) -> None:
-        self._epoll = select.epoll()
+        self._watch = system.CloseWatch()
         self._watched: dict[int, Callable[[], None]] = {}
 
     def watch(self, descriptor: int, on_closed: Callable[[], None]) -> None:
         """Run `on_closed` once if the client closes the connection or it breaks."""
         if descriptor not in self._watched:
-            self._epoll.register(descriptor, select.EPOLLRDHUP)
+            self._watch.add(descriptor)
         self._watched[descriptor] = on_closed
 
     def forget(self, descriptor: int) -> None:
         """Stop watching; no effect if it is not watched."""
         if self._watched.pop(descriptor, None) is not None:
-            with suppress(OSError):  # a closed descriptor is removed by the kernel
-                self._epoll.unregister(descriptor)
+            self._watch.remove(descriptor)
 
     async def run(self) -> None:
         """Serve until cancelled."""
         while True:
-            await wait_readable(self._epoll.fileno())
-            for descriptor, _ in self._epoll.poll(0):
+            if self._watch.descriptor is None:
+                await trio.sleep(CHECK_S)
+            else:
+                await trio.lowlevel.wait_readable(self._watch.descriptor)
+            for descriptor in self._watch.closed():
                 on_closed = self._watched.get(descriptor)
                 self.forget(descriptor)
                 if on_closed is not None:
                     on_closed()
 
     def close(self) -> None:
-        """Release the epoll set, after `run`."""
-        self._epoll.close()
+        """Release its descriptor, after `run`."""
+        self._watch.close()

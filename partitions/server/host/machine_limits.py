@@ -5,11 +5,11 @@ from __future__ import annotations
 import resource
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from metadata.settings import BrokerSettings
+from raftlog import system
 from raftlog.errors import Misconfigured
 
 MIB = 1024 * 1024
@@ -52,35 +52,19 @@ def memory_limit(root: Path = Path("/")) -> MemoryLimit:
 
 
 def _of_cgroups(root: Path) -> Iterator[MemoryLimit]:
-    """Those of the process's cgroup and of its ancestors, in version 1 or 2."""
-    try:
-        lines = (root / "proc/self/cgroup").read_text("utf-8").splitlines()
-    except OSError:
-        return
-    for line in lines:
-        _, controllers, path = line.split(":", 2)
-        if controllers not in ("", "memory"):
-            continue
-        name = "memory.limit_in_bytes" if controllers else "memory.max"
-        own = Path(path.lstrip("/"))
-        for group in (own, *own.parents):
-            with suppress(OSError, ValueError):  # not mounted here, or "max"
-                size = int((root / "sys/fs/cgroup" / controllers / group / name).read_text("ascii"))
-                yield MemoryLimit(size, f"the cgroup's {name} of {size // MIB} MiB")
+    for size, name in system.cgroup_memory_limits(root):
+        yield MemoryLimit(size, f"the cgroup's {name} of {size // MIB} MiB")
 
 
 def _of_address_space(root: Path) -> Iterator[MemoryLimit]:
-    for kind, name, column, unused in (
-        (resource.RLIMIT_AS, "ulimit -v", 0, THREADS_ADDRESS_BYTES),
-        (resource.RLIMIT_DATA, "ulimit -d", 5, 0),
+    used = system.memory_used(root) or system.Memory(0, 0, 0)
+    for kind, name, taken in (
+        (resource.RLIMIT_AS, "ulimit -v", used.virtual + THREADS_ADDRESS_BYTES),
+        (resource.RLIMIT_DATA, "ulimit -d", used.data),
     ):
         size, _ = resource.getrlimit(kind)
         if size != resource.RLIM_INFINITY:
-            used = 0
-            with suppress(OSError):
-                pages = (root / "proc/self/statm").read_text("ascii").split()[column]
-                used = int(pages) * resource.getpagesize()
-            yield MemoryLimit(size - used - unused, f"{name} of {size // MIB} MiB")
+            yield MemoryLimit(size - taken, f"{name} of {size // MIB} MiB")
 
 
 def segment_bytes_max(settings: BrokerSettings) -> int:

@@ -6,11 +6,11 @@ the zero byte of an abstract one. Without the variable nothing is sent. Lost mes
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Mapping
 
 import structlog
 
+from raftlog import system
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -24,8 +24,7 @@ class Notifier:
     """The notifications of this process, configured by its environment."""
 
     def __init__(self, environment: Mapping[str, str], pid: int) -> None:
-        name = environment.get("NOTIFY_SOCKET", "")
-        self._address = "\0" + name[1:] if name.startswith("@") else name
+        self._address = environment.get("NOTIFY_SOCKET", "")
         self._warned = False
         meant = environment.get("WATCHDOG_PID", str(pid)) == str(pid)
         self._watchdog_us = _whole(environment.get("WATCHDOG_USEC", "")) if meant else 0
@@ -55,15 +54,13 @@ class Notifier:
         if not self._address:
             return
         try:
-            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as sock:
-                sock.settimeout(SEND_LIMIT_S)
-                sock.connect(self._address)
-                sock.send(text.encode())
+            system.notify(self._address, text.encode(), SEND_LIMIT_S)
         except OSError as error:
             if not self._warned:
                 self._warned = True
-                where = self._address.replace("\0", "@")
-                log.warning("cannot notify the service manager", socket=where, reason=str(error))
+                log.warning(
+                    "cannot notify the service manager", socket=self._address, reason=str(error)
+                )
 
 
 def _whole(text: str) -> int:

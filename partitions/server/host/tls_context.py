@@ -6,11 +6,10 @@ that is broken is logged once, and the former context stays.
 
 from __future__ import annotations
 
-import os
 import re
 import ssl
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final, NamedTuple, NoReturn
@@ -20,6 +19,7 @@ import structlog
 from metadata.settings import BrokerSettings
 from metadata.settings.security import cipher_suites
 from partitions.security.certificates import EXPIRES_SOON, parse_certificate
+from raftlog import system
 from raftlog.errors import Misconfigured
 
 log = structlog.get_logger()
@@ -149,10 +149,10 @@ class TlsContext:
         if "PRIVATE KEY-----" not in own or certificate is None:
             self._refuse(name, "it needs a private key and its certificate, both in PEM format")
         password = self._value("ssl.key.password") or ""
-        with _as_file(own) as path:
+        with _as_file(own) as chain, _as_file(own) as key:
             try:
                 # without a password, OpenSSL would ask for one on the terminal
-                context.load_cert_chain(path, password=password)
+                context.load_cert_chain(chain, key, password=password)
             except ssl.SSLError as error:
                 self._refuse(name, _problem(own, password, error))
         try:
@@ -215,12 +215,6 @@ def _problem(own: str, password: str, error: ssl.SSLError) -> str:
     return f"unreadable key or certificate ({error.reason or 'not valid PEM'})"
 
 
-@contextmanager
-def _as_file(text: str) -> Iterator[str]:
+def _as_file(text: str) -> AbstractContextManager[str]:
     """A path for OpenSSL, which reads only files, to text that must not be on a disk."""
-    descriptor = os.memfd_create("pem")
-    try:
-        os.write(descriptor, text.encode("latin-1"))
-        yield f"/proc/self/fd/{descriptor}"
-    finally:
-        os.close(descriptor)
+    return system.secret_file(text.encode("latin-1"))

@@ -15,7 +15,6 @@ import sys
 import threading
 import time
 import traceback
-from contextlib import suppress
 from queue import SimpleQueue
 
 from partitions.storage.compaction.compact import attempt
@@ -25,6 +24,7 @@ from partitions.storage.compaction.messages import (
     decode_job,
     encode_result,
 )
+from raftlog import system
 from raftlog.disk.fs import OsFileSystem
 from raftlog.framing import PREFIX_BYTES, frame_bytes
 from raftlog.seams import FileSystem
@@ -33,14 +33,12 @@ NO_FSYNC = "--no-fsync"
 LOWEST_PRIORITY = 19
 """Also the lowest one for the disk, except the idle class: the write-ahead log's syncs may have to
 wait for writes of this process, which must make progress then."""
-OOM_SCORE = "/proc/self/oom_score_adj"
 
 
 def main(arguments: list[str]) -> None:
     """Run until standard input ends."""
     os.nice(LOWEST_PRIORITY)
-    with suppress(OSError), open(OOM_SCORE, "w", encoding="ascii") as file:
-        file.write("1000")  # without memory, the kernel ends this process rather than the broker
+    system.die_first()
     for sent_to_all in (signal.SIGINT, signal.SIGTERM):  # by terminals, and by systemd
         signal.signal(sent_to_all, signal.SIG_IGN)
     jobs: SimpleQueue[CompactionJob] = SimpleQueue()

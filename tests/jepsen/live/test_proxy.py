@@ -11,9 +11,9 @@ import trio
 from trio.testing import MockClock
 
 from jepsen.links.relay import CLOSED, Chunk, PassThrough
-from jepsen.links.socket_inodes import Address
 from jepsen.live.proxy import DeliveryQueue, Direction, Directions, Proxy, ProxyThread
 from raftlog import free_ports
+from raftlog.system import Address
 from tests.live.waiting import wait_for
 
 HERE = ("127.0.0.1", 0)

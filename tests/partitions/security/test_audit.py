@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 from partitions import wire
 from partitions.security import AuditLog, Operation, Principal, topic_resource
 from partitions.security.audit import CAUSE_LINES_MAX, LINES_MAX, RESOURCES_MAX
-from raftlog.line_limit import WINDOW_US
+from raftlog.logs import WINDOW_US
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing, FakeServices, ManualReactor
 from tests.partitions.api.ordinary import broker, complete, request

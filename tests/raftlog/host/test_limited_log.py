@@ -5,7 +5,7 @@ from __future__ import annotations
 from structlog.testing import capture_logs
 
 from raftlog.host.limited_log import ADDRESS_LINES_MAX, LINES_MAX, Complaints
-from raftlog.line_limit import KEYS_MAX, OTHERS, WINDOW_US
+from raftlog.logs import KEYS_MAX, OTHERS, WINDOW_US
 from raftlog.testing.reactor import VirtualReactor
 
 
