@@ -12,12 +12,11 @@ import click
 
 from cli.input.values import Seconds
 from cli.kafka.security import client_settings
+from cli.meta_credentials import Credentials, credential_options
 from raftlog.addresses import InvalidAddress, join, split
 
 DEFAULT_BOOTSTRAP = "127.0.0.1:9092"
 DEFAULT_META = "127.0.0.1:7001"
-SECRET_VARIABLE = "QUORATE_META_SECRET"
-"""The secret is not an option, because every user of the machine can read a command's arguments."""
 DEFAULT_TIMEOUT_S = 10.0
 
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -181,6 +180,7 @@ class Members:
 
     addresses: tuple[Address, ...]
     timeout_s: float
+    credentials: Credentials = Credentials()
 
     def __str__(self) -> str:
         return ", ".join(map(str, self.addresses))
@@ -199,13 +199,14 @@ def target_options(command: Command) -> Command:
 
 
 def members_options(command: Command) -> Command:
-    """Add `--address` and `--timeout`, passed on as one Members."""
+    """Add `--address`, `--timeout` and credentials, passed on as one Members."""
 
     def members(given: dict[str, Any]) -> Members:
         addresses = [address for some in given.pop("addresses") for address in some]
-        return Members(tuple(addresses), given.pop("timeout_s"))
+        return Members(tuple(addresses), given.pop("timeout_s"), Credentials.take(given))
 
-    return passed_as("members", members, [_address_option(), _timeout_option()], command)
+    options = [_address_option(), _timeout_option(), *credential_options()]
+    return passed_as("members", members, options, command)
 
 
 def passed_as(

@@ -60,6 +60,7 @@ if TYPE_CHECKING:
         Unavailable,
     )
     from metadata.store.member import StoreLimits
+    from metadata.store.tls import Tls
     from metadata.store.values import (
         Event,
         KeyValue,
@@ -107,6 +108,7 @@ __all__ = [
     "Store",
     "StoreError",
     "StoreLimits",
+    "Tls",
     "TooLarge",
     "TxnResult",
     "Unavailable",
@@ -128,8 +130,8 @@ __all__ = [
 if not TYPE_CHECKING:
     _find = from_modules(
         __name__,
-        "store.errors store.values store.member host.store host.events host.leases host.locks "
-        "host.opening host.client host.snapshots",
+        "store.errors store.values store.tls store.member host.store host.events host.leases "
+        "host.locks host.opening host.client host.snapshots",
         frozenset(__all__),
     )
 

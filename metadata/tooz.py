@@ -5,7 +5,8 @@
 The addresses are those of a running store's members; one is enough. `?timeout=10` is the time limit
 of a call in seconds, and also the time after which locks and memberships of a dead process expire;
 `membership_timeout` and `lock_timeout` set these separately. `secret` is that of the members, if
-they have one. No heartbeat is needed: the connection keeps its leases alive.
+they have one. `ca_cert`, `cert_cert` and `cert_key` are files for TLS, as in tooz's driver for
+etcd. No heartbeat is needed: the connection keeps its leases alive.
 
 Shared locks are not supported, nor is `get_member_info`, because the store has no timestamps.
 """
@@ -26,7 +27,9 @@ from metadata import blocking
 from metadata.store.errors import Closed, Locked, OutcomeUnknown, StoreError, Unavailable
 from metadata.store.operations import EQUAL, Compare, prefix_end
 from metadata.store.state.rows import VERSION
+from metadata.store.tls import Tls
 from metadata.store.values import delete, get, put, version
+from raftlog.errors import Misconfigured
 
 T = TypeVar("T")
 
@@ -46,7 +49,7 @@ def translated() -> Iterator[None]:
         raise coordination.ToozConnectionError(str(error)) from error
     except OutcomeUnknown as error:
         raise coordination.OperationTimedOut(str(error)) from error
-    except StoreError as error:
+    except (StoreError, Misconfigured) as error:
         raise tooz.ToozError(str(error)) from error
 
 
@@ -138,6 +141,10 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         chosen = utils.collapse(options)
         self._timeout = float(chosen.get("timeout", TIMEOUT_S))
         self._secret = str(chosen.get("secret", ""))
+        ca, cert, key = (str(chosen.get(each, "")) for each in ("ca_cert", "cert_cert", "cert_key"))
+        self._tls = (
+            Tls(trusted_ca_file=ca, cert_file=cert, key_file=key) if ca or cert or key else None
+        )
         ttl = max(1, int(self._timeout))
         self._membership_ttl = int(chosen.get("membership_timeout", ttl))
         self._lock_ttl = int(chosen.get("lock_timeout", ttl))
@@ -150,7 +157,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     def _start(self) -> None:
         with translated():
             self._store = blocking.connect(
-                *self._addresses, timeout=self._timeout, secret=self._secret
+                *self._addresses, timeout=self._timeout, secret=self._secret, tls=self._tls
             )
             try:
                 self._membership = Block(self._store.lease(self._membership_ttl))

@@ -19,18 +19,20 @@ from cryptography.hazmat.primitives.serialization import (
 from raftlog.host.mesh import node_uri
 
 
-def issue(authority: trustme.CA, *nodes: int) -> trustme.LeafCert:
-    """A certificate for these node ids on this machine."""
+def issue(
+    authority: trustme.CA, *nodes: int, name: str = "broker", uri: str = ""
+) -> trustme.LeafCert:
+    """A certificate for these node ids, or with another URI, on this machine."""
     ca = x509.load_pem_x509_certificate(authority.cert_pem.bytes())
     signer = load_pem_private_key(authority.private_key_pem.bytes(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
     key = ec.generate_private_key(ec.SECP256R1())
     now = datetime.now(UTC)
-    uris = [x509.UniformResourceIdentifier(node_uri(node)) for node in nodes]
+    uris = [x509.UniformResourceIdentifier(each) for each in [*map(node_uri, nodes), uri] if each]
     here = [x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))]
     certificate = (
         x509.CertificateBuilder()
-        .subject_name(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "broker")]))
+        .subject_name(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]))
         .issuer_name(ca.subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())

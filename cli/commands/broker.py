@@ -13,8 +13,8 @@ from cli import parent_exit
 from cli.commands.reassign import decommission, refill, remove, replace
 from cli.exits import CommandFailed, ExitCode
 from cli.logs import FORMATS, configure
+from cli.meta_credentials import VARIABLES as META_VARIABLES
 from cli.shared_options import (
-    SECRET_VARIABLE,
     Setting,
     Target,
     output_option,
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 LOG_FORMAT_VARIABLE = "QUORATE_LOG_FORMAT"
 COMMAND_LINE_VARIABLES = (
     *("QUORATE_BOOTSTRAP", "QUORATE_CLIENT_CONFIG", "QUORATE_OUTPUT", LOG_FORMAT_VARIABLE),
-    *("QUORATE_META", SECRET_VARIABLE, "QUORATE_LOCK_TOKEN"),
+    *("QUORATE_META", *META_VARIABLES, "QUORATE_LOCK_TOKEN"),
 )
 """Variables with the prefix of settings that belong to other commands."""
 

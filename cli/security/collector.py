@@ -18,10 +18,10 @@ from cli.shared_options import Address, Target
 from cli.terminal.output import note
 from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
 from metadata.settings.addresses import Endpoint
-from metadata.settings.consistency import ADMIN, ETCD, TLS_PROTOCOLS
+from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import LISTENER_PREFIX
-from partitions.security.certificates import Certificate, parse_certificate
 from raftlog.addresses import join
+from raftlog.engine.network.certificates import Certificate, parse_certificate
 
 if TYPE_CHECKING:
     from confluent_kafka.admin import AdminClient
@@ -134,7 +134,9 @@ def _secure_ports(node: int, settings: BrokerSettings) -> Iterator[_Port]:
         ports.append(settings.admin_listener)
     if protocols.get(ETCD) == "SSL":
         ports.append(settings.store_etcd_listener)
-    names = {"admin.listener": ADMIN, "store.etcd.listener": ETCD}
+    if protocols.get(STORE) == "SSL":
+        ports.append(settings.store_listener)
+    names = {"admin.listener": ADMIN, "store.etcd.listener": ETCD, "store.listener": STORE}
     for port in filter(None, ports):
         if not port.wildcard and port.port:
             yield _Port(node, names.get(port.name, port.name), port.host, port.port)

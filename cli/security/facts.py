@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.settings import BrokerSettings
-from partitions.security.certificates import Certificate
+from raftlog.engine.network.certificates import Certificate
 
 
 class AccessRule(NamedTuple):

@@ -10,10 +10,10 @@ from cli.security.facts import AccessRule, Broker, Facts
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
-from metadata.settings.consistency import ADMIN, ETCD
+from metadata.settings.consistency import ADMIN, ETCD, STORE
 from metadata.settings.security import cipher_suites
-from partitions.security.certificates import EXPIRES_SOON
 from raftlog.addresses import is_loopback
+from raftlog.engine.network.certificates import EXPIRES_SOON
 
 SHOWN_MAX: Final = 5
 """Names in one line."""
@@ -61,7 +61,7 @@ def _exposed(endpoint: Endpoint | None) -> bool:
 
 
 def _requires_certificates(settings: BrokerSettings, listener: str) -> bool:
-    """Whether only clients with a certificate can use ADMIN or ETCD."""
+    """Whether only clients with a certificate can use ADMIN, ETCD or STORE."""
     tls = settings.security_protocols.get(listener) == "SSL"
     return tls and settings.of_listener(listener, "ssl.client.auth") == "required"
 
@@ -101,17 +101,17 @@ def _store(broker: Broker, _: datetime) -> Open:
             "whoever reaches store.etcd.listener can read and change the key-value store",
             "bind it to a loopback address, or use ETCD:SSL with ssl.client.auth=required",
         )
-    if not _exposed(settings.store_listener):
+    if not _exposed(settings.store_listener) or _requires_certificates(settings, STORE):
         return
     if settings.values["store.secret"] is None:
         yield (
             "whoever reaches store.listener can read and change the key-value store",
-            "set store.secret, or bind it to a loopback address",
+            "bind it to a loopback address, or use STORE:SSL with ssl.client.auth=required",
         )
-    else:
+    elif settings.security_protocols.get(STORE) != "SSL":
         yield (
             "store.listener has no encryption",
-            "bind it to a loopback address, or allow only trusted networks in the firewall",
+            "bind it to a loopback address, or add STORE:SSL to listener.security.protocol.map",
         )
 
 

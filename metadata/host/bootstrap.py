@@ -13,13 +13,13 @@ import trio
 from metadata.host.background import background
 from metadata.host.client_connections import (
     HELLO_S,
-    MAGIC,
     STRANGERS_MAX,
     Connections,
     Guests,
     ask_once,
     serve_connections,
 )
+from metadata.host.protection import Protection
 from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.store.bootstrap import (
     INTRODUCE,
@@ -29,6 +29,7 @@ from metadata.store.bootstrap import (
     New,
     decide,
 )
+from metadata.store.service import Guest
 from raftlog.addresses import normal, split
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
@@ -41,8 +42,7 @@ from raftlog.disk.properties import (
     write_properties,
 )
 from raftlog.disk.properties import FILE_NAME as PROPERTIES
-from raftlog.errors import Misconfigured, PeerFault
-from raftlog.host.authentication import read_hello_frame
+from raftlog.errors import Misconfigured
 from raftlog.host.limited_log import Complaints
 from raftlog.host.peer_listener import bind
 from raftlog.host.reactor import TrioReactor
@@ -66,7 +66,7 @@ async def ensure_founded(
     directory: str | os.PathLike[str],
     address: str,
     peers: Sequence[str],
-    secret: str,
+    protection: Protection,
     listen: tuple[str, int],
 ) -> None:
     """Return once `directory` belongs to a member of a store. There is no time-out.
@@ -81,7 +81,7 @@ async def ensure_founded(
     with DirectoryLock(fs.root):
         addresses = sorted({normal(address), *map(normal, peers)}, key=split)
         me = New(normal(address), _directory_id(fs, addresses), tuple(addresses))
-        store = await _NewMember(me, secret, listen).meet()
+        store = await _NewMember(me, protection, listen).meet()
         write_addresses(fs, {member.node: member.address for member in store.members})
         write_properties(fs, _properties(store, me.directory))
         fs.unlink(FILE_NAME)
@@ -116,8 +116,8 @@ def _directory_id(fs: OsFileSystem, addresses: list[str]) -> bytes:
 class _NewMember:
     """A new member, which has no store yet."""
 
-    def __init__(self, me: New, secret: str, listen: tuple[str, int]) -> None:
-        self._secret = secret
+    def __init__(self, me: New, protection: Protection, listen: tuple[str, int]) -> None:
+        self._protection = protection
         self._listen = listen
         self._me = me
         self._others = [address for address in me.addresses if address != me.address]
@@ -126,6 +126,8 @@ class _NewMember:
         self._heard: set[bytes] = set()
         """Directories of members that have sent an introduction."""
         self._news = trio.Event()
+        self._members: dict[int, Guest] = {}
+        """The other sides of accepted connections, which all have to be members."""
         self._connections: Connections
         self._guests: Guests
 
@@ -136,12 +138,13 @@ class _NewMember:
             async def begin(nursery: trio.Nursery) -> None:
                 reactor = TrioReactor()
                 await nursery.start(reactor.run)
-                self._connections = Connections(reactor.run_pass, self._secret)
+                nursery.start_soon(self._protection.follow_files)
+                self._connections = Connections(reactor.run_pass, self._protection)
                 rpc = Rpc(reactor, ReplicaId(0, b""), self._connections.send)
                 rpc.serve(INTRODUCE, INTRODUCTION, self._introduce)
                 self._connections.rpc = rpc
                 complaints = Complaints(reactor)
-                self._guests = Guests(self._connections, "", lambda number: None, complaints)
+                self._guests = Guests(self._connections, "", self._ended, complaints, self._begun)
                 nursery.start_soon(
                     serve_connections, listener, self._serve, STRANGERS_MAX, complaints
                 )
@@ -154,16 +157,17 @@ class _NewMember:
     async def _serve(self, sock: socket.socket) -> None:
         """Answer one request, with a time limit."""
         with trio.move_on_after(HELLO_S):
-            try:
-                hello = await read_hello_frame(sock)
-            except (PeerFault, OSError):
-                return
-            if hello.startswith(MAGIC):
-                await self._guests.serve(sock, hello)
-            else:  # perhaps a member of the store that connects to this one
-                self._news.set()
+            # others may be members of the store that connect to this one
+            await self._guests.meet(sock, lambda: self._news.set())  # noqa: PLW0108
+
+    def _begun(self, number: int, guest: Guest) -> None:
+        self._members[number] = guest
+
+    def _ended(self, number: int) -> None:
+        self._members.pop(number, None)
 
     def _introduce(self, sender: ReplicaId, theirs: Introduction, on_answer: OnAnswer) -> None:
+        self._members.get(sender.node, Guest()).check_member()  # absent: dialled from here
         if type(theirs) is New and theirs.directory not in self._heard:
             if len(self._heard) < STRANGERS_MAX:
                 self._heard.add(theirs.directory)

@@ -15,8 +15,9 @@ import trio
 
 from metadata.host.background import background
 from metadata.host.calls import Call, Calls
-from metadata.host.client_connections import Connections, greet
+from metadata.host.client_connections import Connections, dial
 from metadata.host.events import Events
+from metadata.host.protection import Protection
 from metadata.host.store import Store
 from metadata.rpc import Answer, Rpc
 from metadata.store import errors
@@ -26,6 +27,7 @@ from metadata.store.lessor import GONE
 from metadata.store.operations import Operation, Range
 from metadata.store.service import REFUSED, WAIT_US
 from metadata.store.state.machine import Answer as Written
+from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
 from raftlog.addresses import join, split
@@ -89,12 +91,12 @@ class RemoteStore(Store):
         addresses: Sequence[tuple[str, int]],
         reactor: TrioReactor,
         timeout_s: float,
-        secret: str,
+        protection: Protection,
     ) -> None:
         self._addresses = list(addresses)
         self._timeout_s = timeout_s
         self._reactor = reactor
-        self._connections = Connections(reactor.run_pass, secret)
+        self._connections = Connections(reactor.run_pass, protection)
         self._rpc = Rpc(reactor, ReplicaId(0, b""), self._connections.send)
         self._connections.rpc = self._rpc
         self._calls = Calls(reactor, int(timeout_s * 1e6))
@@ -128,14 +130,11 @@ class RemoteStore(Store):
     async def _connect(self, connector: Connector, host: str, port: int) -> str:
         """Connect, and return when the connection ends: the reason why there was none, or ""."""
         address = join(host, port)
-        sock = await connector.connect(host, port)
-        if sock is None:
-            return f"{address} cannot be reached"
+        try:
+            sock, _ = await dial(connector, host, port, self._connections.protection)
+        except PeerFault as error:
+            return str(error)
         with sock:
-            try:
-                await greet(sock, self._connections.secret)
-            except (OSError, PeerFault) as error:
-                return f"{address}: {error}"
             self.problem = f"{address} is connected: is a majority of the members running?"
             await self._use(sock, address)
         return ""
@@ -340,20 +339,22 @@ class _Watch:
 
 @asynccontextmanager
 async def connect(
-    *addresses: str, timeout: float = TIMEOUT_S, secret: str = ""
+    *addresses: str, timeout: float = TIMEOUT_S, secret: str = "", tls: Tls | None = None
 ) -> AsyncIterator[RemoteStore]:
     """Connect to a running store. The addresses of some members are enough.
 
-    `secret` is that of the members, if they have one.
+    `secret` is that of the members, if they have one. With `tls`, their certificates must have the
+    host names in `addresses`. Raises Misconfigured if a file of `tls` cannot be used.
     """
     if not addresses:
         raise TypeError("give the address of a member: connect('host:port', ...)")
-    reactor = TrioReactor()
-    store = RemoteStore([split(address) for address in addresses], reactor, timeout, secret)
+    reactor, protection = TrioReactor(), Protection.of_client(secret, tls)
+    store = RemoteStore([split(address) for address in addresses], reactor, timeout, protection)
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(reactor.run)
         nursery.start_soon(store.run, nursery)
+        nursery.start_soon(protection.follow_files)
 
     async with background(begin):
         try:

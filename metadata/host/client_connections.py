@@ -6,6 +6,7 @@ Each side starts with a frame of MAGIC and a CBOR map. After that, they exchange
 from __future__ import annotations
 
 import socket
+import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -15,11 +16,12 @@ from typing import Any, Final, NoReturn
 import cbor2
 import trio
 
+from metadata.host.protection import Protection
 from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Answer, Rpc
 from metadata.store.member import Member
-from metadata.store.service import StoreService
+from metadata.store.service import Guest, StoreService
 from raftlog import system
-from raftlog.addresses import split
+from raftlog.addresses import join, split
 from raftlog.cbor_schema import ANYTHING, Kind
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault
@@ -29,6 +31,8 @@ from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_he
 from raftlog.host.connecting import Connector
 from raftlog.host.limited_log import Complaints
 from raftlog.host.stream import RunPass, Stream
+from raftlog.host.tls_session import explain
+from raftlog.host.tls_socket import TlsSocket
 from raftlog.logs import get_logger
 from raftlog.types import Buffer, ReplicaId
 from raftlog.untrusted_cbor import InvalidCbor, decode_plain
@@ -61,6 +65,14 @@ def encode_hello(**fields: Any) -> bytes:
 def decode_hello(body: bytes, secret: bytes) -> dict[str, Any]:
     """The fields of a first frame. PeerFault if it is malformed, of a newer version, or if only one
     of the two sides has a secret."""
+    fields = _fields(body)
+    problem = other_secret(secret, fields.get("nonce", b""))
+    if problem is not None:
+        raise PeerFault(problem)
+    return fields
+
+
+def _fields(body: bytes) -> dict[str, Any]:
     if not body.startswith(MAGIC):
         raise PeerFault("no store responds there")
     try:
@@ -69,33 +81,59 @@ def decode_hello(body: bytes, secret: bytes) -> dict[str, Any]:
         raise PeerFault(f"unreadable hello: {error}") from error
     if type(fields) is not dict or fields.get("version") != VERSION:
         raise PeerFault(f"this release speaks version {VERSION} of the store's protocol")
-    problem = other_secret(secret, fields.get("nonce", b""))
-    if problem is not None:
-        raise PeerFault(problem)
     return fields
 
 
-async def greet(sock: socket.socket, secret: bytes) -> dict[str, Any]:
-    """Start a connection to a member; returns the fields of its hello. Raises PeerFault and
-    OSError."""
-    hello = encode_hello(nonce=draw_nonce(secret))
-    try:
-        with trio.fail_after(HELLO_S):
-            sock.sendall(hello)
-            heard = await read_hello_frame(sock)
-            fields = decode_hello(heard, secret)
-            await prove(sock, secret, hello, heard)
-            return fields
-    except trio.TooSlowError:
-        raise PeerFault("no response") from None
+async def dial(
+    connector: Connector, host: str, port: int, protection: Protection
+) -> tuple[socket.socket, dict[str, Any]]:
+    """Connect to a member; returns the socket, and the fields of its hello. Raises PeerFault, with
+    a sentence that begins with the address."""
+    ways = [protection.dialling is not None, *([] if protection.required else [False])]
+    for tls in ways:
+        sock = await connector.connect(host, port)
+        if sock is None:
+            raise PeerFault(f"{join(host, port)} cannot be reached")
+        try:
+            with trio.fail_after(HELLO_S):
+                if tls:
+                    sock = await protection.dialled(sock, host)
+                return sock, await _greet(sock, protection)
+        except BaseException as error:
+            sock.close()
+            if not isinstance(error, (PeerFault, OSError, trio.TooSlowError)):
+                raise
+            problem = _problem(error, sock, tls)
+    raise PeerFault(f"{join(host, port)}: {problem}")
+
+
+async def _greet(sock: socket.socket, protection: Protection) -> dict[str, Any]:
+    secret = protection.peer_secret.encode()
+    hello = encode_hello(nonce=draw_nonce(secret), member=protection.is_member)
+    sock.sendall(hello)
+    heard = await read_hello_frame(sock)
+    fields = decode_hello(heard, secret)
+    await prove(sock, secret, hello, heard)
+    return fields
+
+
+def _problem(error: Exception, sock: socket.socket, tls: bool) -> str:
+    if isinstance(error, trio.TooSlowError):
+        return "no response"
+    if isinstance(error, ssl.SSLError):
+        return explain(error)
+    if not isinstance(error, ConnectionError):
+        return str(error)
+    if isinstance(sock, TlsSocket):
+        return "it has closed the connection: does it require a certificate? Its log says why"
+    return f"it has closed the connection: does it {'have' if tls else 'need'} TLS?"
 
 
 class Connections:
     """Streams by number. Their `Rpc` uses the number as the node id."""
 
-    def __init__(self, run_pass: RunPass, secret: str) -> None:
-        """`secret` is for `raftlog.host.authentication`."""
-        self.secret = secret.encode()
+    def __init__(self, run_pass: RunPass, protection: Protection) -> None:
+        self.protection = protection
         self._run_pass = run_pass
         self._streams: dict[int, Stream] = {}
         self._last = 0
@@ -157,15 +195,13 @@ async def ask_once(
     answers = list[Answer]()
     problem = f"{address} does not respond"
     with trio.move_on_after(ANSWER_S) as scope:
-        sock = await Connector().connect(*split(address))
-        if sock is None:
-            return Answer(error=UNREACHABLE, message=f"{address} cannot be reached")
+        try:
+            sock, hello = await dial(Connector(), *split(address), connections.protection)
+        except PeerFault as error:
+            return Answer(error=UNREACHABLE, message=str(error))
         with sock:
-            try:
-                if (await greet(sock, connections.secret)).get("cluster"):
-                    problem = f"{address} has a store, but no majority of its members responds"
-            except (PeerFault, OSError) as error:
-                return Answer(error=UNREACHABLE, message=f"{address}: {error}")
+            if hello.get("cluster"):
+                problem = f"{address} has a store, but no majority of its members responds"
 
             def answered(answer: Answer) -> None:
                 answers.append(answer)
@@ -192,36 +228,66 @@ class Guests:
         cluster_id: str,
         ended: Callable[[int], None],
         complaints: Complaints,
+        begun: Callable[[int, Guest], None],
     ) -> None:
-        """`ended` is called with the numbers of closed connections."""
+        """`begun` and `ended` are called with the numbers of connections."""
+        self._begun = begun
         self.connections = connections
         self._cluster_id = cluster_id
         self._ended = ended
         self.complaints = complaints
 
+    async def meet(self, plain: socket.socket, other: Callable[[], None] = lambda: None) -> None:
+        """Serve a connection that was just accepted. `other` is called if it is no client's."""
+        sock, hello, peer = plain, b"", peer_of(plain)
+        try:
+            with trio.move_on_after(HELLO_S):
+                try:
+                    sock = await self.connections.protection.accepted(plain)
+                    hello = await read_hello_frame(sock)
+                except PeerFault as error:
+                    self.complaints.warning("client refused", peer=peer, reason=str(error))
+                except OSError:
+                    pass  # it has gone
+            if hello.startswith(MAGIC):
+                await self.serve(sock, hello)
+            elif hello:
+                other()
+        finally:
+            sock.close()
+
     async def serve(self, sock: socket.socket, hello: bytes) -> None:
         """Serve one client until it disconnects."""
-        secret = self.connections.secret
-        mine = encode_hello(cluster=self._cluster_id, nonce=draw_nonce(secret))
         with sock:
+            peer = peer_of(sock)
             try:
                 with trio.fail_after(HELLO_S):
-                    await self._admit(sock, secret, hello, mine)
+                    guest = await self._admit(sock, hello)
             except (PeerFault, OSError, trio.TooSlowError) as error:
                 reason = str(error) or "no proof in time"
-                self.complaints.warning("client refused", peer=peer_of(sock), reason=reason)
+                self.complaints.warning("client refused", peer=peer, reason=reason)
                 return
-            self._ended(await self.connections.run(sock))
+            self._ended(await self.connections.run(sock, lambda number: self._begun(number, guest)))
 
-    async def _admit(self, sock: socket.socket, secret: bytes, hello: bytes, mine: bytes) -> None:
+    async def _admit(self, sock: socket.socket, hello: bytes) -> Guest:
+        protection = self.connections.protection
+        secret = protection.peer_secret if _says_member(hello) else protection.secret
+        mine = encode_hello(cluster=self._cluster_id, nonce=draw_nonce(secret.encode()))
         try:
-            decode_hello(hello, secret)
+            decode_hello(hello, secret.encode())
         except PeerFault:
             sock.sendall(mine)  # so that the other side can report the reason
             raise
         if len(self.connections) >= guests_max():
             raise PeerFault(f"{guests_max()} clients are already connected")
-        sock.sendall(await demand_proof(sock, secret, hello, mine))
+        sock.sendall(await demand_proof(sock, secret.encode(), hello, mine))
+        return Guest(protection.admits_member(sock, secret), protection.user(sock))
+
+
+def _says_member(hello: bytes) -> bool:
+    with suppress(PeerFault):
+        return _fields(hello).get("member") is True
+    return False
 
 
 def guests_max() -> int:
@@ -235,27 +301,19 @@ def guests_of(
     cluster_id: str,
     run_pass: RunPass,
     complaints: Complaints,
-    secret: str,
+    protection: Protection,
 ) -> Guests:
     """Create the server for clients of `member`, with all its operations."""
-    connections = Connections(run_pass, secret)
+    connections = Connections(run_pass, protection)
     rpc = connections.rpc = Rpc(member.reactor, ReplicaId(0, b""), connections.send)
     service = StoreService(member.reactor, rpc, member, cluster_id)
-    return Guests(connections, cluster_id, service.disconnected, complaints)
+    return Guests(connections, cluster_id, service.disconnected, complaints, service.connected)
 
 
 async def serve_guests(listener: socket.socket, guests: Guests, connections_max: int) -> NoReturn:
     """Serve clients on a separate port, until cancelled."""
-
-    async def meet(sock: socket.socket) -> None:
-        hello = b""
-        with trio.move_on_after(HELLO_S), suppress(PeerFault, OSError):
-            hello = await read_hello_frame(sock)
-        if hello:
-            await guests.serve(sock, hello)
-
     most = min(connections_max, guests_max() + STRANGERS_MAX)
-    await serve_connections(listener, meet, most, guests.complaints)
+    await serve_connections(listener, guests.meet, most, guests.complaints)
 
 
 async def serve_connections(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import ssl
 from collections.abc import Callable, Mapping
 from functools import partial
 from ipaddress import ip_address
@@ -27,7 +26,9 @@ from metadata.host.client_connections import (
     peer_of,
     serve_connections,
 )
+from metadata.host.protection import Protection, etcd_context
 from metadata.store.member import Member
+from metadata.store.tls import Tls
 from raftlog import system
 from raftlog.addresses import is_loopback, join, split
 from raftlog.errors import Misconfigured, PeerFault
@@ -35,6 +36,7 @@ from raftlog.host import RaftHost
 from raftlog.host.limited_log import Complaints
 from raftlog.host.peer_listener import bind
 from raftlog.host.stream import RunPass, Stream
+from raftlog.host.tls_context import TlsContext, follow_files
 from raftlog.host.tls_session import NotTls
 from raftlog.host.tls_socket import TlsSocket
 from raftlog.logs import get_logger
@@ -73,14 +75,6 @@ class Connection(Protocol):
         """The connection is gone."""
 
 
-class Tls(Protocol):
-    """How the port encrypts connections."""
-
-    @property
-    def current(self) -> ssl.SSLContext:
-        """For the next connection: certificates are renewed."""
-
-
 class Api(NamedTuple):
     """What is served on the port."""
 
@@ -97,20 +91,30 @@ def api_of(member: Member, cluster_id: str, url: str) -> Api:
     return Api(paths, routes_of(methods), pages_of(backend))
 
 
-async def start(nursery: trio.Nursery, member: Member, host: RaftHost, address: str | int) -> str:
+async def start(
+    nursery: trio.Nursery,
+    member: Member,
+    host: RaftHost,
+    address: str | int,
+    protection: Protection,
+    tls: Tls | bool,
+) -> str:
     """Serve the API of one member in the background, as `Store.serve_etcd`; returns the URL."""
     name, port = ("", address) if isinstance(address, int) else split(address, to_bind=True)
-    if host.secret and not is_loopback(name or LOOPBACK):
+    chosen = tls if isinstance(tls, Tls) else protection.tls if tls else None
+    context = None if chosen is None else etcd_context(chosen)
+    if protection.secret and not (is_loopback(name or LOOPBACK) or (context and context.verifies)):
         raise Misconfigured(
-            "etcd's API has no authentication, and this store has a secret: serve the API on "
-            f"{LOOPBACK}, or do not set a secret"
+            "this store has a secret, which clients of etcd's API do not present: serve the API on "
+            f"{LOOPBACK}, require certificates, or give the members a peer_secret instead"
         )
     listener, mesh = bind(name or LOOPBACK, port), host.mesh
     assert mesh is not None
     cluster_id = host.properties.cluster_id
     complaints = Complaints(member.reactor)
-    nursery.start_soon(serve_etcd, listener, member, cluster_id, mesh.run_pass, complaints)
-    return url_of(listener, member)
+    nursery.start_soon(serve_etcd, listener, member, cluster_id, mesh.run_pass, complaints, context)
+    nursery.start_soon(follow_files, [context])
+    return url_of(listener, member, "http" if context is None else "https")
 
 
 def url_of(listener: socket.socket, member: Member, scheme: str = "http") -> str:
@@ -128,7 +132,7 @@ async def serve_etcd(
     cluster_id: str,
     run_pass: RunPass,
     complaints: Complaints,
-    tls: Tls | None = None,
+    tls: TlsContext | None = None,
     connections_max: int = GUESTS_MAX,
 ) -> NoReturn:
     """Serve the API of one member until cancelled."""
@@ -147,7 +151,7 @@ class EtcdPort:
         member: Member,
         run_pass: RunPass,
         complaints: Complaints,
-        tls: Tls | None,
+        tls: TlsContext | None,
     ) -> None:
         self._api = api
         self._reactor = member.reactor
@@ -175,7 +179,7 @@ class EtcdPort:
         else:
             await self._serve_encrypted(sock, self._tls)
 
-    async def _serve_encrypted(self, sock: socket.socket, tls: Tls) -> None:
+    async def _serve_encrypted(self, sock: socket.socket, tls: TlsContext) -> None:
         refuse = partial(self._complaints.warning, "client refused", peer=peer_of(sock))
         with TlsSocket(sock, tls.current, server=True) as secured:
             try:

@@ -10,12 +10,14 @@ import trio
 
 from metadata.host.calls import Call, Calls
 from metadata.host.events import Events
+from metadata.host.protection import Protection
 from metadata.host.store import Store
 from metadata.store.errors import LeaseNotFound, Unavailable
 from metadata.store.lessor import GONE
 from metadata.store.member import Member
 from metadata.store.operations import Operation, Range
 from metadata.store.state.transactions import read
+from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
 from raftlog.errors import Misconfigured
@@ -34,10 +36,12 @@ class LocalStore(Store):
         nursery: trio.Nursery,
         timeout_s: float,
         host: RaftHost | None = None,
+        protection: Protection | None = None,
     ) -> None:
-        """`host` is needed for `serve_etcd`."""
+        """`host` and `protection` are needed for `serve_etcd`."""
         self.member = member
         self._host = host
+        self._protection = protection or Protection()
         self.nursery = nursery
         self._timeout_s = timeout_s
         self._calls = Calls(reactor, int(timeout_s * 1e6))
@@ -46,7 +50,7 @@ class LocalStore(Store):
         await trio.lowlevel.checkpoint()
         return self.member.membership.status()
 
-    async def serve_etcd(self, address: str | int) -> str:
+    async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
         try:
             from metadata.host.etcd import start
         except ModuleNotFoundError as error:
@@ -55,7 +59,7 @@ class LocalStore(Store):
                 "(docs/start/install.md)"
             ) from error
         assert self._host is not None
-        return await start(self.nursery, self.member, self._host, address)
+        return await start(self.nursery, self.member, self._host, address, self._protection, tls)
 
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
         if self.member.reads.need_not_ask(max_age_ms):

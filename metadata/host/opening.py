@@ -13,12 +13,15 @@ from metadata.host.bootstrap import ensure_founded
 from metadata.host.client_connections import Connections, guests_of
 from metadata.host.member import LocalStore
 from metadata.host.peers import Peers
+from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store.member import Member, StoreLimits, member_of
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
+from metadata.store.tls import Tls
 from raftlog.addresses import split
 from raftlog.disk.fs import OsFileSystem
 from raftlog.engine import Engine, MachineReplica
+from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, RaftHost
 
 TIMEOUT_S = 10.0
@@ -32,12 +35,12 @@ class _Opened:
         host: RaftHost,
         peers: Peers,
         limits: StoreLimits,
-        secret: str,
+        protection: Protection,
         objects: Objects | None,
     ) -> None:
         self._host = host
         self._peers = peers
-        self._secret = secret
+        self._protection = protection
         self._limits = limits
         self._replica = MachineReplica(StoreMachine(objects), command_bytes_max=ENTRY_BYTES_MAX)
         host.add_replica(GROUP, self._replica)
@@ -56,7 +59,7 @@ class _Opened:
         mesh = self._host.mesh
         assert mesh is not None
         guests = mesh.guests = guests_of(
-            self.member, properties.cluster_id, mesh.run_pass, Complaints(reactor), self._secret
+            self.member, properties.cluster_id, mesh.run_pass, Complaints(reactor), self._protection
         )
         self.connections = guests.connections
 
@@ -73,6 +76,8 @@ async def open_store(
     listen: str = "",
     sync: bool = True,
     objects: Objects | None = None,
+    tls: Tls | None = None,
+    peer_secret: str = "",
 ) -> AsyncIterator[LocalStore]:
     """Run a member of a store. `peers` are the addresses of all members: the same for each.
 
@@ -80,25 +85,33 @@ async def open_store(
     store with them. A member that is added later (`Store.add_member`) joins it. Raises MemberLost,
     NotAMember, Removed and Misconfigured.
 
-    With a `secret`, members and clients authenticate each other when they connect. Traffic is not
-    encrypted: see `raftlog.host.authentication`. `listen` is the address to bind, if `address` is
-    not one of this machine (containers, NAT). Without `sync`, writes do not wait for the disk: a
-    power loss may lose acknowledged ones. `objects` are for `metadata.syncobj`.
+    With a `secret`, members and clients authenticate each other when they connect. With a
+    `peer_secret`, members use that one among themselves. Only `tls` encrypts the traffic.
+
+    `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
+    Without `sync`, writes do not wait for the disk: a power loss may lose acknowledged ones.
+    `objects` are for `metadata.syncobj`.
     """
     if isinstance(peers, str):
         raise TypeError(f"peers are a list of addresses, not {peers!r}")
     where = split(listen or address)
-    await ensure_founded(directory, address, peers, secret, where)
-    host = RaftHost(directory, listen=where, secret=secret, sync=sync)
+    if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
+        raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
+    protection = Protection.of_member(secret, peer_secret, tls)
+    await ensure_founded(directory, address, peers, protection, where)
+    host = RaftHost(
+        directory, listen=where, secret=protection.peer_secret, sync=sync, tls=tls and protection
+    )
     others = Peers(OsFileSystem(directory), host)
-    opened = _Opened(host, others, limits or StoreLimits(), secret, objects)
+    opened = _Opened(host, others, limits or StoreLimits(), protection, objects)
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(host.run)
+        nursery.start_soon(protection.follow_files)
         nursery.start_soon(others.until_removed, opened.member, opened.connections)
 
     async with background(begin) as nursery:
-        store = LocalStore(opened.member, opened.member.reactor, nursery, timeout, host)
+        store = LocalStore(opened.member, opened.member.reactor, nursery, timeout, host, protection)
         try:
             yield store
         finally:

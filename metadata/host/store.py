@@ -37,6 +37,7 @@ from metadata.store.operations import (
 from metadata.store.snapshots import sealed
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.rows import LEASE
+from metadata.store.tls import Tls
 from metadata.store.values import (
     Key,
     KeyValue,
@@ -219,12 +220,12 @@ class Store(ABC):
         """Save the current state to a file, for `metadata.restore`; returns its size in bytes."""
         return await save(sealed(self._snapshot()), Path(file))
 
-    async def serve_etcd(self, address: str | int) -> str:
+    async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
         """Serve etcd's API, gRPC and JSON, until this store is closed; returns the URL.
 
-        `address` is host:port, or a port on this machine's loopback interface. There is no
-        authentication and no encryption. Only members can do this (`metadata.open`), and it needs
-        the extra `etcd` (docs/start/install.md).
+        `address` is host:port, or a port on this machine's loopback interface. `tls` is True for
+        that of the member, if it has any; False for none; or other certificates. Only members can
+        do this (`metadata.open`), and it needs the extra `etcd` (docs/start/install.md).
         """
         raise TypeError("only a member serves etcd's API: call this on a store of `metadata.open`")
 

@@ -170,7 +170,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Parsed(_map_of_protocols, "a list of NAME:PROTOCOL"),
         "The security protocol of each listener name. With ADMIN:SSL, `admin.listener` uses HTTPS, "
-        "and with ETCD:SSL, `store.etcd.listener` uses TLS.",
+        "with STORE:SSL, `store.listener` uses TLS, and with ETCD:SSL, `store.etcd.listener`.",
     ),
     ConfigDef(
         "peer.listener",
@@ -249,7 +249,8 @@ LISTENERS: tuple[ConfigDef, ...] = (
         Parsed(_optional_address, "host:port, or empty for none"),
         "Address where this broker serves a small key-value store with locks, leases and "
         "watches, for other programs: `quorate meta`, or `metadata.connect` in Python. Set it on "
-        "every voter of the metadata quorum, or on none.",
+        "every voter of the metadata quorum, or on none. Its TLS settings have the prefix "
+        "`listener.name.store.`.",
         kafka=False,
     ),
     ConfigDef(
@@ -270,7 +271,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
         None,
         Scope.BROKER,
         Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
-        "Shared secret that clients of `store.listener` must present. Traffic is not encrypted. "
+        "Shared secret that clients of `store.listener` must present. It encrypts nothing. "
         "Don't reuse `peer.secret`: anyone who knows that can join as a broker.",
         kafka=False,
     ),

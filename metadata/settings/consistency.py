@@ -19,6 +19,8 @@ ADMIN = "ADMIN"
 """The name of `admin.listener` among the listeners' protocols and TLS settings."""
 ETCD = "ETCD"
 """The same of `store.etcd.listener`."""
+STORE = "STORE"
+"""The same of `store.listener`."""
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX = f"{DEAD_LETTERS}.prefix"
 HEARTBEATS, SESSIONS = ".heartbeat.interval.ms", ".session.timeout.ms"
@@ -130,7 +132,8 @@ def _certificates(
 
 def _http_security(values: Mapping[str, Any]) -> Iterator[str]:
     protocols = protocols_of(values)
-    for name, setting in ((ADMIN, "admin.listener"), (ETCD, "store.etcd.listener")):
+    ports = {ADMIN: "admin.listener", ETCD: "store.etcd.listener", STORE: "store.listener"}
+    for name, setting in ports.items():
         protocol = protocols.get(name, "PLAINTEXT")
         if not values[setting] or protocol == "PLAINTEXT":
             continue

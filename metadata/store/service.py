@@ -20,7 +20,7 @@ clients. The first revision in the answer is that up to which the client has see
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.store import errors
@@ -63,6 +63,19 @@ _WATCH: Final = tuple_of(
 )
 
 
+class Guest(NamedTuple):
+    """What the handshake of a connection has shown about the other side."""
+
+    is_member: bool = True
+    user: str = ""
+    """The common name in its certificate."""
+
+    def check_member(self) -> None:
+        """Raises PeerFault if a client has sent a request of members."""
+        if not self.is_member:
+            raise PeerFault("a client has sent a request that only members may send")
+
+
 class _Watch:
     """A client's watcher, with its pending poll for changes, if any."""
 
@@ -82,6 +95,7 @@ class StoreService:
         self._reactor = reactor
         self._cluster_id = cluster_id
         self._member = member
+        self._guests: dict[int, Guest] = {}
         self._watches: dict[tuple[int, int], _Watch] = {}
         self._snapshots = Snapshots(reactor, member.machine)
         for operation, arguments, serve in (
@@ -101,8 +115,13 @@ class StoreService:
         ):
             rpc.serve(operation, arguments, serve)
 
+    def connected(self, client: int, guest: Guest) -> None:
+        """A connection has begun."""
+        self._guests[client] = guest
+
     def disconnected(self, client: int) -> None:
         """Drop the pending requests and watches of a client."""
+        self._guests.pop(client, None)
         self._member.pending.disconnected(client)
         for key in [key for key in self._watches if key[0] == client]:
             self._member.watchers.remove(self._watches.pop(key).watcher)
@@ -192,6 +211,7 @@ class StoreService:
 
     def _introduce(self, sender: ReplicaId, newcomer: Introduction, on_answer: OnAnswer) -> None:
         """Answer with the store's members; a new member that was added joins with this request."""
+        self._guests[sender.node].check_member()
         if type(newcomer) is not New:
             raise PeerFault("a member that has a store sent an introduction without one")
 
@@ -220,6 +240,7 @@ class StoreService:
         session.write(JoinMember(newcomer.address, newcomer.directory), joined)
 
     def _is_needed(self, sender: ReplicaId, directory: bytes, on_answer: OnAnswer) -> None:
+        self._guests[sender.node].check_member()
         needs = self._member.membership.needs
         self._confirmed(sender, on_answer, lambda: on_answer(Answer(needs(directory))))
 

@@ -7,7 +7,8 @@ long-lived thread does every sync of the WAL, and wakes the loop through a descr
 
 Start with `reactor.TrioReactor`, then `stream.Stream` (a framed, buffered socket) and `mesh.Mesh`
 (two connections per pair of brokers, each begun by an `authentication`); `peer_listener` makes both
-from a formatted directory. `tls_socket` encrypts any of these connections, below the stream.
+from a formatted directory. `tls_socket` encrypts any of these connections, below the stream,
+with the certificates of `tls_context`.
 `service.RaftHost` combines them for applications that embed raftlog and replicate a state machine
 (docs/embed/raftlog.md).
 """

@@ -36,7 +36,7 @@ from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_he
 from raftlog.host.connecting import Connector
 from raftlog.host.limited_log import Complaints
 from raftlog.host.stream import RunPass, Stream
-from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, explain
+from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession, explain
 from raftlog.host.tls_socket import TlsSocket
 from raftlog.logs import get_logger
 from raftlog.types import Buffer, ReplicaId
@@ -95,20 +95,41 @@ class Guests(Protocol):
 
 
 class PeerTls(Protocol):
-    """TLS between nodes. Each has a certificate that names its node id: see `node_uri`."""
+    """TLS between nodes. Each has a certificate that shows it to be a node."""
+
+    advice: str
+    """What the operator of a node without TLS has to do."""
 
     @property
     def required(self) -> bool:
         """False: connections without TLS are accepted too, and others are dialled without it."""
 
     def context(self, *, server: bool) -> ssl.SSLContext:
-        """The context for the next connection, which requires a certificate of the other side.
+        """The context for the next connection, which asks for a certificate of the other side.
         `server`: it was accepted."""
+
+    def check(self, session: TlsSession, node: int) -> None:
+        """Raises PeerFault unless the other side's certificate lets it be this node."""
 
 
 def node_uri(node: int) -> str:
     """The alternative name in the certificate of a node."""
     return f"quorate:node:{node}"
+
+
+def check_node(session: TlsSession, node: int) -> None:
+    """Raises PeerFault unless the other side's certificate has the `node_uri` of this node."""
+    if ("URI", node_uri(node)) not in session.alternative_names():
+        raise PeerFault(
+            f"node {node} has a certificate for {listed_names(session)}: it needs the URI "
+            f"{node_uri(node)} among its alternative names"
+        )
+
+
+def listed_names(session: TlsSession) -> str:
+    """The alternative names in the other side's certificate, for messages."""
+    names = [f"{kind}:{name}" for kind, name in session.alternative_names()]
+    return ", ".join(names) or "no alternative name"
 
 
 class _ClientHello(NamedTuple):
@@ -363,7 +384,7 @@ class Mesh:
             elif node is not None:
                 self._refuse_plain.add(node)
             if not (isinstance(error, OSError) and self._may_be_restarting(node)):
-                self._log_refusal(node, peer, _reason(error))
+                self._log_refusal(node, peer, _reason(error, self._tls))
             return None
         if isinstance(theirs, Hello):
             self._breaks_since.pop(theirs.replica.node, None)
@@ -413,7 +434,7 @@ class Mesh:
             sent = encode_hello(mine)
             sock.sendall(sent)
             heard = await read_hello_frame(sock)
-            theirs = _identified(sock, heard)
+            theirs = self._identified(sock, heard)
             if node in self._voters:
                 self.founders_of[node] = theirs.voters
             mine = self._hello(lane, theirs.replica, nonce)
@@ -425,7 +446,7 @@ class Mesh:
         heard = await read_hello_frame(sock)
         if self.guests is not None and heard.startswith(self.guests.magic):
             return _ClientHello(heard)
-        theirs = _identified(sock, heard)
+        theirs = self._identified(sock, heard)
         mine = self._hello(theirs.lane, theirs.replica, nonce)
         try:
             check_hello(mine, theirs, None)
@@ -436,6 +457,13 @@ class Mesh:
         last = await demand_proof(sock, self._secret, heard, encode_hello(mine))
         self._known_peers.remember(theirs.replica, theirs.formatting)
         sock.sendall(last)
+        return theirs
+
+    def _identified(self, sock: socket.socket, heard: bytes) -> Hello:
+        """The hello of a node. PeerFault if its certificate does not let it be that node."""
+        theirs = decode_hello(heard)
+        if self._tls is not None and isinstance(sock, TlsSocket):
+            self._tls.check(sock.session, theirs.replica.node)
         return theirs
 
     def _check_unique(self, theirs: Hello) -> None:
@@ -499,31 +527,14 @@ class Mesh:
             return len(view), 0
 
 
-def _reason(error: trio.TooSlowError | PeerFault | OSError) -> str:
+def _reason(error: trio.TooSlowError | PeerFault | OSError, tls: PeerTls | None) -> str:
     """Why a connection was refused, for the operator."""
     if isinstance(error, trio.TooSlowError):
         return f"no whole hello within {HANDSHAKE_TIMEOUT_S:g} s: is this a quorate broker?"
-    if isinstance(error, NotTls):
-        return "this port needs TLS: set security.inter.broker.protocol=SSL on the other side"
+    if isinstance(error, NotTls) and tls is not None:
+        return f"this port needs TLS: {tls.advice}"
     if isinstance(error, ssl.SSLError):
         return explain(error)
     if isinstance(error, OSError):
         return f"{error.strerror or error}; its log may say why"
     return str(error)
-
-
-def _identified(sock: socket.socket, heard: bytes) -> Hello:
-    """The hello of a node. PeerFault if it claims an id that is not in its certificate."""
-    theirs = decode_hello(heard)
-    if isinstance(sock, TlsSocket):
-        uri, names = node_uri(theirs.replica.node), sock.session.alternative_names()
-        if ("URI", uri) not in names:
-            raise PeerFault(
-                f"node {theirs.replica.node} has a certificate for {_listed(names)}: it needs the "
-                f"URI {uri} among its alternative names"
-            )
-    return theirs
-
-
-def _listed(names: tuple[tuple[str, str], ...]) -> str:
-    return ", ".join([f"{kind}:{name}" for kind, name in names]) or "no alternative name"

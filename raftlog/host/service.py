@@ -46,7 +46,7 @@ from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAP
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import Misconfigured, NotLeader, OutcomeUnknown, Overloaded, RaftError
 from raftlog.host.limited_log import Complaints
-from raftlog.host.mesh import Mesh, PeerAddress
+from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.peer_listener import bind, make_mesh
 from raftlog.host.reactor import TrioReactor
 from raftlog.ready import SoftState
@@ -197,10 +197,11 @@ class RaftHost:
         wal_part_bytes: int = WAL_PART_BYTES,
         secret: str = "",
         sync: bool = True,
+        tls: PeerTls | None = None,
     ) -> None:
         """`listen` overrides the node's address in the directory's properties. `secret` is shared
         by all nodes, or empty; see `raftlog.host.authentication`. Without `sync` nothing waits for
-        the disk, so that a power loss can lose acknowledged commands.
+        the disk, so that a power loss can lose acknowledged commands. `tls` encrypts connections.
 
         Misconfigured when the directory is not formatted.
         """
@@ -216,6 +217,7 @@ class RaftHost:
         self._listen = listen
         self._wal_part_bytes = wal_part_bytes
         self.secret = secret
+        self._tls = tls
         self._machines: dict[int, MachineReplica[Any]] = {}
         self._peers = {
             voter.node_id: PeerAddress(voter.host, voter.port) for voter in self.properties.voters
@@ -310,6 +312,7 @@ class RaftHost:
             Complaints(reactor),
             payload_bytes_max=largest,
             secret=self.secret,
+            tls=self._tls,
         )
         mesh.set_peers(self._peers)
         for founder in self.properties.voters:

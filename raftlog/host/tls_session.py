@@ -46,10 +46,10 @@ class TlsSession:
 
     __slots__ = ("_incoming", "_outgoing", "_server", "_tls", "ended", "handshake_bytes")
 
-    def __init__(self, context: ssl.SSLContext, *, server: bool) -> None:
-        """`server`: this side accepted the connection."""
+    def __init__(self, context: ssl.SSLContext, *, server: bool, host: str | None = None) -> None:
+        """`server`: this side accepted the connection. `host`: the name that was dialled."""
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=server)
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server, host)
         self._server = server
         self.handshake_bytes = 0
         """Received so far."""
@@ -92,6 +92,12 @@ class TlsSession:
         """The alternative names in the other side's verified certificate, as (kind, name)."""
         certificate: Any = self._tls.getpeercert() or {}
         return tuple(certificate.get("subjectAltName", ()))
+
+    def common_name(self) -> str:
+        """The common name in the other side's verified certificate, the last if it has several."""
+        certificate: Any = self._tls.getpeercert() or {}
+        parts = [pair for part in certificate.get("subject", ()) for pair in part]
+        return str(dict(parts).get("commonName", ""))
 
     # --- data
 

@@ -43,12 +43,14 @@ _loop = _Loop()
 class TlsSocket(socket.socket):
     """A connected socket whose methods take and return plaintext. `shake_hands` comes first."""
 
-    def __init__(self, sock: socket.socket, context: ssl.SSLContext, *, server: bool) -> None:
-        """Takes over `sock`. `server`: this side accepted the connection."""
+    def __init__(
+        self, sock: socket.socket, context: ssl.SSLContext, *, server: bool, host: str | None = None
+    ) -> None:
+        """Takes over `sock`. `server` and `host` are as in `TlsSession`."""
         family, kind, protocol = sock.family, sock.type, sock.proto
         super().__init__(family, kind, protocol, fileno=sock.detach())
         self.setblocking(False)
-        self.session = TlsSession(context, server=server)
+        self.session = TlsSession(context, server=server, host=host)
         self._established = False
         self._unsent: list[Buffer] = []
         self._unsent_plain = 0

@@ -1,4 +1,4 @@
-"""etcd's API of a broker over TLS, for clients with certificates."""
+"""The store of a broker over TLS, for clients with certificates."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+import metadata.blocking
 from raftlog import free_ports
 from tests.live.login_broker import login_broker
 from tests.live.test_tls import AUTHORITY, send, write
@@ -29,7 +30,7 @@ class Port:
     """The port of a broker that requires certificates, and the files of its clients."""
 
     def __init__(self, directory: Path) -> None:
-        (self.port,) = free_ports.pick(1)
+        self.port, self.own_port = free_ports.pick(2)
         self.log = directory / "broker.log"
         self.own, self.trusted = directory / "own.pem", directory / "ca.pem"
         self.client = write(directory / "client.pem", AUTHORITY.issue_cert("client.example"))
@@ -70,7 +71,9 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Port]:
     with login_broker(
         root,
         f"store.etcd.listener={HOST}:{port.port}",
-        "listener.security.protocol.map=CLOSED:PLAINTEXT,OPEN:PLAINTEXT,ETCD:SSL",
+        "listener.security.protocol.map=CLOSED:PLAINTEXT,OPEN:PLAINTEXT,ETCD:SSL,STORE:SSL",
+        f"store.listener={HOST}:{port.own_port}",
+        f"listener.name.store.ssl.keystore.location={port.own}",
         f"listener.name.etcd.ssl.keystore.location={port.own}",
         f"listener.name.etcd.ssl.truststore.location={port.trusted}",
         "listener.name.etcd.ssl.client.auth=required",
@@ -93,6 +96,13 @@ def test_clients_with_a_certificate_use_grpc_and_json(etcd: Port) -> None:
             assert connection.sock.selected_alpn_protocol() == protocol
     with closing(etcd.connect("http/1.1")) as connection:
         assert read(connection) == "MQ=="
+
+
+def test_the_stores_own_port_has_tls_too(etcd: Port) -> None:
+    address, tls = f"{HOST}:{etcd.own_port}", metadata.Tls(trusted_ca_file=etcd.trusted)
+    with metadata.blocking.connect(address, tls=tls, timeout=PATIENCE_S) as store:
+        store.put("b", "2")
+    assert etcd.etcdctl("get", "b") == "b\n2\n"
 
 
 def test_others_are_refused_and_the_log_says_why(etcd: Port) -> None:

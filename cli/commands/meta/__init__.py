@@ -30,6 +30,8 @@ def meta() -> None:
     read as far back as the history goes.
 
     If QUORATE_META_SECRET is set, members only accept clients and members with the same secret.
+    With QUORATE_META_PEER_SECRET, members use that one among themselves. QUORATE_META_KEY_PASSWORD
+    is the password of an encrypted private key.
     """
 
 

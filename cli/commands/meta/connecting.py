@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from cli.exits import CommandFailed, ExitCode
 from cli.logs import configure
-from cli.shared_options import SECRET_VARIABLE, Members
+from cli.shared_options import Members
 from cli.terminal.output import note
 from cli.terminal.progress import waiting
 
@@ -40,13 +39,22 @@ def use(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
 
 async def connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
     """The trio part of `use`."""
+    from raftlog.errors import Misconfigured
+
+    try:
+        return await _connected(members, work)
+    except Misconfigured as error:
+        raise CommandFailed(str(error), ExitCode.USAGE) from error
+
+
+async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
     import trio
 
     from metadata.host.client import connect
 
     configure("text", "stderr")
-    addresses, secret = map(str, members.addresses), os.environ.get(SECRET_VARIABLE, "")
-    async with connect(*addresses, timeout=members.timeout_s, secret=secret) as store:
+    addresses, credentials = map(str, members.addresses), members.credentials.arguments()
+    async with connect(*addresses, timeout=members.timeout_s, **credentials) as store:
         with trio.CancelScope() as scope:
             store.on_unreachable = scope.cancel
             await store.status()

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cli.commands.meta.serve_tls import PortsTls, tls_options
 from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
+from cli.meta_credentials import PEER_SECRET_VARIABLE, SECRET_VARIABLE
 from cli.shared_options import (
     DEFAULT_META,
-    SECRET_VARIABLE,
     Address,
     AddressList,
     AddressText,
@@ -66,7 +67,7 @@ if TYPE_CHECKING:
     "--etcd",
     type=AddressText(),
     help="Also serve etcd's API at this address, gRPC and JSON, for etcdctl and other clients of "
-    "etcd. It has no authentication.",
+    "etcd.",
 )
 @click.option(
     "--quota",
@@ -92,6 +93,7 @@ if TYPE_CHECKING:
     help="Format of the log on standard error; json: one object per line.",
 )
 @output_option
+@tls_options
 def serve(
     directory: Path,
     address: Address,
@@ -101,6 +103,7 @@ def serve(
     quota_mib: float,
     history: int,
     log_format: str,
+    tls: PortsTls,
     output: str,
 ) -> None:
     """Run a member until SIGTERM or Ctrl-C. It prints its address once it is ready."""
@@ -116,7 +119,7 @@ def serve(
     others = [str(each) for some in peers for each in some]
     try:
         where = str(address), others, str(listen or address)
-        trio.run(_run, directory, where, limits, etcd, output)
+        trio.run(_run, directory, where, limits, etcd, tls, output)
     except (Misconfigured, CorruptLog, MemberLost, NotAMember, Removed) as error:
         raise CommandFailed(f"{directory}: {error}", ExitCode.PRECONDITION) from error
     except (StoreError, DiskFailed, OSError) as error:
@@ -128,6 +131,7 @@ async def _run(
     where: tuple[str, list[str], str],
     limits: StoreLimits,
     etcd: Address | None,
+    tls: PortsTls,
     output: str,
 ) -> None:
     import trio
@@ -145,16 +149,28 @@ async def _run(
             async def watch(nursery: trio.Nursery) -> None:
                 nursery.start_soon(end)
 
-            secret = os.environ.get(SECRET_VARIABLE, "")
             address, peers, listen = where
-            member = open(directory, address, peers, listen=listen, limits=limits, secret=secret)
+            member = open(
+                directory,
+                address,
+                peers,
+                listen=listen,
+                limits=limits,
+                secret=os.environ.get(SECRET_VARIABLE, ""),
+                peer_secret=os.environ.get(PEER_SECRET_VARIABLE, ""),
+                tls=tls.own,
+            )
             async with background(watch), member as store:
-                url = await store.serve_etcd(str(etcd)) if etcd else None
+                url = await store.serve_etcd(str(etcd), tls=tls.etcd or False) if etcd else None
                 if output == "json":
                     emit_json({"address": address} | ({"etcd": url} if url else {}))
                 else:
                     click.echo(f"serving at {address}" + (f", etcd's API at {url}" if url else ""))
                 sys.stdout.flush()
-                if etcd and not is_loopback(etcd.host):
+                if (
+                    etcd
+                    and not is_loopback(etcd.host)
+                    and not (tls.etcd and tls.etcd.client_cert_auth)
+                ):
                     note(f"quorate: everybody who reaches {etcd} can read and write all keys")
                 await trio.sleep_forever()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -59,7 +60,7 @@ async def _ask_all(members: Members) -> list[dict[str, Any]]:
     rows: dict[Address, dict[str, Any]] = {}
 
     async def ask(address: Address) -> None:
-        rows[address] = await _ask(Members((address,), limit_s))
+        rows[address] = await _ask(replace(members, addresses=(address,), timeout_s=limit_s))
 
     async with trio.open_nursery() as nursery:
         for address in members.addresses:

@@ -16,9 +16,9 @@ import trio
 
 from partitions.ops import http
 from partitions.ops.endpoints import Answer, refusal
-from partitions.server.host.tls_context import TlsContext
 from raftlog.host import Complaints
 from raftlog.host.accepting import Newcomers, accept
+from raftlog.host.tls_context import TlsContext
 from raftlog.host.tls_session import explain
 
 log = structlog.get_logger()

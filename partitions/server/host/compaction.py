@@ -9,13 +9,13 @@ from functools import partial
 
 import trio
 
-from partitions.server.host.threads import in_thread
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
 from partitions.storage.compaction.process import NO_FSYNC
 from raftlog import launcher
 from raftlog.errors import PeerFault
 from raftlog.framing import FrameSplitter
+from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
 
 _READ_BYTES = 64 * 1024

@@ -13,7 +13,7 @@ from urllib.request import HTTPRedirectHandler, Request, build_opener
 import structlog
 import trio
 
-from partitions.server.host.threads import in_thread
+from raftlog.host.threads import in_thread
 
 if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import Keys

@@ -10,7 +10,7 @@ import trio
 
 from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
 from partitions.security.sasl.logins import Done, Logins
-from partitions.server.host.threads import in_thread
+from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()

@@ -43,7 +43,6 @@ from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import serve_store
 from partitions.server.host.systemd import Notifier
 from partitions.server.host.tls import BrokerTls
-from partitions.server.host.tls_context import TlsContext
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
@@ -53,6 +52,7 @@ from raftlog.disk.properties import DirectoryLock, Properties, read_properties
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor
 from raftlog.host.peer_listener import bind, make_mesh
+from raftlog.host.tls_context import TlsContext
 
 log = structlog.get_logger()
 
@@ -150,7 +150,7 @@ class _Process:
                 nursery.start_soon(descriptors.follow, partial(_peers_and_compactions, broker))
                 if (sock := optional["admin"]) is not None:
                     nursery.start_soon(_admin_port(sock, sources, lines, self._tls.admin).run)
-                about = (broker.store, properties.cluster_id, settings, mesh, lines, self._tls.etcd)
+                about = (broker.store, properties.cluster_id, settings, mesh, lines, self._tls)
                 serve = partial(serve_store, connections_max=descriptors.budget.store_clients)
                 nursery.start_soon(serve, optional["store"], optional["etcd"], *about)
                 broker.start()

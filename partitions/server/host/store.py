@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from metadata.settings import BrokerSettings
-from partitions.server.host.tls_context import TlsContext
+from partitions.server.host.tls import BrokerTls
 from raftlog.host import Complaints, Mesh
 
 if TYPE_CHECKING:
@@ -23,12 +23,12 @@ async def serve_store(
     settings: BrokerSettings,
     mesh: Mesh,
     complaints: Complaints,
-    tls: TlsContext | None,
+    tls: BrokerTls,
     *,
     connections_max: int,
 ) -> None:
-    """Serve until cancelled. Without a store the ports are closed. `tls` is for etcd's API,
-    `connections_max` for each port."""
+    """Serve until cancelled. Without a store the ports are closed. `connections_max` is for
+    each port."""
     if store is None:
         for sock in filter(None, (own, etcd)):
             sock.close()
@@ -39,12 +39,14 @@ async def serve_store(
                 guests_of,
                 serve_guests,
             )
+            from metadata.host.protection import Protection
 
             secret = settings.optional_text("store.secret") or ""
-            guests = guests_of(store, cluster_id, mesh.run_pass, complaints, secret)
+            protection = Protection.of_broker(secret, tls.store)
+            guests = guests_of(store, cluster_id, mesh.run_pass, complaints, protection)
             nursery.start_soon(serve_guests, own, guests, connections_max)
         if etcd is not None:
             from metadata.host.etcd import serve_etcd
 
-            about = (store, cluster_id, mesh.run_pass, complaints, tls, connections_max)
+            about = (store, cluster_id, mesh.run_pass, complaints, tls.etcd, connections_max)
             nursery.start_soon(serve_etcd, etcd, *about)

@@ -7,25 +7,20 @@ from __future__ import annotations
 
 import socket
 import ssl
-from contextlib import suppress
+from collections.abc import Sequence
 from typing import Final, NoReturn
 
-import trio
-
 from metadata.settings import BrokerSettings
-from metadata.settings.consistency import ADMIN, ETCD, TLS_PROTOCOLS
-from metadata.settings.security import client_auth
+from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
+from metadata.settings.security import cipher_suites, client_auth
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.security.certificates import PrincipalRules
-from partitions.server.host.threads import in_thread
-from partitions.server.host.tls_context import TlsContext
 from raftlog.errors import PeerFault
-from raftlog.host.tls_session import NotTls
+from raftlog.host.mesh import check_node
+from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
+from raftlog.host.tls_session import NotTls, TlsSession
 from raftlog.host.tls_socket import TlsSocket
 
-READ_AGAIN_S: Final = 5.0
-HTTP_VERSIONS: Final = ("h2", "http/1.1")
-"""Clients with gRPC refuse a port that does not offer HTTP/2."""
 _VERIFICATION: Final = {
     "none": ssl.CERT_NONE,
     "requested": ssl.CERT_OPTIONAL,
@@ -45,26 +40,16 @@ class BrokerTls:
         }
         """By the name of the listener."""
         self.peers = _peers_tls(settings)
-        self.admin: TlsContext | None = None
-        if settings.admin_listener is not None and protocols.get(ADMIN) == "SSL":
-            self.admin = TlsContext(settings, ADMIN, _client_auth(settings, ADMIN))
-        self.etcd: TlsContext | None = None
-        if settings.store_etcd_listener is not None and protocols.get(ETCD) == "SSL":
-            verification = _client_auth(settings, ETCD)
-            self.etcd = TlsContext(settings, ETCD, verification, alpn=HTTP_VERSIONS)
+        self.admin = _port_tls(settings, ADMIN, settings.admin_listener)
+        self.etcd = _port_tls(settings, ETCD, settings.store_etcd_listener, HTTP_VERSIONS)
+        self.store = _port_tls(settings, STORE, settings.store_listener)
 
     async def follow_files(self) -> NoReturn:
         """Read the files again until cancelled."""
         contexts = [each.context for each in self.clients.values()]
         if self.peers is not None:
             contexts += [self.peers.accepting, self.peers.dialling]
-        contexts += filter(None, (self.admin, self.etcd))
-        while contexts:
-            await trio.sleep(READ_AGAIN_S)
-            for context in contexts:
-                with suppress(OSError):  # no thread or descriptor now: the next time
-                    await in_thread(context.refresh)
-        await trio.sleep_forever()
+        await follow_files([*contexts, self.admin, self.etcd, self.store])
 
 
 class ClientTls:
@@ -72,7 +57,7 @@ class ClientTls:
 
     def __init__(self, settings: BrokerSettings, listener: str) -> None:
         """Raises Misconfigured."""
-        self.context = TlsContext(settings, listener, _client_auth(settings, listener))
+        self.context = TlsContext(_options(settings, listener), _client_auth(settings, listener))
         self._protocol = settings.security_protocols[listener]
         self._rules: PrincipalRules | None = None
         """None: clients log in with SASL."""
@@ -100,15 +85,49 @@ class ClientTls:
 class PeersTls:
     """TLS between brokers; implements `raftlog.host.mesh.PeerTls`."""
 
+    advice = "set security.inter.broker.protocol=SSL on the other side"
+
     def __init__(self, settings: BrokerSettings, listener: str) -> None:
         """Raises Misconfigured."""
         self.required = settings.text("security.inter.broker.protocol") == "SSL"
-        self.accepting = TlsContext(settings, listener, ssl.CERT_REQUIRED)
-        self.dialling = TlsContext(settings, listener, ssl.CERT_REQUIRED, server=False)
+        options = _options(settings, listener)
+        self.accepting = TlsContext(options, ssl.CERT_REQUIRED)
+        self.dialling = TlsContext(options, ssl.CERT_REQUIRED, server=False)
 
     def context(self, *, server: bool) -> ssl.SSLContext:
         """The current context for connections that are accepted, or dialled."""
         return (self.accepting if server else self.dialling).current
+
+    def check(self, session: TlsSession, node: int) -> None:
+        """Raises PeerFault unless the certificate names this node id."""
+        check_node(session, node)
+
+
+def _options(settings: BrokerSettings, listener: str) -> TlsOptions:
+    def text(name: str) -> str:
+        return str(settings.of_listener(listener, name) or "")
+
+    own = Pem("ssl.keystore.location", text("ssl.keystore.location"))
+    if key := text("ssl.keystore.key"):
+        own = Pem("ssl.keystore.key", text=f"{key}\n{text('ssl.keystore.certificate.chain')}")
+    trusted = "ssl.truststore.location"
+    return TlsOptions(
+        listener,
+        (own,),
+        Pem(trusted, text(trusted), text("ssl.truststore.certificates")),
+        text("ssl.key.password"),
+        versions=settings.of_listener(listener, "ssl.enabled.protocols"),
+        cipher_suites=cipher_suites(text("ssl.cipher.suites")),
+    )
+
+
+def _port_tls(
+    settings: BrokerSettings, name: str, address: object, alpn: Sequence[str] = ()
+) -> TlsContext | None:
+    """The context of a port that is not among `listeners`, if it is open and has TLS."""
+    if address is None or settings.security_protocols.get(name) != "SSL":
+        return None
+    return TlsContext(_options(settings, name), _client_auth(settings, name), alpn=alpn)
 
 
 def _peers_tls(settings: BrokerSettings) -> PeersTls | None:

@@ -9,7 +9,7 @@ import pytest
 from cli.security.facts import AccessRule, Broker, Facts
 from cli.security.rules import findings
 from metadata.settings import BrokerSettings, load_settings
-from partitions.security.certificates import Certificate
+from raftlog.engine.network.certificates import Certificate
 
 NOW = datetime(2026, 12, 24, tzinfo=UTC)
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"

@@ -11,6 +11,7 @@ import trio
 from metadata.host import client_connections
 from metadata.host.client import connect
 from metadata.host.opening import open_store
+from metadata.host.protection import Protection
 from metadata.rpc import UNREACHABLE, Answer, Rpc
 from metadata.store.operations import VALUE_BYTES_MAX
 from raftlog import free_ports
@@ -73,7 +74,7 @@ def test_answers_that_nobody_takes_have_a_bound_for_all_together(
 ) -> None:
     most, frame = 4_000_000, bytes(500_000)
     monkeypatch.setattr(client_connections, "ALL_PENDING_BYTES_MAX", most)
-    connections = client_connections.Connections(lambda consume, view: consume(view), "")
+    connections = client_connections.Connections(lambda consume, view: consume(view), Protection())
     pairs = [socketpair() for _ in range(8)]
     for number, (mine, _) in enumerate(pairs):
         connections._streams[number] = Stream(
@@ -90,7 +91,7 @@ def test_answers_that_nobody_takes_have_a_bound_for_all_together(
 
 def test_a_call_over_a_closed_connection_fails_at_once() -> None:
     """Its caller tries another connection instead of waiting for the time-out."""
-    connections = client_connections.Connections(lambda consume, view: consume(view), "")
+    connections = client_connections.Connections(lambda consume, view: consume(view), Protection())
     connections.rpc = Rpc(VirtualReactor(1).process("client"), ReplicaId(0, b""), connections.send)
     answers: list[Answer] = []
 

@@ -65,7 +65,7 @@ def test_a_client_that_never_reads_is_disconnected(
 
 def test_with_a_secret_the_api_stays_on_loopback(tmp_path: Path) -> None:
     with metadata.blocking.open(tmp_path / "store", _address(), secret="s") as store:
-        with pytest.raises(Misconfigured, match="no authentication"):
+        with pytest.raises(Misconfigured, match="do not present"):
             store.serve_etcd("0.0.0.0:0")
         assert store.serve_etcd("127.0.0.1:0")
 

@@ -8,7 +8,7 @@ from metadata.rpc import Answer, Rpc
 from metadata.store.errors import InvalidRequest, TooLarge
 from metadata.store.operations import NESTED_MAX, Delete, OpenSession, Operation, Put, Range, Txn
 from metadata.store.pending import WAITING_BYTES_MAX
-from metadata.store.service import ROWS_MAX, UNAVAILABLE, StoreService
+from metadata.store.service import ROWS_MAX, UNAVAILABLE, Guest, StoreService
 from metadata.store.state.machine import encode_write
 from metadata.store.state.rows import KEY
 from raftlog.types import Buffer, ReplicaId
@@ -25,7 +25,7 @@ class Client:
         me, reactor = member.me, member.reactor
         self._served = Rpc(reactor, me, lambda _, body: _carry(self._rpc, me, body))
         self._rpc = Rpc(reactor, CLIENT, lambda _, body: _carry(self._served, CLIENT, body))
-        StoreService(reactor, self._served, member, "")
+        StoreService(reactor, self._served, member, "").connected(CLIENT.node, Guest())
 
     def ask(self, operation: str, arguments: Any) -> list[Answer]:
         answers: list[Answer] = []

@@ -9,7 +9,8 @@ import pytest
 import trustme
 
 from partitions.security.authorizer import ANONYMOUS, Principal
-from partitions.security.certificates import PrincipalRules, _name, parse_certificate
+from partitions.security.certificates import PrincipalRules
+from raftlog.engine.network.certificates import _name, parse_certificate
 from raftlog.errors import Misconfigured, PeerFault
 
 AUTHORITY = trustme.CA()

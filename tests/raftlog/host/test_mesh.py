@@ -22,7 +22,7 @@ from raftlog.errors import PeerFault
 from raftlog.host import Mesh, PeerAddress
 from raftlog.host import mesh as mesh_module
 from raftlog.host.limited_log import ADDRESS_LINES_MAX, Complaints
-from raftlog.host.mesh import PeerTls
+from raftlog.host.mesh import PeerTls, check_node
 from raftlog.testing import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId
@@ -432,6 +432,9 @@ async def test_a_second_process_with_the_same_id_is_refused() -> None:
 
 class NodeTls:
     """Implements `raftlog.host.mesh.PeerTls` with a certificate for some nodes."""
+
+    advice = "set security.inter.broker.protocol=SSL"
+    check = staticmethod(check_node)
 
     def __init__(self, *nodes: int, authority: trustme.CA, required: bool = True) -> None:
         self.required = required

@@ -14,8 +14,8 @@ from partitions.ops import http
 from partitions.ops.endpoints import Answer
 from partitions.server.host.admin import CONNECTIONS_MAX, AdminPort
 from partitions.server.host.tls import BrokerTls
-from partitions.server.host.tls_context import TlsContext
 from raftlog.host import Complaints, TrioReactor
+from raftlog.host.tls_context import TlsContext
 from tests.partitions.server.host import test_tls as tls
 
 PATIENCE_S = 20.0

@@ -10,8 +10,8 @@ import pytest
 import trio
 
 from partitions.server.host.machine_limits import MIB, memory_limit
-from partitions.server.host.threads import in_thread
 from raftlog.errors import Misconfigured
+from raftlog.host.threads import in_thread
 
 
 def machine(root: Path, cgroups: str, files: dict[str, object]) -> Path:

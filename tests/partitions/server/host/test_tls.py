@@ -20,10 +20,10 @@ from structlog.testing import capture_logs
 
 from metadata.settings import BrokerSettings, InvalidSettings, load_settings
 from partitions.security.authorizer import ANONYMOUS, Principal
-from partitions.security.certificates import EXPIRES_SOON
 from partitions.server.host.tls import BrokerTls, ClientTls
-from partitions.server.host.tls_context import openssl_name
+from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.errors import Misconfigured, PeerFault
+from raftlog.host.tls_context import openssl_name
 from raftlog.host.tls_socket import TlsSocket
 
 AUTHORITY = trustme.CA()

@@ -1,4 +1,4 @@
-"""The TLS context of one port, from settings and PEM files.
+"""The TLS context of one port, from PEM files and texts.
 
 When the files have changed, new connections get a new context; established ones keep theirs. A file
 that is broken is logged once, and the former context stays.
@@ -8,22 +8,26 @@ from __future__ import annotations
 
 import re
 import ssl
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, NamedTuple, NoReturn
+from typing import Final, NamedTuple, NoReturn
 
-import structlog
+import trio
 
-from metadata.settings import BrokerSettings
-from metadata.settings.security import cipher_suites
-from partitions.security.certificates import EXPIRES_SOON, parse_certificate
 from raftlog import system
+from raftlog.engine.network.certificates import EXPIRES_SOON, parse_certificate
 from raftlog.errors import Misconfigured
+from raftlog.host.threads import in_thread
+from raftlog.logs import get_logger
 
-log = structlog.get_logger()
+log = get_logger()
 
+READ_AGAIN_S: Final = 5.0
+HTTP_VERSIONS: Final = ("h2", "http/1.1")
+"""For ALPN. Clients with gRPC refuse a port that does not offer HTTP/2."""
 FILE_BYTES_MAX: Final = 4 * 1024 * 1024
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 _MODERN: Final = (
@@ -36,6 +40,31 @@ _NEVER: Final = ":!aNULL:!eNULL"
 _FIRST_CERTIFICATE: Final = re.compile(
     r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL
 )
+
+
+@dataclass(frozen=True)
+class Pem:
+    """A file or a text in PEM format; neither, if it is not given."""
+
+    name: str
+    """The setting or argument, for messages."""
+    location: str = ""
+    text: str = field(default="", repr=False)
+
+
+@dataclass(frozen=True)
+class TlsOptions:
+    """What a context is made of."""
+
+    listener: str
+    """The name of the port, for messages."""
+    own: tuple[Pem, ...]
+    """Together, the private key and the certificate chain. A client may have none."""
+    trusted: Pem
+    password: str = field(default="", repr=False)
+    password_name: str = "ssl.key.password"
+    versions: Sequence[str] = tuple(_VERSIONS)
+    cipher_suites: Sequence[str] = ()
 
 
 class _Material(NamedTuple):
@@ -51,16 +80,18 @@ class TlsContext:
 
     def __init__(
         self,
-        settings: BrokerSettings,
-        listener: str,
+        options: TlsOptions,
         verification: ssl.VerifyMode,
         *,
         server: bool = True,
         alpn: Sequence[str] = (),
+        check_hostname: bool = False,
     ) -> None:
         """`server`: for connections that are accepted. `alpn`: the protocols of a port that clients
-        choose from. Raises Misconfigured, which names the setting."""
-        self._settings, self._listener = settings, listener
+        choose from. `check_hostname`: for clients, which trust the system's CAs if they are given
+        none; peers are known by other names. Raises Misconfigured, which names the setting."""
+        self._options, self._listener = options, options.listener
+        self._check_hostname = check_hostname
         self._verification, self._server, self._alpn = verification, server, alpn
         self._material = self._read()
         self._problem = ""
@@ -88,24 +119,25 @@ class TlsContext:
             self._problem = ""
             log.info("certificates were read again", listener=self._listener)
 
-    def _value(self, name: str) -> Any:
-        return self._settings.of_listener(self._listener, name)
+    @property
+    def verifies(self) -> bool:
+        """Whether it asks the other side for a certificate."""
+        return self._verification != ssl.CERT_NONE
 
     def _refuse(self, name: str, problem: str) -> NoReturn:
-        raise Misconfigured(f"{name} (listener {self._listener}): {problem}")
+        where = f" (listener {self._listener})" if self._listener else ""
+        raise Misconfigured(f"{name}{where}: {problem}")
 
     # --- files
 
     def _read(self) -> _Material:
-        key, chain = self._value("ssl.keystore.key"), self._value("ssl.keystore.certificate.chain")
-        own = f"{key}\n{chain}" if key else self._content("ssl.keystore.location")
-        trusted = self._value("ssl.truststore.certificates")
-        return _Material(own, trusted or self._content("ssl.truststore.location"))
+        own = "\n".join(map(self._content, self._options.own))
+        return _Material(own, self._content(self._options.trusted))
 
-    def _content(self, name: str) -> str:
-        location = self._value(name)
-        if not location:
-            return ""
+    def _content(self, source: Pem) -> str:
+        name, location = source.name, source.location
+        if source.text or not location:
+            return source.text
         try:
             with Path(location).open("rb") as file:
                 data = file.read(FILE_BYTES_MAX)
@@ -126,35 +158,37 @@ class TlsContext:
         context = ssl.SSLContext(
             ssl.PROTOCOL_TLS_SERVER if self._server else ssl.PROTOCOL_TLS_CLIENT
         )
-        context.check_hostname = False  # peers have node ids instead
+        context.check_hostname = self._check_hostname
         self._set_versions(context)
         # without it, only self-signed certificates could be trusted
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.options |= ssl.OP_NO_RENEGOTIATION
-        self._load_own(context, material.own)
+        if self._options.own:
+            self._load_own(context, material.own)
         if material.trusted:
             with _as_file(material.trusted) as path:
                 try:
                     context.load_verify_locations(path)
                 except ssl.SSLError:
-                    self._refuse("ssl.truststore.location", "it has no readable certificate")
+                    self._refuse(self._options.trusted.name, "it has no readable certificate")
+        elif self._check_hostname:
+            context.load_default_certs()
         context.verify_mode = self._verification
         if self._alpn:
             context.set_alpn_protocols(self._alpn)
         return context
 
     def _load_own(self, context: ssl.SSLContext, own: str) -> None:
-        name = "ssl.keystore.key" if self._value("ssl.keystore.key") else "ssl.keystore.location"
+        name = " and ".join([each.name for each in self._options.own])
         certificate = _FIRST_CERTIFICATE.search(own)
         if "PRIVATE KEY-----" not in own or certificate is None:
             self._refuse(name, "it needs a private key and its certificate, both in PEM format")
-        password = self._value("ssl.key.password") or ""
         with _as_file(own) as chain, _as_file(own) as key:
             try:
                 # without a password, OpenSSL would ask for one on the terminal
-                context.load_cert_chain(chain, key, password=password)
+                context.load_cert_chain(chain, key, password=self._options.password)
             except ssl.SSLError as error:
-                self._refuse(name, _problem(own, password, error))
+                self._refuse(name, _problem(own, self._options, error))
         try:
             expires = parse_certificate(ssl.PEM_cert_to_DER_cert(certificate[0])).expires
         except ValueError:
@@ -175,14 +209,13 @@ class TlsContext:
     def _set_versions(self, context: ssl.SSLContext) -> None:
         """Set the versions of TLS, and the cipher suites of 1.2. Those of 1.3 are all secure, and
         OpenSSL uses all or none: none, if suites are given but not one of them."""
-        names = cipher_suites(self._value("ssl.cipher.suites"))
-        suites = {each: openssl_name(each) for each in names}
+        suites = {each: openssl_name(each) for each in self._options.cipher_suites}
         older = {each: name for each, name in suites.items() if name not in _MODERN}
         usable = {
             ssl.TLSVersion.TLSv1_2: not suites or bool(older),
             ssl.TLSVersion.TLSv1_3: len(older) < len(suites) or not suites,
         }
-        versions = [_VERSIONS[each] for each in self._value("ssl.enabled.protocols")]
+        versions = [_VERSIONS[each] for each in self._options.versions]
         versions = [each for each in versions if usable[each]]
         if not versions:
             self._refuse("ssl.cipher.suites", "it has none for a version in ssl.enabled.protocols")
@@ -196,6 +229,17 @@ class TlsContext:
             context.set_ciphers(":".join(older.values()) + _NEVER)
 
 
+async def follow_files(contexts: Iterable[TlsContext | None]) -> NoReturn:
+    """Read the files of these contexts again every few seconds, in a thread, until cancelled."""
+    followed = list(filter(None, contexts))
+    while followed:
+        await trio.sleep(READ_AGAIN_S)
+        for context in followed:
+            with suppress(OSError):  # no thread or descriptor now: the next time
+                await in_thread(context.refresh)
+    await trio.sleep_forever()
+
+
 def openssl_name(suite: str) -> str:
     """OpenSSL's name of a cipher suite of TLS 1.2 with Java's name; others stay as they are."""
     exchange, with_, cipher = suite.removeprefix("TLS_").partition("_WITH_")
@@ -206,12 +250,13 @@ def openssl_name(suite: str) -> str:
     return (cipher if exchange == "RSA" else f"{exchange}_{cipher}").replace("_", "-")
 
 
-def _problem(own: str, password: str, error: ssl.SSLError) -> str:
+def _problem(own: str, options: TlsOptions, error: ssl.SSLError) -> str:
     """What is wrong with a key that OpenSSL refuses."""
     if error.reason == "KEY_VALUES_MISMATCH":
         return "the private key does not belong to the first certificate"
     if "ENCRYPTED" in own:
-        return "ssl.key.password is wrong" if password else "the key needs ssl.key.password"
+        name = options.password_name
+        return f"{name} is wrong" if options.password else f"the key needs {name}"
     return f"unreadable key or certificate ({error.reason or 'not valid PEM'})"
 
 

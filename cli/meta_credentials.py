@@ -1,0 +1,67 @@
+"""The options with which a client of a store proves who it is. They have the names of etcdctl's."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+import click
+
+SECRET_VARIABLE = "QUORATE_META_SECRET"
+"""The secret is not an option, because every user of the machine can read a command's arguments."""
+PEER_SECRET_VARIABLE = "QUORATE_META_PEER_SECRET"
+KEY_PASSWORD_VARIABLE = "QUORATE_META_KEY_PASSWORD"
+PEM_FILE = click.Path(exists=True, dir_okay=False)
+_FILES = {
+    "cacert": "Use TLS, and trust the CAs in this PEM file.",
+    "cert": "Use TLS, and present the certificate in this PEM file.",
+    "key": "The private key of --cert, if it is in another file.",
+}
+VARIABLES = (
+    *(SECRET_VARIABLE, PEER_SECRET_VARIABLE, KEY_PASSWORD_VARIABLE),
+    *[f"QUORATE_META_{name.upper()}" for name in (*_FILES, "user", "password")],
+)
+"""Those of the environment, which are no settings of a broker."""
+
+
+@dataclass(frozen=True)
+class Credentials:
+    """The values of `credential_options`."""
+
+    cacert: str = ""
+    cert: str = ""
+    key: str = ""
+
+    @classmethod
+    def take(cls, given: dict[str, Any]) -> Credentials:
+        """Remove the options from a command's arguments."""
+        return cls(*[given.pop(f"tls_{name}") or "" for name in _FILES])
+
+    def arguments(self) -> dict[str, Any]:
+        """The arguments of `metadata.connect`."""
+        from metadata.store.tls import Tls
+
+        tls = Tls(
+            trusted_ca_file=self.cacert,
+            cert_file=self.cert,
+            key_file=self.key,
+            key_password=os.environ.get(KEY_PASSWORD_VARIABLE, ""),
+        )
+        wanted = self.cacert or self.cert or self.key
+        return {"secret": os.environ.get(SECRET_VARIABLE, ""), "tls": tls if wanted else None}
+
+
+def credential_options() -> list[Callable[[Any], Any]]:
+    """The options that `Credentials.take` reads."""
+    return [
+        click.option(
+            f"--{name}",
+            f"tls_{name}",
+            type=PEM_FILE,
+            envvar=f"QUORATE_META_{name.upper()}",
+            help=f"{text} [env: QUORATE_META_{name.upper()}]",
+        )
+        for name, text in _FILES.items()
+    ]

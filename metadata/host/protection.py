@@ -1,0 +1,185 @@
+"""Who may connect to a store's port, and as what: secrets and TLS.
+
+Members and clients meet on one port. The other side of a connection is a member if it has passed
+all that the port has of these: a member's certificate, and the proof of `peer_secret`.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+from collections.abc import Sequence
+from typing import NoReturn
+
+from trio.lowlevel import wait_readable
+
+from metadata.store.tls import MEMBER_URI, Tls
+from raftlog.errors import Misconfigured, PeerFault
+from raftlog.host.mesh import listed_names
+from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
+from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession
+from raftlog.host.tls_socket import TlsSocket
+
+
+class Protection:
+    """The secrets and certificates of a member or client; implements `raftlog.host.mesh.PeerTls`
+    if it has TLS."""
+
+    advice = (
+        "give the other side certificates (`tls=`; --cacert for clients, --cert-file for members)"
+    )
+
+    def __init__(self, secret: str = "") -> None:
+        """Without TLS. `secret` is for `raftlog.host.authentication`."""
+        self.secret = self.peer_secret = secret
+        self.is_member = False
+        """Whether this side dials as a member."""
+        self.accepting: TlsContext | None = None
+        self.dialling: TlsContext | None = None
+        self.required = True
+        self.tls: Tls | None = None
+        """The options that a member was opened with."""
+        self._names_users = False
+        self._members_connect = True
+
+    @classmethod
+    def of_client(cls, secret: str, tls: Tls | None) -> Protection:
+        """Raises Misconfigured."""
+        made = cls(secret)
+        if tls is not None:
+            made.dialling = TlsContext(
+                _options(tls), ssl.CERT_REQUIRED, server=False, check_hostname=True
+            )
+        return made
+
+    @classmethod
+    def of_member(cls, secret: str, peer_secret: str, tls: Tls | None) -> Protection:
+        """Raises Misconfigured."""
+        made = cls(secret)
+        made.peer_secret, made.is_member, made.tls = peer_secret or secret, True, tls
+        if tls is not None:
+            others = ssl.CERT_OPTIONAL if tls.trusted_ca_file else ssl.CERT_NONE
+            made.accepting = _accepting(tls, others)
+            made.dialling = TlsContext(_options(tls), ssl.CERT_REQUIRED, server=False)
+            made.required, made._names_users = not tls.optional, tls.client_cert_auth
+        return made
+
+    @classmethod
+    def of_broker(cls, secret: str, context: TlsContext | None) -> Protection:
+        """For a port that only clients use."""
+        made = cls(secret)
+        made.accepting, made._names_users, made._members_connect = context, True, False
+        return made
+
+    @property
+    def keeps_clients_out(self) -> bool:
+        """Whether a member has something that clients lack."""
+        encrypts = self.accepting is not None and self.required
+        return encrypts or self.peer_secret != self.secret or not self._members_connect
+
+    async def follow_files(self) -> NoReturn:
+        """Use renewed certificates, until cancelled."""
+        await follow_files((self.accepting, self.dialling))
+
+    # --- PeerTls
+
+    def context(self, *, server: bool) -> ssl.SSLContext:
+        """The current context for connections that are accepted, or dialled."""
+        found = self.accepting if server else self.dialling
+        assert found is not None
+        return found.current
+
+    def check(self, session: TlsSession, node: int = 0) -> None:
+        """Raises PeerFault unless the other side has the certificate of a member."""
+        if session.certificate() is None:
+            raise PeerFault("it has sent no certificate, or this member has no trusted_ca_file")
+        name, allowed = session.common_name(), self.tls.peer_cert_allowed_cn if self.tls else ()
+        if ("URI", MEMBER_URI) not in session.alternative_names() and not (
+            name and name in allowed
+        ):
+            raise PeerFault(
+                f"the certificate of {name!r} for {listed_names(session)} is not that of a member: "
+                f"it needs the URI {MEMBER_URI}, or its common name in peer_cert_allowed_cn"
+            )
+
+    # --- connections of the clients' protocol
+
+    async def accepted(self, sock: socket.socket) -> socket.socket:
+        """The socket to use instead of `sock`, after the handshake of TLS if there is one. Raises
+        PeerFault and OSError."""
+        if self.accepting is None:
+            return sock
+        if not self.required:
+            await wait_readable(sock)
+            if sock.recv(1, socket.MSG_PEEK) != bytes([HANDSHAKE_RECORD]):
+                return sock
+        try:
+            return await _after_handshake(TlsSocket(sock, self.accepting.current, server=True))
+        except NotTls:
+            raise PeerFault(f"this port needs TLS: {self.advice}") from None
+
+    async def dialled(self, sock: socket.socket, host: str) -> socket.socket:
+        """The same for a connection to the member at `host`, with TLS."""
+        secured = TlsSocket(sock, self.context(server=False), server=False, host=host)
+        await _after_handshake(secured)
+        try:
+            if self.is_member:
+                self.check(secured.session)
+        except PeerFault:
+            secured.close()
+            raise
+        return secured
+
+    def admits_member(self, sock: socket.socket, secret: str) -> bool:
+        """Whether the other side, which has proved `secret`, is a member."""
+        if not self._members_connect or secret != self.peer_secret:
+            return False
+        try:
+            if isinstance(sock, TlsSocket):
+                self.check(sock.session)
+        except PeerFault:
+            return False
+        return True
+
+    def user(self, sock: socket.socket) -> str:
+        """The user that the other side's certificate names, or ""."""
+        return common_name(sock) if self._names_users else ""
+
+
+def common_name(sock: socket.socket) -> str:
+    """The common name in the other side's verified certificate, or ""."""
+    return sock.session.common_name() if isinstance(sock, TlsSocket) else ""
+
+
+def etcd_context(tls: Tls) -> TlsContext:
+    """The context of a port for etcd's API. Raises Misconfigured."""
+    return _accepting(tls, ssl.CERT_NONE, HTTP_VERSIONS)
+
+
+def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> TlsContext:
+    """`others`: the verification without `client_cert_auth`."""
+    if not tls.cert_file:
+        raise Misconfigured("a member with TLS needs a certificate: give cert_file")
+    if tls.client_cert_auth and not tls.trusted_ca_file:
+        raise Misconfigured("client_cert_auth needs the CAs of clients: give trusted_ca_file")
+    if isinstance(tls.peer_cert_allowed_cn, str):
+        raise TypeError("peer_cert_allowed_cn is a list of names")
+    verification = ssl.CERT_REQUIRED if tls.client_cert_auth else others
+    return TlsContext(_options(tls), verification, alpn=alpn)
+
+
+def _options(tls: Tls) -> TlsOptions:
+    files = {"cert_file": tls.cert_file, "key_file": tls.key_file}
+    own = tuple([Pem(name, os.fspath(file)) for name, file in files.items() if file])
+    trusted = Pem("trusted_ca_file", os.fspath(tls.trusted_ca_file))
+    return TlsOptions("", own, trusted, tls.key_password, "key_password")
+
+
+async def _after_handshake(secured: TlsSocket) -> TlsSocket:
+    try:
+        await secured.shake_hands()
+    except BaseException:
+        secured.close()
+        raise
+    return secured

@@ -1,0 +1,35 @@
+"""The TLS options of a store's member or client."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from os import PathLike
+from typing import Final
+
+MEMBER_URI: Final = "quorate:member"
+"""The alternative name in the certificates of members."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tls:
+    """Certificates, as PEM files. They are read again every few seconds, for new connections.
+
+    A member needs `cert_file`, with the host names that clients connect to. Other members accept it
+    if it has the URI `quorate:member`, or a common name in their `peer_cert_allowed_cn`.
+    """
+
+    cert_file: str | PathLike[str] = ""
+    """The own certificate, followed by those of intermediate CAs."""
+    key_file: str | PathLike[str] = ""
+    """Its private key, unless that is in `cert_file`."""
+    key_password: str = field(default="", repr=False)
+    trusted_ca_file: str | PathLike[str] = ""
+    """The CAs of the other side. Without it, a client trusts those of the system."""
+    client_cert_auth: bool = False
+    """Of a member: clients need a certificate, whose common name is their user."""
+    peer_cert_allowed_cn: Sequence[str] = ()
+    """Of a member: certificates with these common names are those of members, too."""
+    optional: bool = False
+    """Of a member, while a running store is changed to TLS: members and clients without TLS are
+    accepted too."""
