@@ -6,13 +6,15 @@ import importlib
 import os
 import sys
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
-from click.shell_completion import CompletionItem
 
 from cli.exits import CommandFailed, ExitCode
 from cli.terminal.output import flush_stdout, is_of_output, output_failed
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
 
 VARIABLE = "_QUORATE_COMPLETE"
 """The variable with which the scripts of `quorate completion` request completions."""
@@ -102,6 +104,8 @@ class LazyGroup(click.Group):
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Complete names from the table alone, then the options that every command has."""
+        from click.shell_completion import CompletionItem
+
         names = [name for name in COMMANDS if name.startswith(incomplete)]
         items = [CompletionItem(name, help=COMMANDS[name].summary) for name in names]
         return items + click.Command.shell_complete(self, ctx, incomplete)

@@ -4,12 +4,30 @@ from __future__ import annotations
 
 import sys
 from importlib import import_module
+from importlib.machinery import PathFinder
+from importlib.util import find_spec
 from pathlib import Path
+from types import ModuleType
 from typing import TypeVar
 
 from jepsen.clients.client import Unsuitable
 
 T = TypeVar("T")
+PROJECT = "_working_directory"
+
+
+def _import(module: str, here: str) -> ModuleType:
+    """The user's module is meant, even if one of ours or a library has its name."""
+    top = module.partition(".")[0]
+    users = PathFinder.find_spec(top, [here])
+    if (
+        users is None
+        or users.origin is None
+        or users.origin == getattr(find_spec(top), "origin", None)
+    ):
+        return import_module(module)
+    sys.modules.setdefault(PROJECT, ModuleType(PROJECT)).__path__ = [here]
+    return import_module(f"{PROJECT}.{module}")
 
 
 class Registry(dict[str, T]):
@@ -26,7 +44,7 @@ class Registry(dict[str, T]):
         if here not in sys.path:
             sys.path.append(here)
         try:
-            found: T = getattr(import_module(module), attribute)
+            found: T = getattr(_import(module, here), attribute)
         except (ImportError, AttributeError) as error:
             raise Unsuitable(f"{name}: {error}") from error
         if not isinstance(found, type):

@@ -1,11 +1,17 @@
 """The pytest fixtures `kafka` and `kafka_broker`, for tests of any project (docs/start/testing.md).
 
-pytest imports this in every project of an environment with quorate: keep the imports minimal.
+pytest imports this in every project of an environment with quorate, as
+`_quorate.partitions.pytest_plugin`. The project may have its own `partitions` or `raftlog`, so
+none of our packages is imported by its name, here or in this package's `__init__`.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Generator, Iterator
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 import pytest
@@ -29,7 +35,10 @@ DAY = pytest.StashKey["Kafka"]()
 SEED = pytest.StashKey[int]()
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    if pluginmanager.has_plugin(Faults.NAME):
+        return
+    pluginmanager.register(Faults(), Faults.NAME)
     parser.getgroup("kafka").addoption(
         "--nemesis-seed",
         type=int,
@@ -37,18 +46,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    for marker in MARKERS:
-        config.addinivalue_line("markers", marker)
+def _testbroker() -> ModuleType:
+    """The module beside this one: the very one that the project has imported, if it has."""
+    imported = sys.modules.get("partitions.testbroker")
+    if imported and Path(imported.__file__ or "").parent == Path(__file__).parent:
+        return imported
+    return import_module(".testbroker", __package__)
 
 
 @pytest.fixture(scope="session")
 def kafka_broker() -> Iterator[Kafka]:
     """A Kafka broker for the whole session, which keeps its topics; `kafka_broker.bootstrap` is its
     address."""
-    from partitions import testbroker
-
-    with testbroker.kafka_broker() as broker:
+    with _testbroker().kafka_broker() as broker:
         yield broker
 
 
@@ -58,10 +68,8 @@ def _bad_days() -> Iterator[Callable[[int], Kafka]]:
     from contextlib import ExitStack
     from functools import cache
 
-    from partitions import testbroker
-
     with ExitStack() as stack:
-        yield cache(lambda brokers: stack.enter_context(testbroker.bad_day(brokers)))
+        yield cache(lambda brokers: stack.enter_context(_testbroker().bad_day(brokers)))
 
 
 @pytest.fixture
@@ -76,7 +84,8 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     else:
         broker = request.getfixturevalue("_bad_days")(marker.kwargs.get("brokers", 3))
         broker.begin_test()
-        request.node.stash[DAY] = broker
+        if faults := request.config.pluginmanager.get_plugin(Faults.NAME):
+            faults.watch(request.node, broker)
     before = broker.topics()
     yield broker
     if marker is not None:
@@ -88,40 +97,56 @@ def _marker(item: pytest.Item) -> pytest.Mark | None:
     return item.get_closest_marker("nemesis") or item.get_closest_marker("bad_day")
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
-    """Inject faults only during the test itself, not during the setup and teardown of its
-    fixtures."""
-    if DAY not in item.stash:
-        return (yield)
-    brokers, marker = item.stash[DAY], item.get_closest_marker("nemesis")
-    try:
-        if marker is not None:
-            from random import getrandbits
+class Faults:
+    """The hooks for marked tests. They are registered once, even if a project also imports this
+    module by its public name."""
 
-            asked = item.config.getoption("nemesis_seed")
-            seed = marker.kwargs.get("seed") if asked is None else asked
-            item.stash[SEED] = getrandbits(32) if seed is None else seed
-            brokers.nemesis(marker.kwargs.get("faults", FAULTS), item.stash[SEED])
-        result = yield
-        if marker is not None and not brokers.story():
-            item.warn(pytest.PytestWarning(TOO_SHORT))
-        return result
-    finally:
-        brokers.heal()
+    NAME = "quorate-faults"
 
+    def pytest_configure(self, config: pytest.Config) -> None:
+        for marker in MARKERS:
+            config.addinivalue_line("markers", marker)
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(
-    item: pytest.Item, call: pytest.CallInfo[None]
-) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the injected faults to the report of a failed test, and the command to repeat it."""
-    report = yield
-    if DAY in item.stash and call.when == "call" and report.failed:
-        story = item.stash[DAY].story()
-        if SEED in item.stash:
-            from shlex import quote
+    def watch(self, item: pytest.Item, brokers: Kafka) -> None:
+        """The test's faults concern these brokers."""
+        item.stash[DAY] = brokers
 
-            story += ["", f"again: pytest {quote(item.nodeid)} --nemesis-seed={item.stash[SEED]}"]
-        report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
-    return report
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
+        """Inject faults only during the test itself, not during the setup and teardown of its
+        fixtures."""
+        if DAY not in item.stash:
+            return (yield)
+        brokers, marker = item.stash[DAY], item.get_closest_marker("nemesis")
+        try:
+            if marker is not None:
+                from random import getrandbits
+
+                asked = item.config.getoption("nemesis_seed")
+                seed = marker.kwargs.get("seed") if asked is None else asked
+                item.stash[SEED] = getrandbits(32) if seed is None else seed
+                brokers.nemesis(marker.kwargs.get("faults", FAULTS), item.stash[SEED])
+            result = yield
+            if marker is not None and not brokers.story():
+                item.warn(pytest.PytestWarning(TOO_SHORT))
+            return result
+        finally:
+            brokers.heal()
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(
+        self, item: pytest.Item, call: pytest.CallInfo[None]
+    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+        """Add the injected faults to the report of a failed test, and the command to repeat it."""
+        report = yield
+        if DAY in item.stash and call.when == "call" and report.failed:
+            story = item.stash[DAY].story()
+            if SEED in item.stash:
+                from shlex import quote
+
+                story += [
+                    "",
+                    f"again: pytest {quote(item.nodeid)} --nemesis-seed={item.stash[SEED]}",
+                ]
+            report.sections.append(("Faults of the Kafka brokers", "\n".join(story)))
+        return report

@@ -9,8 +9,6 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from hatchling.builders.wheel import WheelBuilder
-
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen")
 PACKAGES_AND_TESTS = (*PACKAGES, "tests", "bench")
@@ -177,12 +175,3 @@ def test_no_folder_has_too_many_modules() -> None:
         if count > MODULES_MAX
     ]
     assert not offenders, report(offenders)
-
-
-def test_the_wheel_ships_the_packages_and_nothing_else() -> None:
-    builder = WheelBuilder(str(ROOT))
-    shipped = {
-        included.distribution_path.replace("\\", "/").split("/")[0]
-        for included in builder.recurse_included_files()
-    }
-    assert shipped == set(PACKAGES)

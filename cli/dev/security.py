@@ -80,7 +80,8 @@ def _make(plan: Plan, place: Path) -> None:
         from cli.dev.certificates import Authority
     except ModuleNotFoundError as error:
         raise CommandFailed(
-            "--secure makes certificates, which needs the extra `secure` (docs/start/install.md)",
+            "--secure makes certificates, which needs the extra `secure`: "
+            "pip install cryptography (docs/start/install.md)",
             ExitCode.PRECONDITION,
         ) from error
     from raftlog.host.mesh import node_uri

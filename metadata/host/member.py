@@ -55,8 +55,8 @@ class LocalStore(Store):
             from metadata.host.etcd import start
         except ModuleNotFoundError as error:
             raise Misconfigured(
-                f"etcd's API needs the package {error.name}: install the extra `etcd` "
-                "(docs/start/install.md)"
+                f"etcd's API needs the extra `etcd` ({error}): "
+                "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
             ) from error
         assert self._host is not None
         return await start(self.nursery, self.member, self._host, address, self._protection, tls)

@@ -99,7 +99,7 @@ def _read_etcd(file: bytes) -> StoreMachine:
         from metadata.etcd.snapshots import read
     except ModuleNotFoundError as error:
         raise ValueError(
-            "it is a snapshot of etcd, and reading it needs protobuf: install the extra `etcd` "
-            "(docs/start/install.md)"
+            "it is a snapshot of etcd, and reading it needs the extra `etcd`: "
+            "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
         ) from error
     return read(file)

@@ -86,7 +86,8 @@ def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> Mechanis
         from partitions.security.ldap_server import LdapServer
     except ModuleNotFoundError as error:
         raise Misconfigured(
-            f"LDAP needs the package {error.name}: install the extra `ldap` (docs/start/install.md)"
+            f"LDAP needs the extra `ldap` ({error}): "
+            "pip install ldap3 'pyasn1<0.7' (docs/start/install.md)"
         ) from error
 
     def value(name: str) -> Any:
@@ -110,7 +111,8 @@ def _gssapi(settings: BrokerSettings, listener: str) -> Mechanism:
         from partitions.security.kerberos import acceptor
     except ImportError as error:  # also if the system's library is missing
         raise Misconfigured(
-            f"GSSAPI needs Kerberos ({error}): install the extra `kerberos` (docs/start/install.md)"
+            f"GSSAPI needs Kerberos and the extra `kerberos` ({error}): "
+            "pip install gssapi (docs/start/install.md)"
         ) from error
     login = kerberos_login(str(settings.of_listener(listener, "sasl.jaas.config", "GSSAPI")))
     texts = settings.of_listener(listener, "sasl.kerberos.principal.to.local.rules", "GSSAPI")
@@ -126,8 +128,8 @@ def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> M
         from partitions.security.sasl.json_web_tokens import Keys, TokenRules, check_token
     except ModuleNotFoundError as error:
         raise Misconfigured(
-            f"OAUTHBEARER needs the package {error.name}: install the extra `oauth` "
-            "(docs/start/install.md)"
+            f"OAUTHBEARER needs the extra `oauth` ({error}): "
+            "pip install joserfc (docs/start/install.md)"
         ) from error
 
     def value(name: str) -> Any:

@@ -22,7 +22,7 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
-from tests.interop import broker_batches, franz, moving
+from tests.interop import broker_batches, franz, installation, moving
 from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
@@ -170,6 +170,8 @@ def main() -> int:
     moves = given.only in moving.NAME and is_installed(moving.NAME, moving.install)
     for_etcd = installed(etcd_parts.PARTS, given.only)
     clients = installed_clients(given.only)
+    installs = [row for row in installation.ROWS if given.only in row]
+    installs = installs if installs and is_installed("install", installation.install) else []
     systems = (Quorate, Kafka) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
     passed = []
@@ -179,6 +181,7 @@ def main() -> int:
         moving.run() if moves else (),
         old_rows.run(given.only, clients, systems),
         broker_batches.run(given.only, clients),
+        installation.run(installs),
         table(stores, etcd_parts.run(for_etcd, stores)),
     ):
         show(called, results, given.verbose)
@@ -187,6 +190,7 @@ def main() -> int:
     if given.only:
         return 0
     not_run = {each.name for each in PROGRAMS if each not in programs}
+    not_run.update(installation.ROWS.keys() - installs)
     if not moves:
         not_run.add(moving.NAME)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -24,3 +25,11 @@ def test_everybody_has_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 def test_what_is_wrong_with_a_name(name: str) -> None:
     with pytest.raises(Unsuitable, match=rf"{name}: .*(nowhere|Service)"):
         Registry[object]()[name]
+
+
+@pytest.mark.parametrize("name", ["jepsen", "metadata", "click", "queue"])
+def test_the_users_module_may_have_a_name_that_is_taken(name, tmp_path, monkeypatch):
+    (tmp_path / f"{name}.py").write_text("from jepsen import plugins\nclass Service: pass")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sys.path", list(sys.path))
+    assert Registry()[f"{name}:Service"].__name__ == "Service"

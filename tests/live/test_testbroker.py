@@ -52,7 +52,7 @@ import sys
 def test_nothing_of_quorate_runs():
     ours = {name for name in sys.modules if name.split(".")[0] in
             ("raftlog", "metadata", "partitions", "jepsen", "confluent_kafka", "trio")}
-    assert ours == {"partitions", "partitions.pytest_plugin"}
+    assert ours <= {"partitions", "partitions.pytest_plugin"}
 """,
 }
 

@@ -29,7 +29,9 @@ def checkout(directory: Path, former: bool = False) -> Path:
             archive.extractall(directory, filter="data")
         project = directory / "pyproject.toml"
         project.write_text(
-            project.read_text().replace('dynamic = ["version"]', 'version = "0.1.0"')
+            project.read_text()
+            .replace('dynamic = ["version"]', 'version = "0.1.0"')
+            .replace("_quorate:main", "cli.main:main")
         )
     return directory
 

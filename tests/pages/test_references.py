@@ -124,9 +124,3 @@ def test_pages_that_the_code_names_exist():
         for page in PAGE_IN_CODE.findall(file.read_text(encoding="utf-8"))
         if not (ROOT / page).exists()
     ] == []
-
-
-def test_no_page_installs_quorate_from_pypi():
-    """The package `quorate` there belongs to somebody else."""
-    command = re.compile(r"pipx? install\s+(?:-\S+\s+)*['\"]?quorate(?:-store)?(?![\w.-])")
-    assert [page for page in PAGES if command.search(page.read_text(encoding="utf-8"))] == []

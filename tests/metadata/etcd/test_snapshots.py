@@ -95,7 +95,7 @@ def test_reading_needs_protobuf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.delitem(sys.modules, "metadata.etcd.snapshots")
     monkeypatch.setitem(sys.modules, "google.protobuf.message", None)
     (tmp_path / "file").write_bytes(file_of(Keyspace()))
-    with pytest.raises(Misconfigured, match="install the extra `etcd`"):
+    with pytest.raises(Misconfigured, match=r"pip install .*protobuf"):
         restore(tmp_path / "file", tmp_path / "new", "127.0.0.1:1")
 
 

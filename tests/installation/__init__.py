@@ -1,0 +1,1 @@
+"""quorate as users get it: installed outside the checkout, beside their own modules."""

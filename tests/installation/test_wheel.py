@@ -1,0 +1,157 @@
+"""The wheel in a new environment. `make interop ONLY=install` has the other ways to install."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import sysconfig
+import venv
+import zipfile
+from pathlib import Path
+
+import pytest
+from hatchling.builders.sdist import SdistBuilder
+from hatchling.builders.wheel import WheelBuilder
+
+from raftlog import launcher
+from tests.installation import project
+from tests.installation.project import LIBRARIES, OURS, STANDARD
+from tests.live.cluster import ROOT
+
+PATIENCE_S = 300
+SITE = "lib/python{}.{}/site-packages".format(*sys.version_info)
+WHOSE = f"print(*[hasattr(__import__(name), 'OWN') for name in {OURS}])"
+LATE_FINDER = """
+from importlib.machinery import PathFinder
+class Editable:
+    def find_spec(name, path=None, target=None):
+        return PathFinder.find_spec(name, [{folder!r}])
+sys.meta_path.append(Editable)
+"""
+WORK = f"""
+import os
+from raftlog import launcher
+def users():
+    return [name for name in {(*OURS, *STANDARD, "click")} if hasattr(__import__(name), "OWN")]
+if __name__ == "__main__":
+    with launcher.pool(1) as pool:
+        of_worker = pool.apply(users)
+    print(users(), of_worker, os.environ["PYTHONPATH"])
+"""
+
+
+def run(*command, cwd="/", **variables):
+    inherited = {k: v for k, v in os.environ.items() if not k.startswith(("PYTHON", "PYTEST"))}
+    done = subprocess.run(
+        command,
+        cwd=cwd,
+        env=inherited | variables,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_S,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def build(folder, kind):
+    (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(folder), versions=[kind])
+    return wheel
+
+
+@pytest.fixture(scope="module")
+def wheel(tmp_path_factory):
+    return build(tmp_path_factory.mktemp("wheel"), "standard")
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory, wheel):
+    """The libraries are those of this environment, without their plugins."""
+    folder = tmp_path_factory.mktemp("environment")
+    venv.create(folder, symlinks=True)
+    pip = [sys.executable, "-m", "pip", "--python", folder / "bin/python", "install"]
+    run(*pip, "--no-deps", "--no-index", "--no-compile", wheel)
+    for each in Path(sysconfig.get_path("purelib")).iterdir():
+        points = each / "entry_points.txt"
+        is_plugin = points.exists() and "[pytest11]" in points.read_text()
+        if "quorate" not in each.name and each.suffix != ".pth" and not is_plugin:
+            (folder / SITE / each.name).symlink_to(each)
+    return folder
+
+
+@pytest.fixture(scope="module", params=["wheel", "editable"])
+def python(request, tmp_path_factory):
+    if request.param == "wheel":
+        return request.getfixturevalue("installed") / "bin/python"
+    folder = tmp_path_factory.mktemp("editable")
+    venv.create(folder, symlinks=True)
+    with zipfile.ZipFile(build(folder, "editable")) as archive:
+        archive.extractall(folder / SITE)
+    return folder / "bin/python"
+
+
+def test_the_wheel_has_no_file_that_could_be_a_users(wheel):
+    with zipfile.ZipFile(wheel) as archive:
+        files = [name for name in archive.namelist() if ".dist-info/" not in name]
+    assert {"/".join(name.split("/")[:2]) for name in files} == {
+        "quorate.pth",
+        *(f"_quorate/{name}" for name in ("__init__.py", *OURS)),
+    }
+
+
+def test_the_sdist_has_every_file_of_the_wheel():
+    wheel, sdist = (
+        {file.path for file in builder(str(ROOT)).recurse_included_files()}
+        for builder in (WheelBuilder, SdistBuilder)
+    )
+    assert wheel - sdist == set()
+
+
+def test_the_names_are_ours_where_the_user_has_only_folders_of_data(python, tmp_path):
+    for name in OURS:
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "data.csv").touch()
+    program = f"for name in {OURS}: assert __import__(name).__doc__"
+    run(python, "-c", program, cwd=tmp_path)
+
+
+@pytest.mark.parametrize(
+    "install", ["sys.path.insert(0, {folder!r})", "sys.path.append({folder!r})", LATE_FINDER]
+)
+def test_the_users_modules_are_not_hidden(python, tmp_path, install):
+    install = install.format(folder=str(project.write(tmp_path, OURS)))
+    assert run(python, "-c", f"import sys\n{install}\n{WHOSE}").split() == ["True"] * len(OURS)
+
+
+def test_the_users_package_without_init_is_not_hidden(python, tmp_path):
+    (tmp_path / "cli").mkdir()
+    (tmp_path / "cli/tool.py").touch()
+    run(python, "-c", "import cli.tool", cwd=tmp_path)
+
+
+def test_python_m_runs_the_command(installed):
+    assert run(installed / "bin/python", "-m", "cli.main", "--version").startswith("quorate ")
+
+
+def test_the_command_ignores_the_users_modules(installed, tmp_path):
+    project.write(tmp_path, OURS + LIBRARIES + STANDARD)
+    assert run(installed / "bin/quorate", "storage", "random-id", cwd=tmp_path, PYTHONPATH=".")
+
+
+def test_subprocesses_and_pools_ignore_the_users_modules(tmp_path):
+    (project.write(tmp_path, OURS + LIBRARIES + STANDARD) / "work.py").write_text(WORK)
+    assert run(*launcher.command("work"), cwd=tmp_path, PYTHONPATH=".") == "[] [] .\n"
+
+
+@pytest.mark.live
+def test_the_fixture_works_beside_the_users_modules(installed, tmp_path):
+    pytest = [installed / "bin/python", "-m", "pytest", "-Werror", "-k", "test_broker"]
+    assert "1 passed" in run(*pytest, cwd=project.write(tmp_path), PYTHONPATH=".")
+
+
+def test_the_plugin_may_also_be_named(installed, tmp_path):
+    (tmp_path / "conftest.py").write_text('pytest_plugins = ["partitions.pytest_plugin"]')
+    markers = run(installed / "bin/python", "-m", "pytest", "--markers", cwd=tmp_path)
+    assert markers.count("mark.bad_day") == 1
