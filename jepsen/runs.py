@@ -28,6 +28,8 @@ from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import System
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.workload import Workload
+from metadata.input.files import REPORT as REPORT_KIND
+from metadata.input.files import InvalidFile, extension, read_json
 
 HISTORY: Final = "history.jsonl"
 NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
@@ -176,9 +178,17 @@ def history_of(path: Path) -> Iterable[Op]:
 
     Raises ValueError if the file is invalid.
     """
-    if path.suffix == ".edn":
+    if path.is_dir():
+        return files.Recording(path / HISTORY)
+    if extension(path) == ".edn":
         return list(edn.read(path))
-    return files.Recording(path / HISTORY if path.is_dir() else path)
+    recording = files.Recording(path)
+    if path.is_file():
+        return recording
+    history = list(recording)  # a pipe can be read only once
+    if recording.truncated:
+        raise InvalidFile(path, "its last line is incomplete")
+    return history
 
 
 def judge(history: Iterable[Op], workload: str) -> Verdict:
@@ -210,11 +220,11 @@ def write_results(
 def read_results(directory: Path) -> dict[str, Any]:
     """Read the results written by `write_results`. Raises Unsuitable."""
     try:
-        document = json.loads((directory / RESULTS).read_text())
+        document = read_json(directory / RESULTS, REPORT_KIND)
         if isinstance(document, dict) and document.keys() >= NEEDED:
             return document
-    except (OSError, ValueError):
-        pass
+    except InvalidFile as error:
+        raise Unsuitable(f"{directory} is not the directory of a run: {error}") from error
     raise Unsuitable(f"{directory} is not the directory of a run")
 
 

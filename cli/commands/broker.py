@@ -12,6 +12,7 @@ import click
 from cli import parent_exit
 from cli.commands.reassign import decommission, refill, remove, replace
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile
 from cli.logs import FORMATS, configure
 from cli.meta_credentials import VARIABLES as META_VARIABLES
 from cli.shared_options import (
@@ -58,9 +59,9 @@ broker.add_command(replace)
 @click.option(
     "--config",
     "config",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="The broker's settings (TOML). Environment variables (QUORATE_LOG_DIRS for log.dirs) "
-    "override it.",
+    type=InputFile(),
+    help="The broker's settings: TOML, or Kafka's server.properties. Environment variables "
+    "(QUORATE_LOG_DIRS for log.dirs) override it.",
 )
 @click.option(
     "--set",
@@ -100,7 +101,10 @@ def start(
         settings = load(config, overrides, workers)
         from partitions.server.host import run_broker
         from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
+        from raftlog.logs import get_logger
 
+        for warning in settings.warnings:
+            get_logger().warning(warning)
         gc.freeze()
     finally:
         gc.enable()
@@ -195,20 +199,21 @@ def load(
 ) -> BrokerSettings:
     """Load the settings from file, environment and flags, and check them together. `workers`: as in
     `workers_option`."""
+    from socket import getfqdn
+
+    from metadata.input.settings_files import read_settings
     from metadata.settings.loading import load_settings
     from raftlog.errors import Misconfigured
 
     try:
-        text = None if config is None else config.read_text(encoding="utf-8")
         return load_settings(
-            text,
+            None if config is None else read_settings(config),
             dict(os.environ),
             dict(overrides) | ({} if workers is None else {"broker.workers": str(workers)}),
             file_name=str(config or "no file"),
             ignored_environment=COMMAND_LINE_VARIABLES,
             may_stay_open=may_stay_open,
+            host_name=getfqdn,
         )
-    except (OSError, UnicodeDecodeError) as error:
-        raise CommandFailed(f"cannot read {config}: {error}", ExitCode.USAGE) from error
     except Misconfigured as error:
         raise CommandFailed(str(error), ExitCode.USAGE) from error

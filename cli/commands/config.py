@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile
 from cli.shared_options import Setting, Target, output_option, passed_as, target_options
 from cli.terminal.completion import (
     complete_assignments,
@@ -18,7 +19,7 @@ from cli.terminal.completion import (
     complete_settings,
     complete_topics,
 )
-from cli.terminal.output import emit_json, emit_record, emit_rows
+from cli.terminal.output import emit_json, emit_record, emit_rows, printable
 
 if TYPE_CHECKING:
     from cli.kafka.configs import Change, Owner
@@ -247,7 +248,7 @@ def alter_and_report(
     "files",
     nargs=-1,
     required=True,
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=InputFile(),
     metavar="FILE...",
 )
 @click.option(
@@ -257,12 +258,11 @@ def alter_and_report(
 )
 @output_option
 def lint(files: tuple[Path, ...], environment: bool, output: str) -> None:
-    """Check settings files as `broker start` does. Exits with 1 if one has problems."""
-    rows = [
-        {"file": str(file), "settings": count, "problems": problems}
-        for file in files
-        for count, problems in [_lint(file, environment)]
-    ]
+    """Check settings files as `broker start` does. Exits with 1 if one has problems.
+
+    A file is TOML, or Kafka's server.properties.
+    """
+    rows = [{"file": str(file), **_lint(file, environment)} for file in files]
     if output == "json":
         emit_json(rows)
     else:
@@ -273,30 +273,34 @@ def lint(files: tuple[Path, ...], environment: bool, output: str) -> None:
         raise CommandFailed(f"{len(wrong)} of {len(files)} files cannot be used")
 
 
-def _lint(file: Path, environment: bool) -> tuple[int, list[str]]:
-    """The number of settings in the file, and one sentence for each that is wrong."""
+def _lint(file: Path, environment: bool) -> dict[str, Any]:
+    """The number of settings in the file, and one sentence for each problem and warning."""
+    from socket import getfqdn
+
     from cli.commands.broker import COMMAND_LINE_VARIABLES, may_stay_open
+    from metadata.input.settings_files import read_settings
     from metadata.settings.loading import InvalidSettings, load_settings
 
     try:
         settings = load_settings(
-            file.read_text(encoding="utf-8"),
+            read_settings(file),
             dict(os.environ) if environment else {},
             file_name=str(file),
             ignored_environment=COMMAND_LINE_VARIABLES,
             may_stay_open=may_stay_open,
+            host_name=getfqdn,
         )
     except InvalidSettings as error:
-        return 0, list(error.problems)
-    except (OSError, UnicodeDecodeError) as error:
-        raise CommandFailed(f"cannot read {file}: {error}", ExitCode.USAGE) from error
-    return sum(origin.place == str(file) for origin in settings.origins.values()), []
+        return {"settings": 0, "problems": list(error.problems), "warnings": []}
+    return {"settings": settings.count_in_file, "problems": [], "warnings": [*settings.warnings]}
 
 
 def _tell(row: dict[str, Any]) -> None:
-    if not row["problems"]:
-        click.echo(f"{row['file']}: {row['settings']} settings, nothing wrong")
-        return
-    click.echo(f"{row['file']}:")
+    file = row["file"]
+    click.echo(
+        f"{file}:" if row["problems"] else f"{file}: {row['settings']} settings, nothing wrong"
+    )
     for problem in row["problems"]:
-        click.echo(f"- {problem.removeprefix(row['file'] + ': ')}")
+        click.echo(f"- {printable(problem.removeprefix(f'{file}: ').removeprefix(f'{file}, '))}")
+    for warning in row["warnings"]:
+        click.echo(f"- warning: {printable(warning)}")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile, UserPath
 from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
 from cli.terminal.output import emit_json, emit_rows, note
@@ -49,7 +50,7 @@ def debug() -> None:
 @click.option(
     "--output-file",
     "path",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=UserPath(dir_okay=False),
     help="The archive to write; an existing file is not overwritten. [default: "
     "quorate-debug-CLUSTER-TIME.tar.gz, here]",
 )
@@ -63,7 +64,7 @@ def debug() -> None:
     "--data-dir",
     "directories",
     multiple=True,
-    type=click.Path(path_type=Path),
+    type=UserPath(),
     help="A broker's data directory on this machine, or the --data directory of `quorate dev`. "
     "May be repeated.",
 )
@@ -71,7 +72,7 @@ def debug() -> None:
     "--config",
     "configs",
     multiple=True,
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=InputFile(),
     help="A broker's settings file. It is included, and its data directory and admin port are "
     "inspected. May be repeated.",
 )
@@ -79,7 +80,7 @@ def debug() -> None:
     "--log-file",
     "logs",
     multiple=True,
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=UserPath(dir_okay=False),
     help="A broker's log file, of which the last MiB is included. May be repeated.",
 )
 @click.option(

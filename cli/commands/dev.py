@@ -14,6 +14,7 @@ import click
 
 from cli import parent_exit
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.shared_options import DEFAULT_BOOTSTRAP, output_option
 from cli.terminal.output import emit_json, note
@@ -46,7 +47,7 @@ NODES_MAX = 9
 )
 @click.option(
     "--data",
-    type=click.Path(file_okay=False, path_type=Path),
+    type=UserPath(file_okay=False),
     help="Directory to keep the cluster in, for the next start. [default: a temporary directory]",
 )
 @click.option(
@@ -57,7 +58,7 @@ NODES_MAX = 9
 )
 @click.option(
     "--ready-file",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=UserPath(dir_okay=False),
     help="A JSON file that is written (atomically) once the cluster is ready and whenever a pid "
     "changes, and removed at the end: bootstrap, cluster_id, brokers with id, pid, kafka, peer, "
     "admin, config, log, down, and client_configs, the files of the users of --secure. pid is null "

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import UserPath
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType
 from cli.shared_options import output_option
 from cli.terminal.output import note
@@ -23,7 +24,7 @@ AREAS = ("properties", "wal", "metadata", "store", "partitions")
 
 
 @click.command(epilog="Example: quorate log dump /var/lib/quorate --topic orders:0 --records")
-@click.argument("path", type=click.Path(exists=True, path_type=Path))
+@click.argument("path", type=UserPath(exists=True))
 @click.option(
     "--records", is_flag=True, help="Include records. Those of internal topics are decoded."
 )

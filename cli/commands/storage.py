@@ -9,6 +9,7 @@ import click
 
 from cli.commands.broker import load, workers_option
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile, UserPath
 from cli.offline.first_users import FORM, first_users
 from cli.offline.formatting import describe_directory, format_directory, parse_voters
 from cli.shared_options import output_option
@@ -55,12 +56,10 @@ def random_id(output: str) -> None:
 )
 @click.option(
     "--config",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=InputFile(),
     help="The broker's settings file; node.id, log.dirs and controller.quorum.voters are read.",
 )
-@click.option(
-    "--data", type=click.Path(file_okay=False, path_type=Path), help="The data directory."
-)
+@click.option("--data", type=UserPath(file_okay=False), help="The data directory.")
 @click.option("--node-id", type=click.IntRange(0, 2**31 - 1))
 @click.option("--cluster-id", required=True, help="The cluster's id, the same for all brokers.")
 @click.option(
@@ -163,7 +162,7 @@ def format_(
 
 
 @storage.command(epilog="Example: quorate storage show /var/lib/quorate")
-@click.argument("data", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.argument("data", type=UserPath(exists=True, file_okay=False))
 @output_option
 def show(data: Path, output: str) -> None:
     """Show a directory's meta.properties."""

@@ -17,6 +17,7 @@ from cli.offline.dump.directory import Selection
 from cli.offline.dump.directory import dump as lines
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.trust import WAL, root_of
+from metadata.input.files import InvalidFile
 from metadata.settings.table import ALIASES, BROKER_CONFIGS
 from raftlog.disk.known_peers import FILE_NAME as ACQUAINTANCES
 from raftlog.disk.properties import FILE_NAME, LOCK_NAME
@@ -40,7 +41,7 @@ def describe(contents: Contents, place: Place) -> None:
     if place.config is not None:
         try:
             known = {**BROKER_CONFIGS, **ALIASES}
-            found = redaction.settings(read_settings(place.config), known)
+            found = redaction.settings(read_settings(place.config), known, place.config.name)
             contents.add_json(f"{below}/settings.json", {"file": str(place.config), **found})
         except (OSError, ValueError) as error:
             contents.miss(f"{below}/settings.json", _reason(place.config, error))
@@ -164,4 +165,4 @@ def _read(path: Path, most: int) -> bytes:
 def _reason(path: Path, error: Exception) -> str:
     if isinstance(error, OSError):
         return f"{path}: {reason_of(error)}"
-    return f"{path}: {error}"
+    return str(error) if isinstance(error, InvalidFile) else f"{path}: {error}"

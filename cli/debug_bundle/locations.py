@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-import tomllib
+import io
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from os.path import realpath
 from pathlib import Path
 from typing import Any
 
-from cli.debug_bundle.redaction import flat
 from cli.dev import plan as plans
 from cli.dev import temporary
 from cli.exits import CommandFailed
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.shared_options import Address
+from metadata.input import files, settings_files
 from raftlog.addresses import InvalidAddress, split
 from raftlog.disk.properties import FILE_NAME
 
-SETTINGS_BYTES_MAX = 1 << 20
 BESIDE = ("broker.toml", "broker.log")
 """File names of `quorate dev`, beside a data directory."""
 
@@ -75,27 +74,26 @@ def of_config(config: Path) -> Place:
     """The broker of a settings file, which has the data directory and the admin port."""
     place = Place(config.stem, config=config)
     try:
-        table = dict(flat(tomllib.loads(read_settings(config))))
-    except (OSError, ValueError, RecursionError):
+        table = settings_files.parse_settings(read_settings(config), str(config)).values
+    except (OSError, ValueError):
         return place
     data = table.get("log.dirs", table.get("log.dir"))
     return replace(
         place,
-        data=Path(data) if isinstance(data, str) and data else None,
+        data=files.expanded(data) if isinstance(data, str) and data else None,
         admin=address_of(table.get("admin.listener")),
     )
 
 
 def read_settings(config: Path) -> str:
     """A settings file's text; OSError, or ValueError when it is not text or too long."""
-    file = ReadOnlyFile(config)
+    file = ReadOnlyFile(config)  # does not wait for a pipe
     try:
-        data = file.pread(SETTINGS_BYTES_MAX + 1, 0)
+        data = io.BytesIO(file.pread(files.SETTINGS.bytes_max + 1, 0))
     finally:
         file.close()
-    if len(data) > SETTINGS_BYTES_MAX:
-        raise ValueError(f"more than {SETTINGS_BYTES_MAX} bytes: not a settings file")
-    return data.decode()
+    data.name = str(config)
+    return settings_files.read_settings(data)
 
 
 def address_of(text: Any) -> Address | None:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-import tomllib
 from collections.abc import Iterator, Mapping
 from typing import Any
+
+from metadata.input.files import InvalidFile
+from metadata.input.settings_files import parse_settings
 
 HIDDEN = "(redacted)"
 PROBLEM_LINES_MAX = 1000
@@ -25,6 +27,7 @@ _SPOKEN = re.compile(
 )
 """For logs, where `key` alone is too common a word. An unquoted value ends at the next space: a
 comma or a bracket may belong to the secret."""
+_NAME = re.compile(r"[a-z]+(\.[\w-]+)+")
 _LINE = re.compile(r"\s*[\"']?([\w.\-]{1,100})[\"']?\s*=\s*(.{0,200})")
 
 
@@ -52,29 +55,20 @@ def log_text(text: str) -> str:
     return _USER.sub(f"://{HIDDEN}@", _SPOKEN.sub(rf"\g<1>{HIDDEN}", text))
 
 
-def settings(text: str, known: Mapping[str, object]) -> dict[str, Any]:
-    """The settings of a TOML file by dotted name: {"settings": ..., "problem": None or an error}.
+def settings(text: str, known: Mapping[str, object], file: str = ".toml") -> dict[str, Any]:
+    """The settings of a file by dotted name: {"settings": ..., "problem": None or an error}.
 
     If the file cannot be parsed, the end of a secret is unknown: only lines that begin with one of
     the `known` names are included, and never comments.
     """
     try:
-        table = tomllib.loads(text)
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
+        values, is_kafkas = parse_settings(text, file)
+    except InvalidFile as error:
         found = {name: value_of(name, value) for name, value in _lines(text) if name in known}
-        return {"settings": found, "problem": f"not TOML: {error}"}
-    shown = {name: value_of(name, value) for name, value in flat(table)}
-    return {"settings": shown, "problem": None}
-
-
-def flat(table: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]]:
-    """(dotted name, value) of every setting in a table and the tables in it."""
-    for key, value in table.items():
-        name = f"{above}.{key}" if above else str(key)
-        if isinstance(value, Mapping):
-            yield from flat(value, name)
-        else:
-            yield name, value
+        return {"settings": found, "problem": error.cause}
+    # In Java's format, the lines of a secret become names if their backslashes are missing.
+    names = [name for name in values if not is_kafkas or name in known or _NAME.fullmatch(name)]
+    return {"settings": {name: value_of(name, values[name]) for name in names}, "problem": None}
 
 
 def _lines(text: str) -> Iterator[tuple[str, str]]:

@@ -11,6 +11,7 @@ from typing import Any
 
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Address
+from metadata.input import files
 from raftlog import free_ports
 from raftlog.disk.fs import OsFileSystem, replace_file
 
@@ -222,7 +223,7 @@ def save(plan: Plan, path: Path) -> None:
 def load(path: Path) -> Plan:
     """Read a stored plan; CommandFailed when it is invalid."""
     try:
-        document = json.loads(path.read_text(encoding="utf-8"))
+        document = files.read_json(path, files.SETTINGS)
         if document["format"] not in (1, FORMAT):
             raise ValueError(f"format {document['format']!r}")
         brokers = tuple(_broker(path.parent, about) for about in document["brokers"])

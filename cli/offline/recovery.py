@@ -12,14 +12,13 @@ from typing import NamedTuple
 from cli.exits import CommandFailed, ExitCode
 from cli.offline import recovery_text as text
 from cli.terminal.output import emit_json
+from metadata.input import files
 from partitions import recover
 from partitions.recover import Comparison, Copy, Directory, Forced, Report
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
 from raftlog.errors import Misconfigured
 from raftlog.types import METADATA_GROUP, ReplicaId
-
-REPORT_BYTES_MAX = 64 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,8 +172,6 @@ def refuse_comparison(
 
 def _read(path: Path) -> Report:
     try:
-        if path.stat().st_size > REPORT_BYTES_MAX:
-            raise CommandFailed(f"{path} is not a report: it is too large", ExitCode.USAGE)
-        return recover.decode_report(path.read_text(encoding="utf-8"), str(path))
-    except (OSError, UnicodeDecodeError, Misconfigured) as error:
+        return recover.decode_report(files.read_text(path, files.REPORT), str(path))
+    except Misconfigured as error:
         raise CommandFailed(f"cannot take {path} as a report: {error}", ExitCode.USAGE) from error

@@ -8,16 +8,18 @@ from typing import Final
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from metadata.input import files
 
 CHARACTERS_MAX: Final = 1_000
 
 
 def read_password(prompt: str) -> str:
     """Ask for it twice on a terminal; otherwise it is the next line of standard input."""
-    if sys.stdin.isatty():
+    if sys.stdin is not None and sys.stdin.isatty():  # type: ignore[redundant-expr]
         given = str(click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True))
     else:
-        given = sys.stdin.readline(CHARACTERS_MAX + 2).rstrip("\r\n")
+        command = click.get_current_context().meta
+        given = next(command.setdefault(__name__, files.text_lines("-", files.PASSWORDS)), "")
     if not 0 < len(given) <= CHARACTERS_MAX:
         raise CommandFailed(
             f"a password has 1 to {CHARACTERS_MAX} characters: give it on standard input",

@@ -17,7 +17,9 @@ from typing import Any, Final
 
 from jepsen.checkers.logs import POLL, REBALANCE
 from jepsen.histories.operation import Op
+from metadata.input.files import DEPTH_MAX, HISTORY, InvalidFile, text_lines
 
+CAUSE_CHARACTERS_MAX: Final = 200
 _TOKEN: Final = re.compile(
     r"""
     (?: [\s,]+ | ;.* )*+
@@ -48,17 +50,16 @@ _CONSTANTS: Final = {
 def read(path: Path) -> Iterator[Op]:
     """Read a sequence of operations, or vectors of them. ValueError names the invalid line."""
     reader = _Reader()
-    with path.open(encoding="utf-8") as file:
-        for number, line in enumerate(file, start=1):
-            try:
-                operations = [
-                    _operation(each)
-                    for form in reader.feed(line)
-                    for each in (form if isinstance(form, list) else [form])
-                ]
-            except ValueError as error:
-                raise ValueError(f"{path}, line {number}: {error}") from error
-            yield from operations
+    for number, line in enumerate(text_lines(path, HISTORY), start=1):
+        try:
+            operations = [
+                _operation(each)
+                for form in reader.feed(line)
+                for each in (form if isinstance(form, list) else [form])
+            ]
+        except ValueError as error:
+            raise InvalidFile(path, str(error)[:CAUSE_CHARACTERS_MAX], number) from error
+        yield from operations
     if reader.is_inside():
         raise ValueError(f"{path} ends inside an operation")
 
@@ -82,12 +83,16 @@ class _Reader:
             if token.isdecimal():
                 self._items.append(int(token))
             elif token in _PAIRS:
+                if len(self._outer) == DEPTH_MAX:
+                    raise ValueError(f"nested too deep: the limit is {DEPTH_MAX} levels")
                 self._outer.append((token, self._items))
                 self._items = []
             elif token in _CLOSING:
                 self._close(token)
             elif token and not _TAG.match(token):
                 self._items.append(_atom(token))
+        if len(self._outer) == 1 and self._outer[0][0] != "{" and self._items:
+            _operation(self._items[-1])  # a wrong file is refused before its bracket closes
         if self._outer:
             return []
         found, self._items = self._items, []

@@ -1,21 +1,23 @@
 """Histories as files of JSON lines. Each line is an operation without its empty fields.
 
 Jepsen's `index` is the line number, counted from 0. Keys of maps become strings, as in JSON.
+Files of other programs may have more fields, which are ignored, or be one array of operations.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
+from difflib import get_close_matches
+from functools import lru_cache, partial
+from itertools import chain
 from pathlib import Path
-from typing import Any, Final, Literal, Self
+from typing import Any, Literal, Self
 
 import msgspec
 
 from jepsen.histories.operation import Op
-
-PIECE_BYTES: Final = 128 * 1024
-"""Small enough that the decoded lines fit in the processor's cache."""
+from metadata.input import files
+from metadata.input.files import HISTORY, InvalidFile
 
 
 class _Line(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, gc=False):
@@ -68,32 +70,75 @@ class Recording:
         """The last line is incomplete and was ignored: the run was killed."""
 
     def __iter__(self) -> Iterator[Op]:
-        self.truncated, rest = False, b""
-        with self.path.open("rb") as file:
-            while piece := file.read(PIECE_BYTES):
-                lines, end, rest = (rest + piece).rpartition(b"\n")
-                yield from self._decode(lines + end)
-        try:
-            yield from _operations(rest)
-        except msgspec.DecodeError:
-            self.truncated = True
+        self.truncated, number, begun = False, 1, False
+        blocks = files.blocks(self.path, HISTORY)
+        for block in blocks:
+            if not begun and block.lstrip().startswith(b"["):
+                yield from self._array(chain([b"\n" * (number - 1), block], blocks))
+                return
+            try:
+                operations = _operations(block)
+            except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+                operations = self._line_by_line(block, number, begun=begun)
+            yield from operations
+            number += block.count(b"\n")
+            begun = begun or not block.isspace()
 
-    def _decode(self, lines: bytes) -> Iterator[Op]:
-        try:
-            return _operations(lines)
-        except msgspec.DecodeError:
-            with self.path.open("rb") as file:
-                for number, line in enumerate(file, start=1):
-                    _decode_one(self.path, number, line)
-            raise
+    def _line_by_line(self, block: bytes, first: int, *, begun: bool) -> Iterator[Op]:
+        *whole, last = block.split(b"\n")
+        self.truncated = (begun or bool(whole)) and _is_cut(last)
+        for number, line in enumerate(whole if self.truncated else [*whole, last], first):
+            if line.lstrip().startswith((b"{:", b"#")):
+                cause = "this is not JSON; the name of a file in Jepsen's format ends with .edn"
+                raise InvalidFile(self.path, cause, number)
+            if line.strip():
+                found = files.parse_json(files.decoded(line, self.path, number), self.path, number)
+                try:
+                    yield _foreign(found)
+                except msgspec.ValidationError as error:
+                    raise InvalidFile(self.path, f"not an operation: {error}", number) from None
+
+    def _array(self, blocks: Iterator[bytes]) -> Iterator[Op]:
+        data = bytearray()
+        for block in blocks:
+            data += block
+            if len(data) > HISTORY.bytes_max:
+                cause = f"an array of operations has at most {HISTORY.bytes_max // files.MIB} MiB"
+                raise InvalidFile(self.path, f"{cause}; write one operation per line")
+        found = files.parse_json(files.decoded(bytes(data), self.path), self.path)
+        for number, each in enumerate(found, 1):
+            try:
+                yield _foreign(each)
+            except msgspec.ValidationError as error:
+                cause = f"item {number} is not an operation: {error}"
+                raise InvalidFile(self.path, cause) from None
 
 
 def _operations(lines: bytes) -> Iterator[Op]:
     return map(_operation, map(msgspec.structs.astuple, _DECODER.decode_lines(lines)))
 
 
-def _decode_one(path: Path, number: int, line: bytes) -> None:
+def _is_cut(line: bytes) -> bool:
+    """Whether it is the beginning of an operation, and not a whole but wrong one."""
     try:
-        _DECODER.decode(line)
-    except msgspec.DecodeError as error:
-        raise ValueError(f"{path}, line {number}: {error}") from error
+        msgspec.json.decode(line)
+    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+        return line.startswith(b"{") and ("truncated" in str(error) or line[-1] not in b"}] ")
+    return False
+
+
+def _foreign(fields: Any) -> Op:
+    """The operation without other fields. Misspelt ones are refused."""
+    if isinstance(fields, dict):
+        missing = tuple([name for name in Op._fields if name not in fields])
+        fields = {
+            name: value
+            for name, value in fields.items()
+            if name in Op._fields or _is_near(name[:20].lower(), missing)
+        }
+    return Op(*msgspec.structs.astuple(msgspec.convert(fields, _Line)))
+
+
+@lru_cache(maxsize=256)
+def _is_near(name: str, names: tuple[str, ...]) -> bool:
+    return bool(get_close_matches(name, names, n=1, cutoff=0.75))

@@ -1,4 +1,4 @@
-"""A broker's settings from its file (TOML), the environment and flags, in rising precedence.
+"""A broker's settings from its file, the environment and flags, in rising precedence.
 
 The caller reads the file and the environment; this module only parses. All problems are reported
 together, each with the place where the setting was written.
@@ -6,12 +6,14 @@ together, each with the place where the setting was written.
 
 from __future__ import annotations
 
-import tomllib
+import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import NamedTuple
 
+from metadata.input.files import SETTINGS, InvalidFile
+from metadata.input.settings_files import SettingsFile, as_text, parse_settings
 from metadata.input.units import is_bare
 from metadata.settings.addresses import Endpoint, Voter, parse_address
 from metadata.settings.consistency import inconsistencies
@@ -29,9 +31,9 @@ from metadata.settings.table import (
 from raftlog.errors import Misconfigured
 
 ENVIRONMENT_PREFIX = "QUORATE_"
-FILE_CHARACTERS_MAX = 1024 * 1024
 _PROBLEMS_SHOWN = 20
-_DEPTH_MAX = 16
+_PROBLEMS_MAX = 100
+"""Then the search ends: each suggestion of a name takes milliseconds."""
 
 
 class InvalidSettings(Misconfigured):
@@ -74,6 +76,10 @@ class BrokerSettings:
     """Where each of `static` was written."""
     values: Mapping[str, ConfigValue]
     """The value at start-up of every setting that the broker reads."""
+    warnings: tuple[str, ...] = ()
+    """Sentences on what the file has and the broker does not do."""
+    count_in_file: int = 0
+    """The number of settings that are written in the file."""
 
     def integer(self, name: str) -> int:
         """The value of a numeric setting."""
@@ -179,21 +185,25 @@ def load_settings(
     file_name: str = "the settings file",
     ignored_environment: tuple[str, ...] = (),
     may_stay_open: Callable[[str], bool] = lambda directory: False,
+    host_name: Callable[[], str] = lambda: "localhost",
 ) -> BrokerSettings:
     """The settings of `file_text`, overridden by `environment` (variables that start with
     QUORATE_, except `ignored_environment`), overridden by `flags` (by setting name).
 
     `may_stay_open` tells whether a data directory may run without protection of its peer port.
+    `host_name` is advertised for a listener without a host in Kafka's `server.properties`.
     Raises InvalidSettings with everything that is wrong.
     """
     problems: list[str] = []
-    given: dict[str, _Given] = {}
-    for layer in (
-        _from_file(file_text or "", file_name, problems),
-        _from_environment(environment, ignored_environment, problems),
-        _from_flags(flags),
-    ):
-        given.update(_resolve(layer, problems))
+    warnings: list[str] = []
+    file = _parsed(file_text or "", file_name)
+    above = _resolve(_from_environment(environment, ignored_environment, problems), problems)
+    above |= _resolve(_from_flags(flags), problems)
+    if file.is_kafkas:
+        below = _from_kafkas_file(file, file_name, above, host_name(), problems, warnings)
+    else:
+        below = _from_file(file, file_name, problems)
+    given = _resolve(below, problems) | above
     values = _parse(given, problems)
     if not problems:
         problems += inconsistencies(values, may_stay_open)
@@ -203,6 +213,8 @@ def load_settings(
         static=MappingProxyType({name: item.text for name, item in given.items()}),
         origins=MappingProxyType({name: item.origin for name, item in given.items()}),
         values=MappingProxyType(values),
+        warnings=tuple(warnings),
+        count_in_file=len(file.values),
     )
 
 
@@ -218,52 +230,43 @@ def _by_variable(names: Iterable[str]) -> dict[str, str]:
 _BY_VARIABLE = _by_variable((*BROKER_CONFIGS, *ALIASES))
 
 
-def _from_file(text: str, place: str, problems: list[str]) -> Iterator[tuple[str, _Given]]:
-    yield from _flatten(_table(text, place), (), place, problems)
-
-
-def _table(text: str, place: str) -> dict[str, object]:
+def _parsed(text: str, place: str) -> SettingsFile:
     """The file's content. If it cannot be parsed, that is the only problem reported."""
-    if len(text) > FILE_CHARACTERS_MAX:
-        raise InvalidSettings((f"{place}: larger than {FILE_CHARACTERS_MAX} characters",))
+    if len(text) > SETTINGS.bytes_max:
+        raise InvalidSettings((f"{place}: larger than {SETTINGS.bytes_max} characters",))
     try:
-        return tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
-        hint = ""
-        if "overwrite" in str(error):
-            hint = ' (write a name that begins another one in quotes: "max.connections" = 100)'
-        raise InvalidSettings((f"{place}: {error}{hint}",)) from error
-    except RecursionError as error:
-        raise InvalidSettings((f"{place}: nested too deep",)) from error
+        return parse_settings(text, place)
+    except InvalidFile as error:
+        raise InvalidSettings((str(error),)) from error
 
 
-def _flatten(
-    table: Mapping[str, object], path: tuple[str, ...], place: str, problems: list[str]
-) -> Iterator[tuple[str, _Given]]:
-    for key, value in table.items():
-        name = ".".join((*path, key))
-        if isinstance(value, dict) and len(path) < _DEPTH_MAX:
-            yield from _flatten(value, (*path, key), place, problems)
-            continue
-        text = _toml_text(value, ";" if name == "super.users" else ",")
+def _from_file(file: SettingsFile, place: str, problems: list[str]) -> Iterator[tuple[str, _Given]]:
+    for name, value in file.values.items():
+        text = as_text(value, ";" if name == "super.users" else ",")
         if text is None:
             problems.append(
-                f"{place}: {name} is neither text, a whole number, true/false nor a list of these"
+                f"{place}: {name} is neither text, a number, true/false nor a list of these"
             )
         else:
             yield name, _Given(Origin(place, name), text)
 
 
-def _toml_text(value: object, separator: str = ",") -> str | None:
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, (int, str)):
-        return str(value)
-    if isinstance(value, list):
-        parts = [_toml_text(item) for item in value if not isinstance(item, list)]
-        texts = [part for part in parts if part is not None]
-        return separator.join(texts) if len(texts) == len(value) else None
-    return None
+def _from_kafkas_file(
+    file: SettingsFile,
+    place: str,
+    above: Mapping[str, _Given],
+    host: str,
+    problems: list[str],
+    warnings: list[str],
+) -> Iterator[tuple[str, _Given]]:
+    from metadata.settings.kafka import translate
+
+    overrides = {name: item.text for name, item in above.items()}
+    found = translate(file.values, host=host, overrides=overrides)
+    problems += [f"{place}: {problem}" for problem in found.problems()]
+    warnings += found.warnings()
+    for name, text in found.settings.items():
+        yield name, _Given(Origin(place, found.sources[name]), text)
 
 
 def _from_environment(
@@ -300,6 +303,8 @@ def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[s
     refused."""
     found: dict[str, _Given] = {}
     for written, item in layer:
+        if len(problems) > _PROBLEMS_MAX:
+            raise InvalidSettings(tuple(problems))
         try:
             name, text = _canonical(written, item.text)
         except InvalidConfig as error:
@@ -307,8 +312,16 @@ def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[s
             continue
         if name in found:
             problems.append(f"{item.origin}: {name} is already given by {found[name].origin.key}")
-        found[name] = _Given(item.origin, text)
+        found[name] = _Given(item.origin, _with_home(name, text))
     return found
+
+
+def _with_home(name: str, text: str) -> str:
+    """A path with `~` expanded, unless data is in a directory that is really named so."""
+    is_path = name == "log.dirs" or name.endswith(".location")
+    if is_path and text.startswith("~") and not os.path.exists(text):
+        return os.path.expanduser(text)
+    return text
 
 
 def _canonical(written: str, text: str) -> tuple[str, str]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any, NamedTuple
 
+from metadata.input.files import InvalidFile, parse_json
 from partitions.recover.copies import Copy
 from partitions.recover.forcing import Forced
 from raftlog.core.membership import voters_of
@@ -75,7 +75,7 @@ def decode_report(text: str, name: str) -> Report:
     """The inverse of `encode_report`; raises Misconfigured with the file's `name` for other
     data."""
     try:
-        document = json.loads(text)
+        document = parse_json(text, name)
         if document["report"] != VERSION:
             raise ValueError(f"its version is {document['report']}, not {VERSION}")
         rows = document["groups"]
@@ -84,9 +84,10 @@ def decode_report(text: str, name: str) -> Report:
             tuple([_copy(row) for row in rows]),
             tuple([int(row["group"]) for row in rows if row["forced"]]),
         )
-    except (ValueError, TypeError, KeyError, AttributeError) as error:
+    except (ValueError, TypeError, KeyError, AttributeError, OverflowError) as error:
+        cause = error if isinstance(error, InvalidFile) else repr(error)
         raise Misconfigured(
-            f"{name} is not a report of `quorate cluster recover --output json`: {error!r}"
+            f"{name} is not a report of `quorate cluster recover --output json`: {cause}"
         ) from error
 
 

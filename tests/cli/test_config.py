@@ -68,7 +68,7 @@ def test_every_problem_of_every_file_is_told(quorate: Runner, tmp_path: Path) ->
     assert result.code == ExitCode.FAILED
     assert "1 of 2 files cannot be used" in result.err
     first, second = json.loads(result.out)
-    assert first == {"file": str(good), "settings": 3, "problems": []}
+    assert first == {"file": str(good), "settings": 3, "problems": [], "warnings": []}
     text = "\n".join(second["problems"])
     assert "Did you mean log.dirs?" in text
     assert "node.id = '-1' is not a whole number" in text
@@ -91,7 +91,7 @@ def test_the_environment_counts_when_asked_for(
 
 def test_a_file_that_is_no_text_is_a_wrong_argument(quorate: Runner, tmp_path: Path) -> None:
     file = tmp_path / "broker.toml"
-    file.write_bytes(b"\xff\xfe")
+    file.write_bytes(b"\xff\xd8")
     result = quorate("config", "lint", str(file))
     assert (result.code, str(file) in result.err) == (ExitCode.USAGE, True)
     assert quorate("config", "lint", str(tmp_path / "none")).code == ExitCode.USAGE

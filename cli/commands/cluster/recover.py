@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile, UserPath
 from cli.shared_options import output_option
 
 if TYPE_CHECKING:
@@ -35,12 +36,12 @@ class DataDirectory:
 @click.command(epilog=EPILOG)
 @click.option(
     "--config",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=InputFile(),
     help="The settings file of the stopped broker; log.dirs and wal.part.bytes are read.",
 )
 @click.option(
     "--data-dir",
-    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    type=UserPath(exists=True, file_okay=False),
     help="The stopped broker's data directory, instead of --config.",
 )
 @click.option("--metadata", is_flag=True, help="Select the metadata quorum.")
@@ -62,7 +63,7 @@ class DataDirectory:
     "--compare",
     "reports",
     multiple=True,
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=InputFile(),
     help="Output of this command with --output json on another survivor. May be repeated: give "
     "all of them. This prevents forcing a copy that is behind another one, and abandoning "
     "survivors.",
@@ -76,7 +77,7 @@ class DataDirectory:
 @click.option(
     "--follow",
     "leader",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=InputFile(),
     help="Follow a recovery that was forced on another broker, given its report "
     "(recovery-TIME.json in its directory). Copies of the recovered groups go out of service "
     "here.",

@@ -9,12 +9,13 @@ from typing import Any
 import click
 
 from cli.commands.jepsen.suite import choice, emit_verdict, store_option
+from cli.input.paths import UserPath
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
 
 @click.command(epilog="Example: quorate jepsen analyze store/latest")
-@click.argument("path", type=click.Path(exists=True, path_type=Path))
+@click.argument("path", type=UserPath(exists=True))
 @click.option(
     "--workload",
     type=choice("jepsen.workloads:WORKLOADS"),
@@ -22,7 +23,7 @@ from cli.terminal.output import emit_rows, note
 )
 @click.option(
     "--edn",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=UserPath(dir_okay=False),
     help="Also write the history to this file, for Jepsen's checkers.",
 )
 @output_option

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from cli.input.paths import UserPath
 from cli.terminal.output import emit_record, emit_rows, note
 
 if TYPE_CHECKING:
@@ -95,7 +96,7 @@ mutant_option = click.option(
 )
 store_option = click.option(
     "--store",
-    type=click.Path(file_okay=False, path_type=Path),
+    type=UserPath(file_okay=False),
     default=Path("store"),
     show_default=True,
     help="Directory where runs are stored.",

@@ -12,6 +12,7 @@ import click
 
 from cli.commands.meta.serve_tls import PortsTls, tls_options
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
 from cli.meta_credentials import PEER_SECRET_VARIABLE, SECRET_VARIABLE
@@ -37,7 +38,7 @@ if TYPE_CHECKING:
 @click.option(
     "--directory",
     "-d",
-    type=click.Path(file_okay=False, path_type=Path),
+    type=UserPath(file_okay=False),
     required=True,
     help="The member's data directory; no other process may use it.",
 )

@@ -8,6 +8,7 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile, UserPath
 from cli.shared_options import (
     DEFAULT_META,
     Address,
@@ -25,7 +26,7 @@ def snapshot() -> None:
 
 
 @snapshot.command(epilog="Example: quorate meta snapshot save store.snapshot")
-@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.argument("file", type=UserPath(dir_okay=False))
 @output_option
 @members_options
 def save(file: Path, output: str, members: Members) -> None:
@@ -44,12 +45,12 @@ def save(file: Path, output: str, members: Members) -> None:
     epilog="Example: quorate meta snapshot restore store.snapshot --directory /var/lib/store "
     "--address 10.0.0.1:7001"
 )
-@click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.argument("file", type=InputFile())
 @click.option(
     "--directory",
     "-d",
     required=True,
-    type=click.Path(path_type=Path),
+    type=UserPath(),
     help="Data directory of the first member; must not exist.",
 )
 @click.option(

@@ -9,9 +9,9 @@ A transaction is lines of words, quoted as in a shell. The first word is the kin
 
 from __future__ import annotations
 
+import io
 import os
-import shlex
-import sys
+import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
@@ -21,13 +21,17 @@ from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import document, shown
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import emit_json, emit_record
+from cli.terminal.output import emit_json, emit_record, printable
+from metadata.input import files
 
 if TYPE_CHECKING:
     from metadata import TxnResult
     from metadata.store.operations import Compare, Operation
 
-INPUT_BYTES_MAX = 8 * 1024 * 1024
+_QUOTED = re.compile(r"""'([^']*+)'|"((?:[^"\\]++|\\.)*+)"|\\(.)""", re.DOTALL)
+_WORD = re.compile(
+    r"""((?:[^ \t\r\n'"\\]++|'[^']*+'|"(?:[^"\\]++|\\.)*+"|\\.)++)[ \t\r\n]*+""", re.DOTALL
+)
 _FORM = "write `if version KEY = 0`, `then put KEY VALUE` or `else get KEY`"
 
 
@@ -53,8 +57,9 @@ def txn(ctx: click.Context, lines: tuple[str, ...], output: str, members: Member
     condition did not hold and the `else` lines were applied instead.
     """
     if not lines:
-        data = sys.stdin.buffer.read(INPUT_BYTES_MAX)
-        lines = tuple(os.fsdecode(data).split("\n"))
+        data = io.BytesIO(files.read_bytes("-", files.TRANSACTION))
+        data.name = "-"
+        lines = tuple(map(os.fsdecode, files.lines(data, files.TRANSACTION, binary=True)))
     conditions, then, otherwise = parse(lines)
     result = ask(members, lambda store: store.txn(conditions, then, otherwise))
     emit(result, output)
@@ -65,16 +70,34 @@ def txn(ctx: click.Context, lines: tuple[str, ...], output: str, members: Member
 def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Operation]]:
     """The conditions, the `then` and the `else` operations. CommandFailed names an invalid line."""
     parts: dict[str, list[Any]] = {"if": [], "then": [], "else": []}
-    for line in lines:
+    for number, line in enumerate(lines, 1):
         try:
-            words = shlex.split(line)
+            words = _words(line)
             if words:
                 make = _condition if words[0] == "if" else _operation
                 parts[words[0]].append(make(*map(os.fsencode, words[1:])))
         except (ValueError, KeyError, TypeError):
-            text = f"not a line of a transaction: {line}; {_FORM}"
+            text = f"line {number}: not a line of a transaction: {printable(line[:200])}; {_FORM}"
             raise CommandFailed(text, ExitCode.USAGE) from None
     return parts["if"], parts["then"], parts["else"]
+
+
+def _words(line: str) -> list[str]:
+    """As `shlex.split`, whose time is quadratic in the length of a word."""
+    words, place = [], 0
+    line = line.lstrip(" \t\r\n")
+    while place < len(line):
+        word = _WORD.match(line, place)
+        if word is None:
+            raise ValueError("a quote is not closed")
+        words.append(_QUOTED.sub(_unquoted, word[1]))
+        place = word.end()
+    return words
+
+
+def _unquoted(part: re.Match[str]) -> str:
+    single, double, escaped = part.groups()
+    return single or escaped or re.sub(r'\\([\\"])', r"\1", double or "")
 
 
 def _condition(field: bytes, key: bytes, relation: bytes, operand: bytes) -> Compare:

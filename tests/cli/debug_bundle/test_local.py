@@ -125,7 +125,7 @@ def test_settings_that_are_nested_too_deep_are_a_problem(tmp_path: Path) -> None
     config.write_text("a=" + "[" * 100_000)
     contents = Contents(1 << 20)
     local.describe(contents, locations.of_config(config))
-    assert b"not TOML" in contents.members[0].data
+    assert b"nested too deep" in contents.members[0].data
 
 
 def test_links_to_other_files_and_to_themselves_are_missing(tmp_path: Path) -> None:

@@ -4,8 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from jepsen.histories.files import PIECE_BYTES, Recorder, Recording
+from jepsen.histories.files import Recorder, Recording
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, Op
+from metadata.input.files import CHUNK_BYTES
 
 HISTORY = [
     Op(INVOKE, 0, "send", [["send", 5, 1]], 12),
@@ -64,8 +65,32 @@ def test_a_run_that_was_killed_leaves_all_but_its_last_line(path: Path) -> None:
     ],
 )
 def test_a_line_that_nobody_recorded_is_named(path: Path, line: bytes) -> None:
-    runs = PIECE_BYTES // len(path.read_bytes()) + 1
+    runs = CHUNK_BYTES // len(path.read_bytes()) + 1
     good = path.read_bytes() * runs
     path.write_bytes(good + line + b"\n" + good)
     with pytest.raises(ValueError, match=rf"history.jsonl, line {runs * len(HISTORY) + 1}: "):
         list(Recording(path))
+
+
+WRITE = '{"type": "ok", "process": 0, "f": "write", "value": 3'
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f'{WRITE}, "index": 0}}\n\n{WRITE}, "index": 1}}\n',
+        f'{WRITE}}}\n{WRITE}, "node": "n1"}}',
+        f"\n[{WRITE}}},\n{WRITE}}}]",
+    ],
+)
+def test_histories_of_other_programs_are_read_whole(tmp_path: Path, text: str) -> None:
+    (tmp_path / "h").write_text(text)
+    recording = Recording(tmp_path / "h")
+    assert (list(recording), recording.truncated) == ([Op("ok", 0, "write", 3)] * 2, False)
+
+
+@pytest.mark.parametrize("last", ['{"type": "ok"}', WRITE + "]", "the end"])
+def test_a_wrong_last_line_is_not_taken_for_an_incomplete_one(tmp_path: Path, last: str) -> None:
+    (tmp_path / "h").write_text(f"{WRITE}}}\n{last}")
+    with pytest.raises(ValueError, match="line 2: "):
+        list(Recording(tmp_path / "h"))

@@ -106,7 +106,7 @@ def test_voters() -> None:
 
 def test_everything_that_is_wrong_is_said_at_once() -> None:
     said = problems(
-        "num.partition = 3\nmax.connections = 0\nbroker.rack = 1.5\n",
+        "num.partition = 3\nmax.connections = 0\nbroker.rack = 12:00:00\n",
         {"QUORATE_NODE_IDS": "1"},
         {"listeners": "nonsense"},
     )

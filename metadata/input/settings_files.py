@@ -1,0 +1,89 @@
+"""A broker's settings file: our TOML, or Kafka's `server.properties`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from metadata.input import files
+from metadata.input.files import InvalidFile
+from metadata.input.properties import PROPERTIES_MAX, parse_properties
+
+_HINT_OVERWRITE = ' (write a name that begins another one in quotes: "max.connections" = 100)'
+_HINT_PROPERTIES = "; text needs quotes, and the name of Kafka's file has to end with .properties"
+
+
+class SettingsFile(NamedTuple):
+    """The content of a file."""
+
+    values: dict[str, Any]
+    """By dotted name. Those of Kafka's format are all text."""
+    is_kafkas: bool
+
+
+def read_settings(source: files.Source) -> str:
+    """The text of a file. Raises InvalidFile."""
+    is_javas = files.extension(files.name_of(source)) == ".properties"
+    return files.read_text(source, files.SETTINGS, latin1=is_javas)
+
+
+def parse_settings(text: str, name: str) -> SettingsFile:
+    """The extension of `name` tells the format, and otherwise the text. Raises InvalidFile."""
+    extension = files.extension(name)
+    if extension == ".properties":
+        return SettingsFile(_properties(text, name), is_kafkas=True)
+    try:
+        table = files.parse_toml(text, name)
+    except InvalidFile as error:
+        hint = _HINT_OVERWRITE if "overwrite" in error.cause else ""
+        if error.cause.startswith("this is not TOML") and (found := _plain(text, name)):
+            if extension != ".toml":
+                return SettingsFile(found, is_kafkas=True)
+            hint = hint or _HINT_PROPERTIES
+        raise InvalidFile(name, error.cause + hint, error.line) from None
+    values: dict[str, Any] = {}
+    for key, value in _flat(table):
+        if key in values:
+            raise InvalidFile(name, f"{key} is already given")
+        values[key] = value
+    if len(values) > PROPERTIES_MAX:
+        raise InvalidFile(name, f"more than {PROPERTIES_MAX} settings")
+    return SettingsFile(values, is_kafkas=False)
+
+
+def as_text(value: object, separator: str = ",") -> str | None:
+    """A value as Kafka writes it; None if no setting has such a value."""
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, float):
+        return str(int(value) if value.is_integer() else value)
+    if isinstance(value, int | str):
+        with suppress(ValueError):  # thousands of hexadecimal digits
+            return str(value)
+    if isinstance(value, list):
+        parts = [as_text(item) for item in value if not isinstance(item, list)]
+        texts = [part for part in parts if part is not None]
+        return separator.join(texts) if len(texts) == len(value) else None
+    return None
+
+
+def _properties(text: str, name: str) -> dict[str, str]:
+    return {each.name: each.value for each in parse_properties(text, name)}
+
+
+def _plain(text: str, name: str) -> dict[str, str]:
+    """The properties, if the text has none of TOML's quotes and brackets."""
+    with suppress(InvalidFile):
+        found = _properties(text, name)
+        if not any(each.startswith(('"', "'", "[", "{")) for each in (*found, *found.values())):
+            return found if any("." in key for key in found) else {}
+    return {}
+
+
+def _flat(table: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]]:
+    for key, value in table.items():
+        if isinstance(value, dict):
+            yield from _flat(value, f"{above}{key}.")
+        else:
+            yield above + key, value
