@@ -14,6 +14,7 @@ from partitions.wire import ApiKey
 
 READ_BYTES: Final = 1 << 18
 QUORUM_TOPIC: Final = "__cluster_metadata"
+STORE_TOPIC: Final = "__store"
 
 
 class Connection:
@@ -60,10 +61,10 @@ class Connection:
         self._socket.close()
 
 
-def describe_quorum(connection: Connection) -> Any:
+def describe_quorum(connection: Connection, name: str = QUORUM_TOPIC) -> Any:
     """The metadata quorum, as the broker knows it. Metadata names any broker as the controller."""
     types = wire.messages(ApiKey.DESCRIBE_QUORUM)
     part = types.RequestPartitionData(partition_index=0)
-    topic = types.RequestTopicData(topic_name=QUORUM_TOPIC, partitions=[part])
+    topic = types.RequestTopicData(topic_name=name, partitions=[part])
     question = types.DescribeQuorumRequest(topics=[topic])
     return connection.call(ApiKey.DESCRIBE_QUORUM, 2, question)

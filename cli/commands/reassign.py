@@ -133,8 +133,8 @@ def decommission(broker: int, wait_s: float, output: str, target: Target) -> Non
     Then it can be stopped, and removed with `quorate broker remove`. It may also be lost already.
     It gets nothing new from now on; to keep it after all, run `quorate broker drain --undo`.
 
-    Exits with 0 when the broker has no partitions, and with 4 when some have not moved after
-    --wait: they are printed.
+    Exits with 0 when the broker has no partitions and the brokers' store can do without it, and
+    with 4 when that is not so after --wait: the partitions are printed.
     """
     from cli.kafka import draining, reassignments, voters
     from cli.kafka.reassignments import balance
@@ -147,6 +147,7 @@ def decommission(broker: int, wait_s: float, output: str, target: Target) -> Non
     voters.hand_over(broker, live, candidates, target)
     draining.drain(broker, target)
     reassignments.reassign(plan, target)
+    voters.wait_for_store(broker, target, wait_s)
     _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
 
 
@@ -179,6 +180,7 @@ def replace(broker: int, successor: int, wait_s: float, output: str, target: Tar
     plan = reassignments.replacing(broker, successor, there)
     voters.hand_over(broker, reassignments.locations(there, without=broker), [successor], target)
     reassignments.reassign(plan, target)
+    voters.wait_for_store(broker, target, wait_s)
     _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
     reassignments.unregister(broker, target)
 

@@ -6,8 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from cli.kafka.connection import NoAnswer
+from cli.kafka.quorum import store
 from cli.kafka.survey import View
 from cli.shared_options import Address
+from metadata.cluster.feature_levels import STORE_MEMBERS
 
 Found = Mapping[Address, "View | NoAnswer"]
 OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
@@ -20,7 +22,8 @@ def verdict(summary: Mapping[str, Any]) -> str:
     unavailable: something does not work, for example writes to one partition or the creation of
     topics. degraded: everything works, but a broker or a replica is missing.
     """
-    if summary["controller"] is None or summary["leaderless"]:
+    store_is_down = summary.get("store") and summary["store"]["leader"] is None
+    if summary["controller"] is None or summary["leaderless"] or store_is_down:
         return UNAVAILABLE
     return OK if summary["healthy"] else DEGRADED
 
@@ -50,6 +53,7 @@ def summarize(found: Found) -> dict[str, Any]:
         *_out_of_service(rows, partitions),
         *_count(leaderless, "without a leader"),
         *_count(under, "without all replicas"),
+        *store.problems(store_views(found), voters, follows=store_follows(found)),
     ]
     return {
         "cluster_id": main.cluster_id,
@@ -63,7 +67,19 @@ def summarize(found: Found) -> dict[str, Any]:
         "leaderless": sorted(leaderless),
         "under_replicated": sorted(under),
         "brokers": rows,
+        "store": store.document(store.best(store_views(found))),
     }
+
+
+def store_views(found: Found) -> dict[int, store.StoreView]:
+    """The embedded store as each broker sees it that has to do with it."""
+    answers = {node: found.get(address) for node, address in _addresses(found).items()}
+    return {n: v.store for n, v in sorted(answers.items()) if isinstance(v, View) and v.store}
+
+
+def store_follows(found: Found) -> bool:
+    """Whether the cluster's feature level lets the store follow the voters."""
+    return any(view.levels and view.levels.present >= STORE_MEMBERS for view in _all(found))
 
 
 def _addresses(found: Found) -> dict[int, Address]:

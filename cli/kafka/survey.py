@@ -17,7 +17,10 @@ from typing import Any
 from cli.kafka import quorum
 from cli.kafka.cluster_description import Levels, brokers, levels, metadata
 from cli.kafka.connection import NoAnswer, Unavailable, attempt
+from cli.kafka.quorum import store
+from cli.kafka.quorum.store import StoreView
 from cli.shared_options import Address
+from metadata.cluster.feature_levels import STORE_MEMBERS
 from partitions import wire
 from partitions.client_connection import Connection
 
@@ -46,6 +49,8 @@ class View:
     """Whether the broker is being drained; None if unknown."""
     levels: Levels | None = None
     """The cluster's feature level; None if unknown."""
+    store: StoreView | None = None
+    """The embedded store; None if the broker has nothing to do with one."""
 
 
 def survey(
@@ -87,6 +92,8 @@ def _view(connection: Connection) -> View:
     listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
     own = own_settings(connection, listed)
     known_levels = _levels(connection)
+    is_current = known_levels is not None and known_levels.highest >= STORE_MEMBERS
+    own_store = store.describe(connection) if is_current else None
     # The last question: without a controller, it takes all the time that is left.
     controller, voters = _quorum(connection, answer.controller_id)
     return View(
@@ -97,6 +104,7 @@ def _view(connection: Connection) -> View:
         voters or _voters(own.get(VOTERS, "")),
         own[DRAINING] == "true" if DRAINING in own else None,
         known_levels,
+        own_store,
     )
 
 

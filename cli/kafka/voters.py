@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Mapping
 
-from cli.exits import CommandFailed
-from cli.kafka.connection import first_answer, refused
-from cli.kafka.quorum import describe, voters
+from cli.exits import CommandFailed, ExitCode
+from cli.kafka import health
+from cli.kafka.connection import first_answer, nobody_answers, refused
+from cli.kafka.quorum import describe, store, voters
+from cli.kafka.survey import ASK_S, View, survey
 from cli.shared_options import Target
 from cli.terminal.output import note
 from metadata.cluster.decisions import Location, choose_voter
@@ -14,6 +17,9 @@ from partitions import wire
 from partitions.client_connection import Connection
 
 TIMEOUT_MS = 30_000
+LOOK_S = 0.2
+QUIET_S = 2.0
+"""A wait that is shorter is not mentioned."""
 _ADD, _REMOVE = wire.ApiKey.ADD_RAFT_VOTER, wire.ApiKey.REMOVE_RAFT_VOTER
 
 
@@ -57,3 +63,30 @@ def hand_over(
         note(f"quorate: broker {successor} gets the vote of broker {broker}")
         change(successor, target, vote=True)
     change(broker, target, vote=False)
+
+
+def wait_for_store(broker: int, target: Target, wait_s: float) -> None:
+    """Return when the brokers' store, if there is one, can do without a broker that has lost its
+    vote. Raises CommandFailed after `wait_s`."""
+    began, told = time.monotonic(), ""
+    while why := _store_obstacle(broker, target):
+        waited_s = time.monotonic() - began
+        if waited_s >= wait_s:
+            raise CommandFailed(
+                f"broker {broker} still votes in the store after {wait_s:g} s, so keep it running "
+                f"until `quorate cluster health` shows the store without it: {why}",
+                ExitCode.TIMED_OUT,
+            )
+        if why != told and waited_s > QUIET_S:
+            told = why
+            note(f"quorate: broker {broker} still votes in the store: {why}")
+        time.sleep(LOOK_S)
+
+
+def _store_obstacle(broker: int, target: Target) -> str:
+    found = survey(target.bootstrap, min(ASK_S, target.timeout_s))
+    if not any(isinstance(answer, View) for answer in found.values()):
+        raise nobody_answers(found)
+    present = health.summarize(found)["voters"] or ()
+    views, follows = health.store_views(found), health.store_follows(found)
+    return store.obstacle(broker, views, present, follows=follows)

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
+from partitions.broker.store_members import FollowedVoters
 from partitions.replicas.manager import ReplicaManager
 from raftlog.core import replication
 from raftlog.core.replica import Replica
@@ -53,3 +54,9 @@ def count_learners(patch: Patch) -> None:
 def vote_without_the_log(patch: Patch) -> None:
     """A replica that comes back with an empty log votes for anybody."""
     patch.setattr(Replica, "is_joining", False)
+
+
+@mutant()
+def leave_the_store_behind(patch: Patch) -> None:
+    """The brokers' store keeps its first voters when those of the metadata quorum change."""
+    patch.setattr(FollowedVoters, "_update", lambda self: None)

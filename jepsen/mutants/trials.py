@@ -53,6 +53,7 @@ SIMULATED: Final = (
     Trial("trust-old-assignments", "simulated", "reassign", 8),
     Trial("vote-without-the-log", "simulated", "reassign", 9),
     Trial("count-learners", "simulated", "reassign", 37),
+    Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
     Trial("recover-without-checksums", "simulated", "power", 2),
     Trial("trust-the-disk", "simulated", "rot", 3),
     Trial("trim-leaders-only", "simulated", "behind"),

@@ -95,7 +95,7 @@ class Run:
 
     def __init__(self, plan: Plan) -> None:
         workload = WORKLOADS[plan.workload]()
-        settings = CLIENT_POOLS[workload.client].settings
+        settings = {**CLIENT_POOLS[workload.client].settings, **plan.scenario.settings}
         self._compacted = plan.scenario.compacted and workload.client == "share"
         if self._compacted:
             settings = {**settings, "log.cleaner.backoff.ms": "300"}

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from random import Random
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from jepsen.faults.schedule import Span
-from jepsen.simulated import background_tasks, rejoining
+from jepsen.simulated import background_tasks, rejoining, store
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
 
@@ -35,6 +36,8 @@ class Scenario(NamedTuple):
     """Time after the last fault before the clients stop."""
     compacted: bool = False
     """Is the topic compacted? Only with the workload `share`, whose records have keys then."""
+    settings: Mapping[str, str] = MappingProxyType({})
+    """Settings of the brokers."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
@@ -149,8 +152,9 @@ SCENARIOS: Final[dict[str, Scenario]] = {
     ),
     "voters": Scenario(
         lambda random: overlapping([_to_each(DEPOSED, random)[0] for _ in range(8)], random),
-        background_tasks.change_voters,
+        store.follow_voters,
         workloads=["admin"],
+        settings=store.SETTINGS,
     ),
     "storm": Scenario(
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(8)], random)

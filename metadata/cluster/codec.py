@@ -194,6 +194,7 @@ ROWS: tuple[Row, ...] = (
         r.QuotaSet,
         (("entity", QUOTA_ENTITY), ("key", NAME), ("value", Maybe(Text(32, low=1)))),
     ),
+    Row(18, 1, r.StoreFoundersSet, (("founders", Items(REPLICA, VOTERS_MAX)),)),
 )
 
 

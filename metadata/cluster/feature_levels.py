@@ -10,7 +10,7 @@ Until then, brokers only write what the release of the present level reads.
 | 3 | `AclSet`, `ScramCredentialSet`, `QuotaSet`, groups of the new protocols |
 | 4 | streams groups, dead letters of share groups |
 | 5 | the leader's clock in logs, checked times in sidecars, address ranges in access rules |
-| | level 2 of the brokers' store, whose members follow the voters |
+| | `StoreFoundersSet`, a store that follows the voters, and its own level 2 |
 
 A new format belongs to a new level, unless the newest level was never in use.
 """
@@ -43,7 +43,7 @@ STREAMS_GROUPS: Final = 4
 DEAD_LETTERS: Final = 4
 LEADER_CLOCK: Final = 5
 ADDRESS_RANGES: Final = 5
-STORE_LEVEL_2: Final = 5
+STORE_MEMBERS: Final = 5
 """The level from which on the cluster may use each of these."""
 
 

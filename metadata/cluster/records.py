@@ -120,6 +120,14 @@ class VotersSet:
 
 
 @dataclass(frozen=True, slots=True)
+class StoreFoundersSet:
+    """The first voters of the brokers' store, which are set once. A new cluster records that there
+    are none: then it is certain that it has no store yet."""
+
+    founders: tuple[ReplicaId, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class TopicCreated:
     """A topic without partitions; its PartitionAssigned records follow in the same entry."""
 
@@ -266,6 +274,7 @@ Record = (
     | BrokerUnfenced
     | BrokerRemoved
     | VotersSet
+    | StoreFoundersSet
     | TopicCreated
     | TopicDeleted
     | PartitionAssigned

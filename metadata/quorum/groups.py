@@ -5,10 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from raftlog.types import METADATA_GROUP
+from raftlog.core.membership import configuration_from_disk
+from raftlog.disk.properties import Properties
+from raftlog.types import METADATA_GROUP, Configuration
 
 STORE_GROUP: Final = 2**63 - 1
 """Group id of the embedded store. Partitions count from 1."""
 STATE_DIRECTORIES: Final[Mapping[int, str]] = {METADATA_GROUP: "metadata", STORE_GROUP: "store"}
 """The directory of each group's log, which is also its display name."""
 METADATA_DIRECTORY: Final = STATE_DIRECTORIES[METADATA_GROUP]
+
+
+def first_members(creation: bytes, properties: Properties) -> Configuration:
+    """The configuration at the start of such a group's log: that in its `creation` in the
+    write-ahead log, or else the voters that the directory was formatted with."""
+    return configuration_from_disk(0, creation) if creation else Configuration(properties.founders)

@@ -52,8 +52,8 @@ class Membership:
         *,
         fixed: bool = False,
     ) -> None:
-        """`hears`: whether that replica's process is connected to this one. `fixed`: the initial
-        members never change, and there is no list.
+        """`hears`: whether that replica's process is connected to this one. `fixed`: there is no
+        list, and the group is configured from outside.
         """
         self._replica = replica
         self._machine = machine
@@ -73,11 +73,16 @@ class Membership:
         """Called with the members to connect to, and the last node id that was assigned."""
         self.on_doubt: Callable[[], None] = lambda: None
         """Called when `in_doubt` may have become true."""
+        self.address_of: Callable[[int], str] = lambda node: ""
+        """Without a list: the address of a node."""
         replica.watch_leadership(lambda state: self._leadership())
 
     @property
     def listed(self) -> tuple[Listed, ...]:
         """All members, as this member knows them."""
+        if self._fixed:
+            members = sorted({self._me, *members_of(self._configuration())})
+            return tuple([Listed(*each, self.address_of(each.node)) for each in members])
         return self._machine.members.listed or self._founders
 
     def _leadership(self) -> None:
@@ -135,7 +140,7 @@ class Membership:
                 replica == leader,
                 replica == self._me or self._hears(replica),
             )
-            for member in self._present
+            for member in (self.listed if self._fixed else self._present)
             for replica in [ReplicaId(member.node, member.directory)]
         ]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from partitions.api.admin.store_quorum import StoreView
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.refused_batches import RefusedBatches
 from partitions.api.data.transactional_batches import WaitingBatches
@@ -33,6 +34,7 @@ class HandlerState:
         self.has_ended: Callable[[ReplicaId], bool] = lambda replica: True
         """Is it known that the process of a broker that is not connected has ended?"""
         self.has_controller: Callable[[], bool] = lambda: True
+        self.store_view: Callable[[], StoreView | None] = lambda: None
         self.auto_creation = TopicCreation("cannot create a topic that clients request")
         self.streams_topics = StreamsTopics()
         """Creates topics that streams applications need."""

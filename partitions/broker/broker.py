@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import structlog
 
@@ -25,7 +25,7 @@ from metadata.quorum.description import QuorumDescriber
 from metadata.quorum.feature_updates import serve_features
 from metadata.quorum.fetch import MetadataSource
 from metadata.quorum.first_users import read_first_users
-from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP
+from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.position import serve_position
 from metadata.quorum.replica import MetadataReplica
@@ -47,7 +47,7 @@ from partitions.broker.log_cleaning import LogCleaning
 from partitions.broker.login_rules import login_rules
 from partitions.broker.peer_addresses import PeerAddresses
 from partitions.broker.services import BrokerServices
-from partitions.broker.store import make_store
+from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.draining import Draining
@@ -57,9 +57,10 @@ from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.slow_disk import SlowDisk
 from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
+from raftlog.addresses import join
 from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.properties import Properties
-from raftlog.engine import Engine, MachineReplica, StateMachines, Transport, open_groups
+from raftlog.engine import Engine, StateMachines, Transport, open_groups
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
 from raftlog.ready import SoftState
@@ -70,6 +71,9 @@ from raftlog.types import (
     ReplicaId,
 )
 from raftlog.wal.wal import Recovered, Wal
+
+if TYPE_CHECKING:
+    from metadata.store.member import Member
 
 log = structlog.get_logger()
 
@@ -132,15 +136,13 @@ class Broker:
         self.rpc = Rpc(reactor, self.me, self.engine.send_app_frame)
         self.engine.on_app_frame = self.rpc.receive
         self.metadata = self._make_metadata(properties, recovered)
-        self.store = make_store(
-            self._settings, properties, recovered, self.engine, self.rpc, self.metadata
-        )
         self.live = self._make_live(properties)
         self.leader_notices = LeaderNotices(reactor, self.rpc, self.me, lambda: self.metadata.image)
         self.draining, self.slow_disk = self._make_draining()
         self.manager = self._make_manager(fs, file_limits)
         self.compactions = self._make_compactions(compactor)
         self._client = self._make_client()
+        self.store_copy = self._make_store(fs, properties, addresses)
         self._life = self._make_life(addresses)
         Reassignments(reactor, self.rpc, self.engine, self.manager, self._client)
         self._controller = self._make_controller(fs, properties, capacity)
@@ -223,6 +225,16 @@ class Broker:
             self._reactor, self.rpc, self.metadata, reach.is_up, reach.connected_nodes
         )
 
+    def _make_store(
+        self, fs: FileSystem, properties: Properties, addresses: Addresses
+    ) -> BrokerStore:
+        def address_of(node: int) -> str:
+            own = join(addresses.peer_host, addresses.peer_port)
+            return own if node == self.me.node else self.peers.known.get(node, "")
+
+        parts = self.engine, self.rpc, self.metadata, self._client
+        return BrokerStore(self._settings, properties, fs, *parts, address_of)
+
     def _make_life(self, addresses: Addresses) -> BrokerLifecycle:
         settings = self._settings
         registration = Registration(
@@ -261,6 +273,7 @@ class Broker:
             self.rpc,
             login_rules(self._settings, self._reactor, lambda: self.metadata.image),
         )
+        services.state.store_view = self.store_copy.view
         services.state.has_ended = self._has_ended
         services.state.has_controller = lambda: self._client.controller() is not None
         return services
@@ -313,12 +326,10 @@ class Broker:
     def _recover(self, fs: FileSystem, properties: Properties, recovered: Recovered) -> None:
         """Start all groups. The metadata comes first: it has the partitions' settings."""
         self.manager.prepare()
-        machines: dict[int, MachineReplica[Any]] = {METADATA_GROUP: self.metadata}
-        if self.store is not None:
-            machines[STORE_GROUP] = self.store.replica
+        machines = {METADATA_GROUP: self.metadata}
         founders, directory = Configuration(properties.founders), STATE_DIRECTORIES.__getitem__
         state = StateMachines(fs, machines, founders, directory=directory)
-        open_groups(self.engine, recovered, state, self.manager)
+        open_groups(self.engine, recovered, state, self.store_copy.keeper(recovered), self.manager)
         if (
             recovered.last_round
         ):  # a new log has no partitions: it does not show that a directory is orphaned
@@ -331,6 +342,7 @@ class Broker:
         """Start: register, campaign, enforce retention."""
         self._placement.start()
         self._life.start()
+        self.store_copy.start()
         self._drain_if_wanted()
         self.manager.watch_disk(self._drain_if_wanted)
         self.slow_disk.start()
@@ -370,6 +382,11 @@ class Broker:
             callbacks, self._when_ready = self._when_ready, []
             for callback in callbacks:
                 callback()
+
+    @property
+    def store(self) -> Member | None:
+        """This broker's member of the embedded store, if it has a copy or a listener for it."""
+        return self.store_copy.member
 
     @property
     def registered(self) -> bool:

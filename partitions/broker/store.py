@@ -1,18 +1,33 @@
-"""The embedded store of a broker: a Raft group of the metadata quorum's voters."""
+"""This broker's copy of the embedded store, a Raft group whose voters follow the metadata's.
+
+A broker creates its copy as a founder (`founders_of`), or when the store's leader invites it
+(`store_members`). It never deletes it: a replica id stands for its log and votes. So an empty store
+can only be elected by founders that never had a copy, and there is only ever one set of founders.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
 
 import structlog
 
-from metadata.cluster.feature_levels import STORE_LEVEL_2
-from metadata.quorum.groups import STORE_GROUP
+from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.cluster.image import ImageDelta, MetadataImage
+from metadata.quorum.client import ControllerClient
+from metadata.quorum.controller_operations import FOUND_STORE
+from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP, first_members
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Rpc
+from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.settings import BrokerSettings
+from partitions.api.admin.store_quorum import StoreView
+from partitions.broker.store_members import INVITATION, INVITE, FollowedVoters, view_of
+from raftlog.core.membership import encode_configuration
 from raftlog.disk.properties import Properties
-from raftlog.engine import Engine, MachineReplica
+from raftlog.engine import Engine, MachineReplica, StateMachines
+from raftlog.engine.opening import open_log
+from raftlog.seams import FileSystem
+from raftlog.types import NO_HARD_STATE, Configuration, ReplicaId
 from raftlog.wal.wal import Recovered
 
 if TYPE_CHECKING:
@@ -21,36 +36,156 @@ if TYPE_CHECKING:
 log = structlog.get_logger()
 
 FIXED: Final = (
-    "the members of a broker's store are the voters of the metadata quorum, which cannot be changed"
+    "the members of a broker's store follow the metadata quorum: change them with "
+    "`quorate cluster voters`, and their addresses in the brokers' settings"
 )
+RETRY_US: Final = 1_000_000
+TIMEOUT_US: Final = 10_000_000
 
 
-def make_store(
-    settings: BrokerSettings,
-    properties: Properties,
-    recovered: Recovered,
-    engine: Engine,
-    rpc: Rpc,
-    metadata: MetadataReplica,
-) -> Member | None:
-    """This broker's member, if it serves clients or the other members need it.
+def founders_of(image: MetadataImage, properties: Properties) -> tuple[ReplicaId, ...]:
+    """The first voters of the store; none if they are not known, or not chosen yet.
 
-    The caller opens its `replica` as STORE_GROUP.
+    Clusters of earlier releases have no record of them. There they are the first voters of the
+    metadata quorum, unless a forced recovery has replaced these in the properties.
     """
-    votes = properties.replica in properties.founders
-    listeners = settings.store_listener, settings.store_etcd_listener
-    wanted = any(listener is not None for listener in listeners)
-    if wanted and not votes:
-        log.warning("no store on this broker: it is not a voter of the metadata quorum")
-    if not votes or not (wanted or STORE_GROUP in recovered.groups):
-        return None
-    from metadata.store.member import StoreLimits, member_of
-    from metadata.store.state.machine import ENTRY_BYTES_MAX, StoreMachine  # most brokers need none
-    from metadata.store.upgrades import OnSupport, Support
+    if image.store_founders is not None:
+        return image.store_founders
+    return properties.founders if image.cluster is not None and not properties.recovery else ()
 
-    def survey(on_support: OnSupport) -> None:
-        level = 2 if metadata.image.feature_level >= STORE_LEVEL_2 else 1
-        on_support(Support(level, "the cluster's level is too low: run `quorate cluster upgrade`"))
 
-    replica = MachineReplica(StoreMachine(), command_bytes_max=ENTRY_BYTES_MAX)
-    return member_of(engine, rpc, replica, properties, StoreLimits(), fixed=FIXED, survey=survey)
+class BrokerStore:
+    """The store on one broker. Most have no member, and do not load its code."""
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        properties: Properties,
+        fs: FileSystem,
+        engine: Engine,
+        rpc: Rpc,
+        metadata: MetadataReplica,
+        client: ControllerClient,
+        address_of: Callable[[int], str],
+    ) -> None:
+        """`address_of(node)` is the address of a broker's peer listener."""
+        self._properties = properties
+        self._fs = fs
+        self._engine = engine
+        self._rpc = rpc
+        self._metadata = metadata
+        self._client = client
+        self._address_of = address_of
+        self._listens = (settings.store_listener, settings.store_etcd_listener) != (None, None)
+        self._has_copy = self._is_asking = False
+        self.is_open = False
+        """Whether there is a copy that clients may use."""
+        self.on_open: Callable[[], None] = lambda: None
+        self.member: Member | None = None
+        """There is one if this broker has a copy, or a listener for the store."""
+        rpc.serve(INVITE, INVITATION, self._invited)
+
+    def keeper(self, recovered: Recovered) -> StateMachines:
+        """Opens the copy that the directory has, if any, for `open_groups`."""
+        known = recovered.groups.get(STORE_GROUP)
+        machines, founders = {}, Configuration(())
+        if self._listens:
+            self._ensure_member()
+        if known is not None:
+            self._has_copy = self.is_open = True
+            machines = {STORE_GROUP: self._ensure_member().replica}
+            founders = first_members(known.creation, self._properties)
+        return StateMachines(self._fs, machines, founders, directory=STATE_DIRECTORIES.__getitem__)
+
+    def start(self) -> None:
+        """Found the store, now or when the image allows it."""
+        self._metadata.watch(self._image_changed)
+        self._found()
+
+    def view(self) -> StoreView | None:
+        """The store's group as this broker knows it; None if it has no member."""
+        return None if self.member is None else view_of(self.member.replica, self._engine)
+
+    def _ensure_member(self) -> Member:
+        if self.member is not None:
+            return self.member
+        from metadata.store.member import StoreLimits, member_of
+        from metadata.store.state.machine import ENTRY_BYTES_MAX, StoreMachine
+        from metadata.store.upgrades import OnSupport, Support
+
+        def survey(on_support: OnSupport) -> None:
+            level = 2 if self._metadata.image.feature_level >= STORE_MEMBERS else 1
+            on_support(Support(level, "the cluster's is too low: run `quorate cluster upgrade`"))
+
+        replica = MachineReplica(StoreMachine(), command_bytes_max=ENTRY_BYTES_MAX)
+        parts = self._engine, self._rpc, replica, self._properties, StoreLimits()
+        member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
+        member.membership.address_of = self._address_of
+        FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata)
+        return member
+
+    # --- getting a copy
+
+    def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        if delta.cluster:
+            self._found()
+
+    def _found(self) -> None:
+        image = self._metadata.image
+        if self._has_copy or image.cluster is None:
+            return
+        founders = founders_of(image, self._properties)
+        if self._engine.me in founders:
+            if image.store_founders:
+                self._create(encode_configuration(Configuration(founders)), self._found)
+            elif self._listens:
+                self._create(b"", self._found)  # as earlier releases do
+        elif self._listens and image.store_founders == ():
+            self._ask_for_founders()
+        elif self._listens and image.feature_level < STORE_MEMBERS:
+            log.warning("no store on this broker before `quorate cluster upgrade`")
+
+    def _ask_for_founders(self) -> None:
+        def answered(answer: Answer) -> None:
+            self._is_asking = False
+            self._later(self._found)
+
+        if not self._is_asking:
+            self._is_asking = True
+            self._client.call(FOUND_STORE, [], answered, timeout_us=TIMEOUT_US)
+
+    def _invited(self, sender: ReplicaId, invitation: Any, on_answer: OnAnswer) -> None:
+        votes, first = invitation
+        accepts = votes or self._listens
+        if accepts and not self._has_copy:
+            self._create(encode_configuration(first), lambda: None)
+        if accepts and not self._has_copy:
+            on_answer(Answer(error="UNAVAILABLE", message="the store's files cannot be created"))
+        else:
+            on_answer(Answer(accepts))
+
+    def _create(self, creation: bytes, retry: Callable[[], None]) -> None:
+        """Create the group, and start it when that is durable."""
+        founders = first_members(creation, self._properties)
+        try:
+            created = open_log(self._fs, STATE_DIRECTORIES[STORE_GROUP], None, founders)
+        except OSError as error:
+            log.warning("cannot create the store's files yet", error=str(error))
+            self._later(retry)
+            return
+        self._has_copy = True
+        replica = self._ensure_member().replica
+        replica.adopt(created)
+        self._engine.wal.stage_create(STORE_GROUP, creation)
+
+        def start() -> None:
+            log.info("this broker has a copy of the store now")
+            replica.start(self._engine, STORE_GROUP, NO_HARD_STATE)
+            self.is_open = True
+            self.on_open()
+
+        self._engine.after_durable(start)
+
+    def _later(self, callback: Callable[[], None]) -> None:
+        reactor = self._engine.reactor
+        reactor.call_at(reactor.now_us() + RETRY_US, callback)

@@ -14,9 +14,9 @@ import click
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
 from cli.exits import ExitCode
-from cli.shared_options import Target, output_option, target_options
+from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.completion import complete_brokers
-from cli.terminal.output import emit_json, emit_record, emit_rows
+from cli.terminal.output import emit_json, emit_record, emit_rows, note
 
 SOME_PLACES = 20
 
@@ -69,25 +69,28 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
 
     ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
     works, but a broker or a replica is missing. unavailable (6): there is no controller, or a
-    partition has no leader; 3 or 4 when no broker responds at all. `cluster status` shows details.
+    partition or the brokers' store has no leader; 3 or 4 when no broker responds at all. `cluster
+    status` shows details.
     """
     from cli.kafka.connection import nobody_answers
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, summarize, verdict
     from cli.kafka.survey import ASK_S, View, survey
 
     found = survey(target.bootstrap, min(ASK_S, target.timeout_s))
-    code, reasons, word = ExitCode.OK, [], UNAVAILABLE
+    code, reasons, word, store = ExitCode.OK, [], UNAVAILABLE, None
     if any(isinstance(answer, View) for answer in found.values()):
         summary = summarize(found)
-        word, reasons = verdict(summary), summary["reasons"]
+        word, reasons, store = verdict(summary), summary["reasons"], summary["store"]
         code = {OK: ExitCode.OK, DEGRADED: ExitCode.FAILED}.get(word, ExitCode.UNAVAILABLE)
     else:
         failure = nobody_answers(found)
         code, reasons = ExitCode(failure.exit_code), [failure.message]
     if output == "json":
-        emit_json({"verdict": word, "reasons": reasons})
+        emit_json({"verdict": word, "reasons": reasons, "store": store})
     else:
         click.echo("\n  ".join([f"{word}:", *reasons]) if reasons else word)
+        if store is not None:
+            note(f"store: {_store_text(store)}")
     ctx.exit(code)
 
 
@@ -126,23 +129,27 @@ def voters() -> None:
 @target_options
 def add(broker: int, output: str, target: Target) -> None:
     """Give a running broker a vote."""
-    _change_voter(broker, output, target, vote=True)
+    from cli.kafka.voters import change
+
+    change(broker, target, vote=True)
+    emit_record(output, {"broker": broker, "votes": True})
 
 
 @voters.command(epilog="Example: quorate cluster voters remove 1")
 @click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
+@wait_option("How long to wait until the brokers' store can do without it.", 600.0)
 @output_option
 @target_options
-def remove(broker: int, output: str, target: Target) -> None:
-    """Take the vote of a broker, which may be running, or lost for good."""
-    _change_voter(broker, output, target, vote=False)
+def remove(broker: int, wait_s: float, output: str, target: Target) -> None:
+    """Take the vote of a broker, which may be running, or lost for good.
 
+    Exits with 4 if the brokers' store still needs it after --wait: keep it running then.
+    """
+    from cli.kafka.voters import change, wait_for_store
 
-def _change_voter(broker: int, output: str, target: Target, *, vote: bool) -> None:
-    from cli.kafka.voters import change
-
-    change(broker, target, vote=vote)
-    emit_record(output, {"broker": broker, "votes": vote})
+    change(broker, target, vote=False)
+    wait_for_store(broker, target, wait_s)
+    emit_record(output, {"broker": broker, "votes": False})
 
 
 @cluster.command(epilog="Example: quorate cluster upgrade --dry-run")
@@ -187,9 +194,19 @@ def _emit_quorum(found: dict[str, Any]) -> None:
     emit_rows("table", found["members"], columns)
 
 
+def _store_text(store: dict[str, Any]) -> str:
+    from cli.kafka.quorum.store import listed
+
+    leader = "no leader" if store["leader"] is None else f"leader {store['leader']}"
+    roles = [f"{role} {listed(store[role])}" for role in ("voters", "learners") if store[role]]
+    return ", ".join([leader, *roles])
+
+
 def _emit_table(summary: dict[str, Any]) -> None:
     record = {key: value for key, value in summary.items() if key not in ("brokers", "reasons")}
-    levels = record.pop("feature_level")
+    levels, store = record.pop("feature_level"), record.pop("store")
+    if store is not None:
+        record["store"] = _store_text(store)
     if levels is not None and levels["present"] < levels["highest"]:
         text = f"{levels['present']}: `quorate cluster upgrade` raises it to {levels['highest']}"
         record["feature_level"] = text

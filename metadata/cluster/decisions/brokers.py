@@ -16,6 +16,7 @@ from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.features import supports
 from metadata.cluster.decisions.sessions import Sessions
 from metadata.cluster.errors import ErrorCode, MetadataError, RecordError
+from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.image import Broker, Cluster, MetadataImage
 from metadata.cluster.records import (
     BrokerFenced,
@@ -26,6 +27,7 @@ from metadata.cluster.records import (
     FeatureRange,
     FirstUser,
     Listener,
+    StoreFoundersSet,
 )
 from raftlog.types import ReplicaId
 
@@ -78,7 +80,8 @@ def create_cluster(
     """The first decision of a cluster; without records when it exists under the same id."""
     if image.cluster is None:
         record = ClusterCreated(cluster_id, feature_level)
-        return Decision((record, *users), Cluster(cluster_id, feature_level))
+        no_store = [StoreFoundersSet(())] if feature_level >= STORE_MEMBERS else []
+        return Decision((record, *no_store, *users), Cluster(cluster_id, feature_level))
     _require_cluster(image, cluster_id)
     return Decision((), image.cluster)
 

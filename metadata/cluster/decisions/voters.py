@@ -10,7 +10,8 @@ from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import VOTERS, require_level
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import VotersSet
+from metadata.cluster.records import StoreFoundersSet, VotersSet
+from raftlog.types import ReplicaId
 
 Voters = tuple[int, ...]
 
@@ -64,6 +65,12 @@ def replace_voter(image: MetadataImage, lost: int, successor: int) -> Decision[V
     if lost not in image.voters or successor in image.voters or successor not in image.brokers:
         raise _invalid(f"broker {successor} cannot get the vote of broker {lost}")
     return _set(image, tuple([successor if node == lost else node for node in image.voters]))
+
+
+def found_store(image: MetadataImage, voters: Collection[ReplicaId]) -> Decision[None]:
+    """Make the present voters the founders of the store, if it is certain that there is none."""
+    is_new = image.store_founders == ()
+    return Decision((StoreFoundersSet(tuple(sorted(voters))),) if is_new else (), None)
 
 
 def choose_voter(

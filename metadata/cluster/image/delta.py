@@ -37,7 +37,7 @@ class ImageDelta:
     position: LogPosition
     """Position of the newer image."""
     cluster: bool
-    """The cluster was created, its feature level raised, or its voters changed."""
+    """The cluster or its store was created, its feature level raised, or its voters changed."""
     brokers: tuple[Change[Broker], ...]
     topics_created: tuple[Topic, ...]
     topics_deleted: tuple[Topic, ...]
@@ -87,7 +87,8 @@ def compare(old: MetadataImage, new: MetadataImage, touched: Touched) -> ImageDe
     ]  # a topic that came and went within the entry is (None, None): no change
     return ImageDelta(
         position=new.position,
-        cluster=(old.cluster, old.voters) != (new.cluster, new.voters),
+        cluster=(old.cluster, old.voters, old.store_founders)
+        != (new.cluster, new.voters, new.store_founders),
         brokers=_changes(old.brokers, new.brokers, sorted(touched.brokers)),
         topics_created=tuple([after for before, after in topics if after and not before]),
         topics_deleted=tuple([before for before, after in topics if before and not after]),

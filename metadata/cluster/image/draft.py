@@ -90,6 +90,7 @@ class _Draft:
         self._settings: dict[r.ConfigResource, dict[str, str]] = {}
         self._configured_groups = image.configured_groups
         self._voters = image.voters
+        self._store_founders = image.store_founders
         self._next_group_id = image.next_group_id
         self._next_producer_id = image.next_producer_id
         self._next_broker_epoch = image.next_broker_epoch
@@ -120,6 +121,7 @@ class _Draft:
             credentials=self._credentials.result(),
             quotas=self._quotas.result(),
             voters=self._voters,
+            store_founders=self._store_founders,
             next_group_id=self._next_group_id,
             next_producer_id=self._next_producer_id,
             next_broker_epoch=self._next_broker_epoch,
@@ -175,6 +177,11 @@ class _Draft:
         if not record.nodes or len(set(record.nodes)) < len(record.nodes):
             raise ImageError(f"voters must be one or more different nodes: {record}")
         self._voters = record.nodes
+
+    def store_founders_set(self, record: r.StoreFoundersSet) -> None:
+        if self._store_founders:
+            raise ImageError(f"the store has founders already: {record}")
+        self._store_founders = record.founders
 
     def _broker(self, record: r.BrokerFenced | r.BrokerUnfenced | r.BrokerRemoved) -> Broker:
         broker = self._brokers.get(record.node)
@@ -302,6 +309,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.BrokerUnfenced: _Draft.broker_unfenced,
     r.BrokerRemoved: _Draft.broker_removed,
     r.VotersSet: _Draft.voters_set,
+    r.StoreFoundersSet: _Draft.store_founders_set,
     r.TopicCreated: _Draft.topic_created,
     r.TopicDeleted: _Draft.topic_deleted,
     r.PartitionAssigned: _Draft.partition_assigned,

@@ -101,8 +101,7 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
         yield broker.registration
         if not broker.fenced:
             yield r.BrokerUnfenced(broker.node, broker.epoch)
-    if image.voters:
-        yield r.VotersSet(image.voters)
+    yield from _member_records(image)
     for _, topic in sorted(image.topics.items()):
         yield r.TopicCreated(topic.topic_id, topic.name)
     for group, ref in sorted(image.groups.items(), key=lambda item: item[0]):
@@ -136,6 +135,13 @@ def _frames(image: MetadataImage) -> Iterator[bytes]:
         batch.append(record)
         weight += size
     yield encode_entry(batch)
+
+
+def _member_records(image: MetadataImage) -> Iterator[r.Record]:
+    if image.voters:
+        yield r.VotersSet(image.voters)
+    if image.store_founders is not None:
+        yield r.StoreFoundersSet(image.store_founders)
 
 
 def _security_records(image: MetadataImage) -> Iterator[r.Record]:

@@ -139,6 +139,8 @@ class MetadataImage:
     """By entity and key."""
     voters: tuple[int, ...] = ()
     """The brokers that are to vote in the metadata quorum; empty if that was never recorded."""
+    store_founders: tuple[ReplicaId, ...] | None = None
+    """Empty until a store is wanted; None in a cluster that an earlier release has created."""
 
     @property
     def feature_level(self) -> int:

@@ -12,6 +12,7 @@ from typing import Any
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.description import QuorumMember, QuorumView
 from partitions import wire
+from partitions.api.admin import store_quorum
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
 from partitions.api.framework.services import QuorumReply, Services
@@ -64,6 +65,12 @@ class _Description(CancellablePending):
 def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     """Forward the request to the leader."""
     require(services, context, Operation.DESCRIBE, CLUSTER)
+    asked = [_asked(topic) for topic in request.topics]
+    if asked == [(store_quorum.TOPIC, [PARTITION])]:
+        view = services.state.store_view()
+        if view is None:
+            return _failed(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "this broker has no store", asked)
+        return store_quorum.response(view, services.reactor.wall_ms())
     description = _Description(services, request)
     services.controller.describe_quorum(description.replied)
     return description

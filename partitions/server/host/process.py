@@ -40,7 +40,7 @@ from partitions.server.host.login_threads import run_checks
 from partitions.server.host.machine_limits import memory_limit, segment_bytes_max
 from partitions.server.host.shutdown import end, end_at_next
 from partitions.server.host.stalled_clients import StallDetector
-from partitions.server.host.store import serve_store
+from partitions.server.host.store import once_open, serve_store
 from partitions.server.host.systemd import Notifier
 from partitions.server.host.tls import BrokerTls
 from partitions.server.limits import SessionLimits
@@ -152,7 +152,8 @@ class _Process:
                     nursery.start_soon(_admin_port(sock, sources, lines, self._tls.admin).run)
                 about = (broker.store, properties.cluster_id, settings, mesh, lines, self._tls)
                 serve = partial(serve_store, connections_max=descriptors.budget.store_clients)
-                nursery.start_soon(serve, optional["store"], optional["etcd"], *about)
+                ports = optional["store"], optional["etcd"]
+                nursery.start_soon(once_open, broker.store_copy, partial(serve, *ports, *about))
                 broker.start()
                 notifier.watch(reactor, lambda: broker.watchdog.is_stuck)
                 nursery.start_soon(_listen_when_ready, broker, reactor, mesh, listeners, notifier)

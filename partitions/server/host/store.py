@@ -3,16 +3,27 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 import trio
 
 from metadata.settings import BrokerSettings
+from partitions.broker.store import BrokerStore
 from partitions.server.host.tls import BrokerTls
 from raftlog.host import Complaints, Mesh
 
 if TYPE_CHECKING:
     from metadata.store.member import Member
+
+
+async def once_open(copy: BrokerStore, serve: Callable[[], Awaitable[None]]) -> None:
+    """Serve once the broker has a copy: without one, it would answer stale reads with nothing."""
+    opened = trio.Event()
+    copy.on_open = opened.set
+    if copy.member is not None and not copy.is_open:
+        await opened.wait()
+    await serve()
 
 
 async def serve_store(

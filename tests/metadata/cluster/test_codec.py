@@ -28,6 +28,7 @@ SAMPLES: list[r.Record] = [
     r.BrokerUnfenced(1, 7),
     r.BrokerRemoved(1, 7),
     r.VotersSet((1, 4, 2)),
+    r.StoreFoundersSet((replica(1), replica(2))),
     r.TopicCreated(uuid(5), "t"),
     r.TopicDeleted(uuid(5)),
     r.PartitionAssigned(uuid(5), 0, 2**63 - 1, (replica(1), replica(2)), 3),

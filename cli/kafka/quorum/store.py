@@ -1,0 +1,119 @@
+"""The brokers' embedded store as a Raft group: its health, and which brokers it needs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from partitions.client_connection import STORE_TOPIC, Connection, describe_quorum
+from partitions.errors import ErrorCode
+
+RECOVER: Final = "docs/operate/recovery.md#the-brokers-store"
+UPGRADE: Final = "it follows them after `quorate cluster upgrade`"
+
+
+class StoreView(NamedTuple):
+    """The store as one broker sees it."""
+
+    leader: int | None = None
+    term: int = 0
+    commit: int = 0
+    voters: tuple[int, ...] = ()
+    learners: tuple[int, ...] = ()
+    serving: frozenset[int] = frozenset()
+    """Members that this broker reaches, and whose copies are intact."""
+    damage: str = ""
+    """Why its own copy is out of service."""
+
+
+def describe(connection: Connection) -> StoreView | None:
+    """None if the broker has nothing to do with a store, or cannot tell."""
+    try:
+        answer = describe_quorum(connection, STORE_TOPIC)
+    except ConnectionError:
+        return None
+    part = next((part for topic in answer.topics for part in topic.partitions), None)
+    if part is not None and part.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
+        return StoreView(damage=part.error_message)
+    if part is None or part.error_code or answer.error_code:
+        return None
+    members = [*part.current_voters, *part.observers]
+    return StoreView(
+        part.leader_id if part.leader_id >= 0 else None,
+        part.leader_epoch,
+        part.high_watermark,
+        tuple([each.replica_id for each in part.current_voters]),
+        tuple([each.replica_id for each in part.observers]),
+        frozenset([each.replica_id for each in members if each.last_fetch_timestamp >= 0]),
+    )
+
+
+def best(views: Mapping[int, StoreView]) -> StoreView | None:
+    """The leader's view, or else the newest one; None if there is no store."""
+
+    def rank(node: int) -> tuple[int, bool, int, int]:
+        view = views[node]
+        return view.term, view.leader == node, view.commit, len(view.voters)
+
+    return views[max(views, key=rank)] if views else None
+
+
+def document(view: StoreView | None) -> dict[str, Any] | None:
+    """The store in `cluster status` and `cluster health`."""
+    if view is None:
+        return None
+    return {"leader": view.leader, "voters": list(view.voters), "learners": list(view.learners)}
+
+
+def problems(
+    views: Mapping[int, StoreView], voters: Collection[int] | None, *, follows: bool
+) -> list[str]:
+    """What is wrong with the store. `voters` are those of the metadata quorum, which it `follows`
+    from a certain feature level on."""
+    view = best(views)
+    if view is None:
+        return []
+    found = [
+        f"store: the copy on broker {node} is damaged: {each.damage}"
+        for node, each in views.items()
+        if each.damage
+    ]
+    missing = [node for node in view.voters if node not in view.serving]
+    if not view.voters:
+        found.append(f"store: no broker that responds has a copy of it; see {RECOVER}")
+    elif view.leader is None:
+        found.append(
+            f"store: no leader, {len(view.voters) - len(missing)} of its voters "
+            f"{listed(view.voters)} reachable; start the others, or see {RECOVER}"
+        )
+    elif missing:
+        found.append(f"store: of its voters {listed(view.voters)}, it lacks {listed(missing)}")
+    if view.leader is not None and voters is not None and set(voters) != set(view.voters):
+        found.append(
+            f"store: its voters are {listed(view.voters)}, those of the metadata quorum "
+            f"{listed(voters)}; {'it is following them' if follows else UPGRADE}"
+        )
+    return found
+
+
+def obstacle(
+    broker: int, views: Mapping[int, StoreView], voters: Collection[int], *, follows: bool
+) -> str:
+    """Why the store still needs a broker that is none of the metadata's `voters` any more; "" if
+    it does not."""
+    view = best(views)
+    if view is None or broker not in view.voters:
+        return ""
+    if view.leader is None:
+        return f"the store has no leader; see {RECOVER}" if broker in views else ""
+    if follows:
+        return "the store's other voters are not all running, or have not caught up"
+    staying = [node for node in view.voters if node in voters and node in view.serving]
+    if 2 * len(staying) > len(view.voters) or broker not in view.serving:
+        return ""
+    return f"the store needs it for a majority of its voters {listed(view.voters)}; {UPGRADE}"
+
+
+def listed(nodes: Iterable[int]) -> str:
+    """Node ids in a sentence."""
+    return ",".join(map(str, sorted(nodes)))

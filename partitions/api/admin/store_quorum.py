@@ -1,0 +1,57 @@
+"""DescribeQuorum for `__store`, partition 0: the group of the brokers' store.
+
+A broker answers with its own view, also without a leader. A member that it does not reach, or whose
+copy is damaged, has no `last_fetch_timestamp`. A broker without a member does not know the name.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+from partitions import wire
+from partitions.errors import ErrorCode
+from raftlog.types import ReplicaId
+
+TOPIC: Final = "__store"
+UNKNOWN: Final = -1
+_M = wire.messages(wire.ApiKey.DESCRIBE_QUORUM)
+
+
+class StoreView(NamedTuple):
+    """The group as one broker knows it; empty if it has no copy yet."""
+
+    leader: int | None = None
+    term: int = 0
+    commit: int = 0
+    voters: tuple[ReplicaId, ...] = ()
+    learners: tuple[ReplicaId, ...] = ()
+    serving: frozenset[ReplicaId] = frozenset()
+    """Members that are reachable and intact."""
+    damage: str = ""
+    """Why this broker's copy is out of service."""
+
+
+def response(view: StoreView, now_ms: int) -> Any:
+    """The whole response."""
+
+    def state(member: ReplicaId) -> Any:
+        return _M.ReplicaState(
+            replica_id=member.node,
+            replica_directory_id=member.directory,
+            log_end_offset=UNKNOWN,
+            last_fetch_timestamp=now_ms if member in view.serving else UNKNOWN,
+            last_caught_up_timestamp=UNKNOWN,
+        )
+
+    partition = _M.ResponsePartitionData(
+        partition_index=0,
+        error_code=ErrorCode.KAFKA_STORAGE_ERROR.value if view.damage else 0,
+        error_message=view.damage or None,
+        leader_id=UNKNOWN if view.leader is None else view.leader,
+        leader_epoch=view.term,
+        high_watermark=view.commit,
+        current_voters=[*map(state, view.voters)],
+        observers=[*map(state, view.learners)],
+    )
+    topic = _M.ResponseTopicData(topic_name=TOPIC, partitions=[partition])
+    return _M.DescribeQuorumResponse(error_code=0, error_message=None, topics=[topic], nodes=[])
