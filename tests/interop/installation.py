@@ -12,6 +12,7 @@ import pwd
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
 from collections.abc import Iterator
 from itertools import product
@@ -21,6 +22,7 @@ from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
 from jepsen.systems.kafka_jars import Missing
+from tests.archives import extract
 from tests.installation import project
 from tests.interop.results import FAILED, PASSED, Result
 from tests.live.cluster import ROOT
@@ -77,7 +79,8 @@ class User:
         self.home, self.python = home, python()
         (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(home), versions=["standard"])
         (sdist,) = SdistBuilder(str(ROOT)).build(directory=str(home))
-        shutil.unpack_archive(sdist, home)
+        with tarfile.open(sdist) as archive:
+            extract(archive, home)
         repository = Path(sdist.removesuffix(".tar.gz"))
         (repository / "PKG-INFO").unlink()
         self.sources = {"wheel": wheel, "sdist": sdist, "git URL": f"git+file://{repository}"}

@@ -16,6 +16,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Producer, TopicPartition
 
 from metadata.cluster.feature_levels import LEVEL_MAX
+from tests.archives import extract
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
@@ -33,7 +34,7 @@ def former(tmp_path: Path) -> Mapping[str, str]:
     """The environment in which Python finds the former release."""
     code = tmp_path / "former"
     with tarfile.open(Path(__file__).with_name("former_release.tar.xz")) as archive:
-        archive.extractall(code, filter="data")
+        extract(archive, code)
     return {"PYTHONPATH": str(code), "PYTHONSAFEPATH": "1"}
 
 

@@ -8,6 +8,7 @@ import sysconfig
 import tarfile
 from pathlib import Path
 
+from tests.archives import extract
 from tests.live.cluster import ROOT
 from tests.pages.machines import Machine, Site
 from tests.pages.reader import block_of, follow, reading
@@ -26,7 +27,7 @@ def checkout(directory: Path, former: bool = False) -> Path:
         shutil.copy(ROOT / file, directory)
     if former:
         with tarfile.open(FORMER_RELEASE) as archive:
-            archive.extractall(directory, filter="data")
+            extract(archive, directory)
         project = directory / "pyproject.toml"
         project.write_text(
             project.read_text()

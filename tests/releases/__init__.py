@@ -9,6 +9,8 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
+from tests.archives import extract
+
 ROOT = Path(__file__).resolve().parent.parent.parent
 INTERFACES = ROOT / "tests/releases/interfaces"
 PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
@@ -19,12 +21,12 @@ def check_out(commit: str, directory: Path) -> Path:
     command = ["git", "archive", commit, "Makefile", *PACKAGES]
     packed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-        archive.extractall(directory, filter="data")
+        extract(archive, directory)
     return directory
 
 
 def unpack(commit: str, directory: Path) -> dict[str, Any]:
     """Unpack the directories of a release; returns what it wrote down about them."""
     with tarfile.open(ROOT / f"tests/releases/directories/{commit}.tar.xz") as archive:
-        archive.extractall(directory, filter="data")
+        extract(archive, directory)
     return json.loads((directory / "written.json").read_text())

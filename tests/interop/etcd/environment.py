@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
+import tarfile
 import venv
 from pathlib import Path
 
 from jepsen.systems.kafka_jars import Missing
+from tests.archives import extract
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 DIRECTORY = Path(__file__).parents[3] / "build" / "interop-etcd"
@@ -33,5 +34,6 @@ def install() -> None:
         )
         if done.returncode:
             raise Missing(f"pip could not {arguments[0]} it: {done.stderr.strip()[-500:]}")
-    shutil.unpack_archive(DIRECTORY / f"{AETCD}.tar.gz", DIRECTORY, filter="data")
+    with tarfile.open(DIRECTORY / f"{AETCD}.tar.gz") as archive:
+        extract(archive, DIRECTORY)
     complete.write_text(REQUIREMENTS.read_text())
