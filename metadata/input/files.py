@@ -59,7 +59,7 @@ _WIDE_MARKS: Final = {  # that of UTF-32-LE begins with that of UTF-16-LE
 }
 _MARK: Final = codecs.BOM_UTF8
 _DOTTED_KEY: Final = re.compile(
-    r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){2,}+"""
+    r"""(?>\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){2,}+"""
 )
 _TOO_DEEP: Final = f"nested too deep: the limit is {DEPTH_MAX} levels"
 _TOO_MANY_DIGITS: Final = "a number has too many digits"

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 _QUOTED = re.compile(r"""'([^']*+)'|"((?:[^"\\]++|\\.)*+)"|\\(.)""", re.DOTALL)
 _WORD = re.compile(
-    r"""((?:[^ \t\r\n'"\\]++|'[^']*+'|"(?:[^"\\]++|\\.)*+"|\\.)++)[ \t\r\n]*+""", re.DOTALL
+    r"""((?>[^ \t\r\n'"\\]++|'[^']*+'|"(?>[^"\\]++|\\.)*+"|\\.)++)[ \t\r\n]*+""", re.DOTALL
 )
 _FORM = "write `if version KEY = 0`, `then put KEY VALUE` or `else get KEY`"
 

@@ -16,7 +16,8 @@ USER_PREFIX: Final = "user_"
 _GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
 """White space and comments. For Java, a single slash begins one too."""
 _QUOTED: Final = r""""(?:[^"\\]|\\[\s\S])*+"|'(?:[^'\\]|\\[\s\S])*+'"""
-_BARE: Final = r"""(?:(?!/\*|//\s)[^\s"';{}])++"""
+# Atomic, because before Python 3.11.5 (Debian 12) a possessive repeat keeps part of a failed round.
+_BARE: Final = r"""(?>(?!/\*|//\s)[^\s"';{}])++"""
 _NAME: Final = rf"{_QUOTED}|{_BARE.format('=')}"
 _VALUE: Final = rf"{_QUOTED}|{_BARE.format('')}"
 _HEAD: Final = re.compile(
