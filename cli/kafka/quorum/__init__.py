@@ -1,4 +1,9 @@
-"""The metadata quorum as one document, from DescribeQuorum: voters, observers and their lag."""
+"""The metadata quorum as one document, from DescribeQuorum: voters, observers and their lag.
+
+Any broker forwards this question to the controller. `store` asks the same of the brokers' embedded
+store, which follows these voters; there each broker answers with its own view, so that a store
+without a leader can be described too.
+"""
 
 from __future__ import annotations
 
