@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from itertools import chain
 from typing import IO, TYPE_CHECKING, Any
 
 import click
 from click.shell_completion import CompletionItem
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
+from cli.input.values import Amount, Moment
 from cli.kafka import clients
 from cli.kafka.group_reader import GroupReader
+from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
+from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
 from cli.records.rendering import (
     DEFAULT_FORMAT,
     ENCODINGS,
@@ -22,33 +27,44 @@ from cli.records.rendering import (
     formatter,
     json_lines,
 )
-from cli.shared_options import Address, Target, output_option, partitions_option, target_options
+from cli.shared_options import (
+    Address,
+    Command,
+    Target,
+    output_option,
+    partitions_option,
+    passed_as,
+    target_options,
+)
 from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
-from cli.terminal.progress import SILENT_S, Progress, Reachability, waiting
+from cli.terminal.progress import SILENT_S, Progress, Reachability
+from metadata.input.units import MILLISECONDS
 from raftlog.system import reader_left
 
 if TYPE_CHECKING:
-    from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
+    from confluent_kafka import Consumer, KafkaError, Message
     from confluent_kafka.admin import ClusterMetadata
 
 POLL_S = 0.2
-REFRESH_S = 2.0
 RECORDS_PER_POLL = 1000
+FETCHING = {"fetch.queue.backoff.ms": 10}
+"""librdkafka's default is to pause for a second whenever its queue is full."""
+_STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
 
 
 class StartOffset(click.ParamType[str | int]):
-    """`earliest`, `latest`, or an offset."""
+    """`earliest`, `latest`, an offset, or a negative distance from the end."""
 
-    name = "earliest|latest|N"
+    name = "earliest|latest|N|-N"
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> str | int:
-        if value in ("earliest", "latest") or isinstance(value, int):
-            return value  # type: ignore[no-any-return]
-        if not str(value).isdecimal() or int(value) >= 2**63:
+        if str(value).lower() in _STARTS:
+            return _STARTS[value.lower()]
+        if not re.fullmatch(r"[0-9]{1,19}|-[1-9][0-9]{0,17}", str(value)) or int(value) >= 2**63:
             self.fail(f"{value!r} is neither earliest, latest nor an offset", param, ctx)
         return int(value)
 
@@ -60,19 +76,78 @@ class StartOffset(click.ParamType[str | int]):
         return [CompletionItem(word) for word in words if word.startswith(incomplete)]
 
 
+def selection_options(command: Command) -> Command:
+    """Add the topics and the options that choose records, passed on as one Selection."""
+    options = [
+        name_argument(
+            "topics",
+            "--topic",
+            nargs=-1,
+            required=True,
+            metavar="TOPIC...",
+            shell_complete=complete_topics,
+        ),
+        partitions_option("Read only this partition."),
+        click.option(
+            "--offset",
+            type=StartOffset(),
+            default="earliest",
+            show_default=True,
+            help="Where to start in each partition; -N is N offsets before its end. With --group "
+            "it only applies to partitions without a committed offset.",
+        ),
+        click.option("--from-beginning", is_flag=True, help="The same as --offset earliest."),
+        click.option(
+            "--last",
+            type=click.IntRange(1, LAST_MAX),
+            help="Print this many of the newest records, of all partitions together, and stop.",
+        ),
+        click.option(
+            "--since",
+            "since_ms",
+            type=Moment(),
+            help="Only records from this time on: 1h (ago), 2026-11-28T13:30 (UTC), the same with "
+            "+02:00, or milliseconds since 1970.",
+        ),
+        click.option(
+            "--until",
+            "until_ms",
+            type=Moment(),
+            help="Stop in each partition before its first record from this time on, or at its "
+            "present end.",
+        ),
+        click.option(
+            "--until-end",
+            "-e",
+            is_flag=True,
+            help="Stop at the offsets that were the end when the command started.",
+        ),
+    ]
+    return passed_as("wanted", _selection, options, command)
+
+
+def _selection(given: dict[str, Any]) -> Selection:
+    """CommandFailed for options that contradict each other."""
+    wanted = Selection(*[given.pop(name) for name in Selection._fields])
+    from_beginning = given.pop("from_beginning")
+    starts = [from_beginning, wanted.offset != "earliest"]
+    starts.append(wanted.since_ms is not None or wanted.last is not None)
+    if sum(starts) > 1:
+        raise CommandFailed(
+            "give only one start: --from-beginning, --offset, or --since and --last", ExitCode.USAGE
+        )
+    if wanted.until_ms is not None and (wanted.since_ms or 0) > wanted.until_ms:
+        raise CommandFailed("--since is after --until", ExitCode.USAGE)
+    names = [name for some in wanted.topics for name in some.split(",")]
+    return wanted._replace(topics=tuple(dict.fromkeys(names)))
+
+
 @click.command(
     epilog="Example: quorate consume orders --until-end --format '%p %o %k=%s\\n'"
-    "    or, one JSON object per line: quorate consume orders --count 10 --output json"
+    "    or, one JSON object per line: quorate consume orders refunds --last 10 --output json"
+    "    or: quorate consume orders --since 2h --until 1h"
 )
-@click.argument("topic", shell_complete=complete_topics)
-@partitions_option("Read only this partition.")
-@click.option(
-    "--offset",
-    type=StartOffset(),
-    default="earliest",
-    show_default=True,
-    help="Where to start. With --group it only applies to partitions without a committed offset.",
-)
+@selection_options
 @click.option(
     "--group",
     "-g",
@@ -85,12 +160,18 @@ class StartOffset(click.ParamType[str | int]):
     show_default=True,
     help="With --group: whether to commit offsets.",
 )
-@click.option("--count", "-c", type=click.IntRange(min=1), help="Stop after this many records.")
 @click.option(
-    "--until-end",
-    "-e",
-    is_flag=True,
-    help="Stop at the offsets that were the end when the command started.",
+    "--count",
+    "--max-messages",
+    "-c",
+    type=click.IntRange(min=1),
+    help="Stop after this many records.",
+)
+@click.option(
+    "--timeout-ms",
+    "idle_ms",
+    type=Amount(MILLISECONDS, 1, 2**31 - 1),
+    help="Stop when no record has come for this long.",
 )
 @click.option(
     "--format",
@@ -109,63 +190,67 @@ class StartOffset(click.ParamType[str | int]):
 @output_option
 @target_options
 def consume(
-    topic: str,
-    partitions: tuple[int, ...],
-    offset: str | int,
+    wanted: Selection,
     group: str | None,
     commit: bool,
     count: int | None,
-    until_end: bool,
+    idle_ms: int | None,
     template: str,
     key_encoding: str,
     value_encoding: str,
     output: str,
     target: Target,
 ) -> None:
-    """Print a topic's records. Without --group nothing is committed.
+    """Print the records of topics. Without --group nothing is committed.
 
     With --group the partitions are shared with its other members, and records are committed after
     they were printed: at least once delivery. --until-end then stops at the end of all partitions
     that are assigned to this member.
 
     --timeout limits the wait for the end offsets of partitions. The wait for new records is only
-    limited with --until-end.
+    limited with --until-end, --until, --last and --timeout-ms.
     """
     encodings = (key_encoding, value_encoding)
     printer = json_lines(*encodings) if output == "json" else formatter(template, *encodings)
     if group is not None:
-        refuse_partitions(partitions, offset)
-        reader = GroupReader(group, topic, str(offset), count, until_end, commit)
-        shown = consume_group(reader, count, printer, target)
+        refuse_partitions(wanted)
+        start = str(wanted.offset)
+        reader = GroupReader(group, wanted.topics, start, count, wanted.until_end, commit)
+        shown = consume_group(reader, count, printer, target, idle_ms)
     else:
-        shown = consume_partitions(topic, partitions, offset, count, until_end, printer, target)
-    if until_end or count is not None:
+        shown = consume_partitions(wanted, count, printer, target, idle_ms)
+    if wanted.ends or count is not None or idle_ms is not None:
         note(f"{shown} records")
 
 
-def refuse_partitions(partitions: tuple[int, ...], offset: str | int) -> None:
+def refuse_partitions(wanted: Selection) -> None:
     """With --group, partitions and offsets come from the group."""
-    if partitions or isinstance(offset, int):
+    of_group = Selection(wanted.topics, offset=wanted.offset, until_end=wanted.until_end)
+    if wanted != of_group or isinstance(wanted.offset, int):
         raise CommandFailed(
-            "--group determines partitions and offsets: leave out --partition, and use --offset "
-            "only with earliest or latest; `quorate group reset-offsets` moves a group",
+            "--group determines partitions and offsets: leave out --partition, --last, --since and "
+            "--until, and use --offset only with earliest or latest; `quorate group reset-offsets` "
+            "moves a group",
             ExitCode.USAGE,
         )
 
 
-def consume_group(reader: GroupReader, count: int | None, printer: Printer, target: Target) -> int:
+def consume_group(
+    reader: GroupReader, count: int | None, printer: Printer, target: Target, idle_ms: int | None
+) -> int:
     """Consume as a member of a group; returns how many records were printed."""
     there = Reachability(target.bootstrap)
     client = clients.consumer(
-        target, **reader.settings(), error_cb=lambda error: on_error(error, there)
+        target, **FETCHING, **reader.settings(), error_cb=lambda error: on_error(error, there)
     )
     with Interrupts() as interrupts:
         found = clients.metadata(client, target, interrupts.check)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
-            assignment(found, reader.topic, (), "earliest")  # fails if the topic does not exist
+            places_of(found, Selection(reader.topics))  # fails if a topic does not exist
             source = reader.batches(client, lambda event: is_record(event, None, target))
             source = reader.settled(watched(source, interrupts, there, sys.stdout.buffer))
+            source = until_idle(source, idle_ms, reader.has_joined)
             shown = copy(source, count, printer, sys.stdout.buffer, told=reader.ends)
             reader.printed_all()
             return shown
@@ -177,37 +262,112 @@ def consume_group(reader: GroupReader, count: int | None, printer: Printer, targ
 
 
 def consume_partitions(
-    topic: str,
-    partitions: tuple[int, ...],
-    offset: str | int,
+    wanted: Selection,
     count: int | None,
-    until_end: bool,
     printer: Printer,
     target: Target,
+    idle_ms: int | None = None,
 ) -> int:
     """Consume without a group; returns how many records were printed."""
     there = Reachability(target.bootstrap)
-    client = clients.consumer(
-        target,
-        **{
-            "enable.partition.eof": True,
-            "auto.offset.reset": "error",
-            "error_cb": lambda error: on_error(error, there),
-        },
-    )
+    settings: dict[str, Any] = {
+        **FETCHING,
+        "enable.partition.eof": True,
+        "auto.offset.reset": "error",
+        "error_cb": lambda error: on_error(error, there),
+    }
+    if wanted.last is not None:
+        settings["fetch.wait.max.ms"] = 10  # a fetch that waits at the end delays the next range
+    client = clients.consumer(target, **settings)
+
+    def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:
+        return since(watched(source, interrupts, there, sys.stdout.buffer), wanted.since_ms)
+
     with Interrupts() as interrupts:
         found = clients.metadata(client, target, interrupts.check)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
-            wanted = assignment(found, topic, partitions, offset)
+            places = places_of(found, wanted)
             interrupts.check()
-            ends = end_offsets(client, wanted, target) if until_end else None
-            client.assign(wanted)
-            source = watched(batches(client, ends, target), interrupts, there, sys.stdout.buffer)
-            told = until_end or count is not None
+            source = until_idle(selected(client, places, wanted, checked, target), idle_ms)
+            told = wanted.ends or count is not None
             return copy(source, count, printer, sys.stdout.buffer, told=told)
         finally:
             client.close()
+
+
+def selected(
+    client: Consumer,
+    places: list[Place],
+    wanted: Selection,
+    checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
+    target: Target,
+) -> Iterator[list[Message]]:
+    """Batches of the wanted records. All that is read passes through `checked`."""
+    from confluent_kafka import TopicPartition
+
+    def records(ranges: Ranges) -> Iterator[Message]:
+        return chain.from_iterable(checked(read_ranges(client, ranges, target)))
+
+    if not wanted.ends:
+        if wanted.since_ms is None and not str(wanted.offset).startswith("-"):
+            starts = dict.fromkeys(places, _start(wanted.offset))
+        else:
+            starts = {p: r.start for p, r in ranges_of(client, places, wanted, target).items()}
+        client.assign([TopicPartition(*place, start) for place, start in starts.items()])
+        return checked(batches(client, None, target))
+    ranges = ranges_of(client, places, wanted, target)
+    if wanted.last is not None:
+        ranges = last_records(ranges, wanted.last, records)
+        if wanted.last <= RECORDS_PER_POLL:
+            return iter([by_time(records(ranges))])
+    return checked(read_ranges(client, ranges, target, from_log_start=_from_log_start(wanted)))
+
+
+def _from_log_start(wanted: Selection) -> bool:
+    return wanted.offset == "earliest" and wanted.since_ms is None and wanted.last is None
+
+
+def _start(offset: str | int) -> int:
+    from confluent_kafka import OFFSET_BEGINNING, OFFSET_END
+
+    symbolic = {"earliest": OFFSET_BEGINNING, "latest": OFFSET_END}
+    return symbolic[offset] if isinstance(offset, str) else offset
+
+
+def read_ranges(
+    client: Consumer, ranges: Ranges, target: Target, *, from_log_start: bool = False
+) -> Iterator[list[Message]]:
+    """Batches of the records in `ranges`. `from_log_start`: retention may move their starts."""
+    from confluent_kafka import OFFSET_BEGINNING, TopicPartition
+
+    ends = {place: offsets.stop for place, offsets in ranges.items() if offsets}
+    client.assign(
+        [TopicPartition(*p, OFFSET_BEGINNING if from_log_start else ranges[p].start) for p in ends]
+    )
+    return batches(client, ends, target)
+
+
+def since(source: Iterator[list[Message]], time_ms: int | None) -> Iterator[list[Message]]:
+    """Without older records: timestamps need not rise with offsets."""
+    if time_ms is None:
+        return source
+    return ([each for each in batch if each.timestamp()[1] >= time_ms] for batch in source)
+
+
+def until_idle(
+    source: Iterator[list[Message]],
+    idle_ms: int | None,
+    has_begun: Callable[[], bool] = lambda: True,
+) -> Iterator[list[Message]]:
+    """End when no record has come for `idle_ms`, counted from when `has_begun`."""
+    heard = time.monotonic()
+    for batch in source:
+        yield batch
+        if batch or not has_begun():
+            heard = time.monotonic()
+        elif idle_ms is not None and time.monotonic() - heard > idle_ms / 1000:
+            return
 
 
 def on_error(error: KafkaError, there: Reachability) -> None:
@@ -233,78 +393,23 @@ def watched(
         there.look()
 
 
-def assignment(
-    cluster: ClusterMetadata, topic: str, partitions: tuple[int, ...], offset: str | int
-) -> list[TopicPartition]:
-    """Partitions to read with their start offsets; CommandFailed when the topic or one does not
-    exist."""
-    from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, TopicPartition
-
-    found = cluster.topics.get(topic)
-    if found is None:
-        raise CommandFailed(f"no such topic: {topic}; `quorate topic list` lists the topics")
-    missing = sorted(set(partitions) - set(found.partitions))
-    if missing:
-        raise clients.no_partition(topic, missing[0], len(found.partitions))
-    symbolic = {"earliest": OFFSET_BEGINNING, "latest": OFFSET_END}
-    start = symbolic[offset] if isinstance(offset, str) else offset
-    return [
-        TopicPartition(topic, number, start)
-        for number in sorted(set(partitions) or found.partitions)
-    ]
-
-
-def end_offsets(client: Consumer, wanted: list[TopicPartition], target: Target) -> dict[int, int]:
-    """Partition -> current end offset, for partitions that have records to read."""
-    from confluent_kafka import OFFSET_END
-
-    ends, short = {}, []
-    for place in wanted:
-        low, high = watermarks(client, place, target)
-        first = max(low, place.offset)
-        if place.offset != OFFSET_END and first < high:
-            ends[place.partition] = high
-        if place.offset > high:
-            short.append(str(place.partition))
-    if short:
-        many = len(short) > 1
-        which = f"partition{'s' * many} {', '.join(short)} end{'s' * (not many)}"
-        note(f"quorate: {which} before offset {wanted[0].offset}")
-    return ends
-
-
-def watermarks(client: Consumer, place: TopicPartition, target: Target) -> tuple[int, int]:
-    """First and next offset. Waits for a leader, which librdkafka does not do here by itself."""
-    from confluent_kafka import KafkaError as Codes
-    from confluent_kafka import KafkaException
-
-    # librdkafka maps LEADER_NOT_AVAILABLE to the first; that the partition exists was checked
-    # before.
-    between_leaders = (Codes._UNKNOWN_PARTITION, Codes.NOT_LEADER_FOR_PARTITION)
-    deadline = time.monotonic() + target.timeout_s
-    doing = f"asking for the end of {place.topic} partition {place.partition}"
-    with waiting(f"{doing}: waiting for its leader"):
-        while True:
-            try:
-                return client.get_watermark_offsets(place, timeout=target.timeout_s)
-            except KafkaException as error:
-                if error.args[0].code() not in between_leaders or time.monotonic() > deadline:
-                    clients.fail(error.args[0], target, doing)
-            client.poll(POLL_S)  # nothing is assigned yet: this only returns errors
-            # It answers from its metadata cache, which only this refreshes soon.
-            with suppress(KafkaException):
-                client.list_topics(place.topic, timeout=REFRESH_S)
+def places_of(cluster: ClusterMetadata, wanted: Selection) -> list[Place]:
+    """The partitions to read; CommandFailed when a topic or one of them does not exist."""
+    return existing_in(cluster, [PartitionSelection(t, wanted.partitions) for t in wanted.topics])
 
 
 def batches(
-    client: Consumer, ends: dict[int, int] | None, target: Target
+    client: Consumer, ends: dict[Place, int] | None, target: Target
 ) -> Iterator[list[Message]]:
     """Batches of records as they arrive; stops when all `ends` are reached, if there are any."""
+    from confluent_kafka import TopicPartition
+
     heard, told = time.monotonic(), False
+    several = len({topic for topic, _ in ends or ()}) > 1
     while ends is None or ends:
         events = client.consume(RECORDS_PER_POLL, POLL_S)
         silent_s = time.monotonic() - heard
-        behind = ", ".join(map(str, sorted(ends or ())))
+        behind = "" if events or not ends else named(ends, several)
         if events:
             heard = time.monotonic()
         elif ends and silent_s > target.timeout_s:
@@ -316,32 +421,33 @@ def batches(
         elif ends and silent_s > SILENT_S and not told:
             told = True
             note(f"quorate: waiting for the leaders of partition {behind}")
+        before = set(ends or ())
         yield [event for event in events if is_record(event, ends, target)]
+        if ends and len(ends) < len(before):  # or the rest of them would be fetched for nothing
+            client.incremental_unassign([TopicPartition(*p) for p in before - ends.keys()])
 
 
-def is_record(event: Message, ends: dict[int, int] | None, target: Target) -> bool:
+def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> bool:
     """True for a record to print; removes partitions whose end is reached from `ends`."""
-    from confluent_kafka import KafkaError as Codes
-
     error = event.error()
-    if error is not None and error.code() == Codes._AUTO_OFFSET_RESET:
+    if error is not None and error.code() == error._AUTO_OFFSET_RESET:
         raise CommandFailed(
             f"{event.topic()} partition {event.partition()} does not have the offset to read "
             f"from; `quorate topic describe {event.topic()} --offsets` shows the valid range"
         )
-    if error is not None and error.code() != Codes._PARTITION_EOF:
+    if error is not None and error.code() != error._PARTITION_EOF:
         if error.fatal() or not _passes_by_itself(error):
             clients.fail(error, target, "consuming")
         return False
     if ends is None:
         return error is None
-    partition, offset = event.partition() or 0, event.offset() or 0
-    end = ends.get(partition)
+    place, offset = (event.topic() or "", event.partition() or 0), event.offset() or 0
+    end = ends.get(place)
     if end is None:
         return False
     # Control records take offsets but are never delivered: the end may show as EOF only.
     if offset + (error is None) >= end:
-        del ends[partition]
+        del ends[place]
     return error is None and offset < end
 
 

@@ -5,11 +5,14 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import IO, TYPE_CHECKING, Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
+from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
 from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
@@ -19,12 +22,15 @@ from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts, Terminated
 from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting
+from metadata.input.files import RECORDS, InvalidFile
 from metadata.input.units import BYTES, MILLISECONDS
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer
 
 DISTINCT_ERRORS_MAX = 20
+BUFFER_KIB = RECORDS.bytes_max // 1024 + 2048
+"""Of records that wait to be sent: the longest line fits. librdkafka's default is 1 GiB."""
 FLUSH_S = 0.2
 """Interval of checks for Ctrl-C."""
 
@@ -56,12 +62,12 @@ class Tally:
     "quorate produce users --key-separator : --file users.txt    or, a copy of a topic: "
     "quorate consume orders -e -o json | quorate produce copy --input json"
 )
-@click.argument("topic", shell_complete=complete_topics)
+@name_argument("topic", "--topic", shell_complete=complete_topics)
 @click.option(
     "--file",
     "-f",
     "source",
-    type=click.File("rb"),
+    type=InputFile(stdin=True),
     default="-",
     help="File to read; `-` is standard input.",
 )
@@ -78,7 +84,8 @@ class Tally:
     default="text",
     show_default=True,
     help="Format of a line. json: an object with key, value, headers, timestamp_ms and partition, "
-    'all of them optional; binary data is {"base64": ...} or {"hex": ...}.',
+    'all of them optional, or a line of `kcat -J`. Binary data is {"base64": ...} or {"hex": ...}; '
+    "other objects, lists and numbers are sent as their JSON text.",
 )
 @click.option(
     "--header",
@@ -112,10 +119,10 @@ class Tally:
 )
 @click.option(
     "--acks",
-    type=click.Choice(["all", "1", "0"]),
+    type=click.Choice(["all", "-1", "1", "0"]),
     default="all",
     show_default=True,
-    help="all: on the disks of a majority. 1: received by the leader. 0: sent, without an "
+    help="all or -1: on the disks of a majority. 1: received by the leader. 0: sent, without an "
     "acknowledgement.",
 )
 @click.option(
@@ -125,10 +132,15 @@ class Tally:
 )
 @click.option("--linger-ms", type=Amount(MILLISECONDS, 0, 900_000), default=5, show_default=True)
 @click.option(
-    "--batch-bytes", type=Amount(BYTES, 1, 2**31 - 1), default=1_000_000, show_default=True
+    "--batch-bytes",
+    "--batch-size",
+    type=Amount(BYTES, 1, 2**31 - 1),
+    default=1_000_000,
+    show_default=True,
 )
 @click.option(
     "--compression",
+    "--compression-codec",
     type=click.Choice(["none", "gzip", "snappy", "lz4", "zstd"]),
     default="none",
     show_default=True,
@@ -145,7 +157,7 @@ class Tally:
 @target_options
 def produce(
     topic: str,
-    source: IO[bytes],
+    source: Path,
     key_separator: bytes | None,
     form: str,
     headers: tuple[tuple[str, str], ...],
@@ -165,8 +177,9 @@ def produce(
     """Send each line of standard input, or of a file, as one record. The topic must exist.
 
     Exits with 0 only if every record was acknowledged as required by --acks. Counts and throughput
-    are printed on stderr.
+    are printed on stderr. It stops at the first line that cannot be sent; those before it are sent.
     """
+    acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":
         raise CommandFailed("--idempotent needs --acks all", ExitCode.USAGE)
     how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null))
@@ -182,6 +195,7 @@ def produce(
         "enable.sparse.connections": False,
         "message.timeout.ms": int(max(delivery_timeout_s * 1000, linger_ms + 1)),
         "delivery.report.only.error": True,
+        "queue.buffering.max.kbytes": BUFFER_KIB,
     }
     client = clients.producer(target, **settings)
     require_topic(client, topic, partition, target)
@@ -190,7 +204,7 @@ def produce(
     send_all(client, topic, partition, common, lines, tally, delivery_timeout_s, output)
 
 
-def reader(source: IO[bytes], form: str, how: Text) -> Iterator[Outgoing]:
+def reader(source: Path, form: str, how: Text) -> Iterator[Outgoing]:
     """An iterator of records over the input."""
     if form == "text":
         return text_records(source, how)
@@ -222,7 +236,7 @@ def send_all(
     except (KeyboardInterrupt, Terminated):
         _report(tally, client.flush(2), started, output)
         raise
-    except CommandFailed:
+    except (CommandFailed, InvalidFile):
         _report(tally, flush(client, limit_s + 5), started, output)
         raise
     _report(tally, left, started, output)
@@ -293,13 +307,23 @@ def send(
                 continue
             except KafkaException as error:
                 # Refused by librdkafka: no such partition, too large, or after a fatal error.
-                tally.count_failure(error.args[0])
+                raise _refused(tally, error.args[0]) from error
             break
         tally.sent += 1
         tally.sent_bytes += len(value or b"") + len(key or b"")
         if not tally.sent & 1023:
             client.poll(0)
             progress.look(tally.sent, f", {tally.failed} failed" if tally.failed else "")
+
+
+def _refused(tally: Tally, error: KafkaError) -> CommandFailed:
+    """Count a record that librdkafka does not take."""
+    tally.sent += 1
+    tally.count_failure(error)
+    advice = ""
+    if error.code() == error.MSG_SIZE_TOO_LARGE:
+        advice = "; -X message.max.bytes=10MB and the topic's max.message.bytes allow larger ones"
+    return CommandFailed(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
 
 
 def _encoded(text: str | None) -> bytes | None:

@@ -3,11 +3,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
+from cli.input.paths import InputFile
 from cli.shared_options import (
     Target,
     output_option,
@@ -16,9 +19,10 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.completion import complete_brokers, complete_topics
-from cli.terminal.output import emit_record, emit_rows
+from cli.terminal.output import emit_json, emit_record, emit_rows
 
 if TYPE_CHECKING:
+    from cli.kafka.reassignments import Layout
     from metadata.cluster.decisions.balance import Place
 
 COLUMNS = {
@@ -30,13 +34,21 @@ COLUMNS = {
     "bytes_per_s": "BYTES/S",
     "seconds_left": "S LEFT",
 }
+_ACTIONS = (
+    "one of --brokers, --cancel and --list is needed, or --export, or --reassignment-json-file "
+    "with at most one of --execute, --verify, --cancel and --list"
+)
 until_moved = wait_option(
     "How long to wait until the partitions have moved. Then the command ends, but they keep moving."
 )
 
 
-@click.command(epilog="Example: quorate topic reassign orders --brokers 4,2,3")
-@click.argument("name", required=False, shell_complete=complete_topics)
+@click.command(
+    epilog="Example: quorate topic reassign orders --brokers 4,2,3    or: "
+    "quorate topic reassign orders --export > plan.json, edit it, and "
+    "quorate topic reassign --reassignment-json-file plan.json"
+)
+@name_argument("name", "--topic", required=False, shell_complete=complete_topics)
 @click.option(
     "--brokers", metavar="IDS", help="The new brokers, separated by commas: one replica on each."
 )
@@ -47,6 +59,24 @@ until_moved = wait_option(
     is_flag=True,
     help="Show how far partitions are: of NAME, or of all topics.",
 )
+@click.option(
+    "--reassignment-json-file",
+    "file",
+    type=InputFile(stdin=True),
+    help="The partitions and their new brokers, in the JSON of Kafka's tool, instead of NAME and "
+    "--brokers.",
+)
+@click.option(
+    "--export",
+    is_flag=True,
+    help="Change nothing, and print that JSON: of the present brokers, or of --brokers.",
+)
+@click.option(
+    "--verify",
+    is_flag=True,
+    help="Change nothing, and exit with 0 only if the partitions are on the file's brokers.",
+)
+@click.option("--execute", is_flag=True, help="Move them. This is the default.")
 @partitions_option("Only this partition.")
 @until_moved
 @output_option
@@ -56,6 +86,10 @@ def reassign(
     brokers: str | None,
     cancel: bool,
     listing: bool,
+    file: Path | None,
+    export: bool,
+    verify: bool,
+    execute: bool,
     partitions: tuple[int, ...],
     wait_s: float,
     output: str,
@@ -70,28 +104,72 @@ def reassign(
     printed.
     """
     from cli.kafka import reassignments
+    from cli.kafka.reassignments.files import read_plan, to_document
 
-    if cancel + listing + (brokers is not None) != 1:
-        raise CommandFailed("one of --brokers, --cancel and --list is needed", ExitCode.USAGE)
-    if name is None and not listing:
+    moves = not (cancel or listing or export or verify)
+    if file is not None and (name is not None or brokers is not None or partitions):
+        raise CommandFailed("the file names topics, partitions and brokers", ExitCode.USAGE)
+    if cancel + listing + export + verify + execute > 1 or (verify and file is None):
+        raise CommandFailed(_ACTIONS, ExitCode.USAGE)
+    if file is None and not export and moves is (brokers is None):
+        raise CommandFailed(_ACTIONS, ExitCode.USAGE)
+    if name is None and file is None and (cancel or brokers is not None):
         raise CommandFailed("the name of a topic is needed", ExitCode.USAGE)
-    there = reassignments.layout(target).replicas
+    nodes, plan = _nodes(brokers), None if file is None else read_plan(file)
+    there = reassignments.layout(target)
+    if plan is None:
+        places = _places(name, partitions, there)
+        plan = {p: _turned(nodes, p[1]) if nodes else [*there.replicas[p]] for p in places}
+    else:
+        _require_existing(plan, there, with_brokers=moves)
+    if export:
+        emit_json(to_document(plan))
+    elif listing:
+        emit_rows(output, reassignments.list_moving(target, set(plan)), COLUMNS)
+    elif verify:
+        _verify(plan, there, output)
+    else:
+        chosen = [place for place in plan if moves or file is None or place in there.leaving]
+        reassignments.reassign({place: plan[place] if moves else None for place in chosen}, target)
+        _finish(set(plan), target, wait_s, output)
+
+
+def _places(name: str | None, partitions: tuple[int, ...], there: Layout) -> list[Place]:
+    """The given partitions of a topic, or those of all topics."""
     if name is None:
-        emit_rows(output, reassignments.list_moving(target), COLUMNS)
-        return
-    places = [place for place in sorted(there) if place[0] == name]
+        return sorted(there.replicas)
+    places = [place for place in sorted(there.replicas) if place[0] == name]
     wanted = [place for place in places if not partitions or place[1] in partitions]
     if not places:
         raise CommandFailed(f"there is no topic {name}")
     if not wanted or len(wanted) < len(set(partitions)):
         raise CommandFailed(f"topic {name} has {len(places)} partitions, not those")
-    if listing:
-        emit_rows(output, reassignments.list_moving(target, set(wanted)), COLUMNS)
-        return
-    nodes = _nodes(brokers)
-    plan = {place: nodes and _turned(nodes, place[1]) for place in wanted}
-    reassignments.reassign(plan, target)
-    _finish(set(plan), target, wait_s, output)
+    return wanted
+
+
+def _require_existing(plan: dict[Place, list[int]], there: Layout, *, with_brokers: bool) -> None:
+    """Checked first, because the controller takes each partition by itself."""
+    from cli.kafka.configs import no_broker
+
+    for (topic, number), nodes in plan.items():
+        if (topic, number) not in there.replicas:
+            raise CommandFailed(f"there is no partition {number} of topic {topic!r}")
+        for node in nodes if with_brokers else ():
+            if node not in there.nodes:
+                raise no_broker(node, there.nodes)
+
+
+def _verify(plan: dict[Place, list[int]], there: Layout, output: str) -> None:
+    rows = []
+    for place, nodes in sorted(plan.items()):
+        state = "moving" if place in there.leaving else "done"
+        now = [*there.replicas[place]]
+        row = {"topic": place[0], "partition": place[1], "planned": nodes, "replicas": now}
+        rows.append(row | {"state": state if now == nodes else "different"})
+    emit_rows(output, rows, {key: key.upper() for key in rows[0]})
+    left = sum(row["state"] != "done" for row in rows)
+    if left:
+        raise CommandFailed(f"{left} of {len(rows)} partitions are not where the file has them")
 
 
 def _nodes(brokers: str | None) -> list[int] | None:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from cli.kafka import clients
+from cli.kafka.topic_partitions import Place
 from cli.shared_options import Target
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S
@@ -23,24 +24,30 @@ class GroupReader:
     """A member of a group. `batches` yields records, `settled` marks them as printed."""
 
     def __init__(
-        self, group: str, topic: str, start: str, count: int | None, until_end: bool, commit: bool
+        self,
+        group: str,
+        topics: tuple[str, ...],
+        start: str,
+        count: int | None,
+        until_end: bool,
+        commit: bool,
     ) -> None:
         """`start`: earliest or latest, for partitions without a committed offset."""
         self.group = group
-        self.topic = topic
+        self.topics = topics
         self.ends = until_end or count is not None
         self._start = start
         self._left = count
         self._until_end = until_end
         self._commits = commit
-        self._assigned: set[int] | None = None
-        self._at_end: set[int] = set()
-        self._yielded: dict[int, int] = {}
-        self._printed: dict[int, int] = {}
+        self._assigned: set[Place] | None = None
+        self._at_end: set[Place] = set()
+        self._yielded: dict[Place, int] = {}
+        self._printed: dict[Place, int] = {}
         """Partition -> next offset."""
-        self._sent: dict[int, int] = {}
+        self._sent: dict[Place, int] = {}
         """Offsets of the last asynchronous commit, whose result is unknown."""
-        self._committed: dict[int, int] = {}
+        self._committed: dict[Place, int] = {}
         self._when = time.monotonic()
 
     def settings(self) -> dict[str, Any]:
@@ -53,11 +60,15 @@ class GroupReader:
             "enable.partition.eof": True,
         }
 
+    def has_joined(self) -> bool:
+        """Whether the group has told this member its partitions."""
+        return self._assigned is not None
+
     def batches(
         self, client: Consumer, is_record: Callable[[Message], bool]
     ) -> Iterator[list[Message]]:
         """Batches of records as they arrive, never more records than still wanted."""
-        client.subscribe([self.topic], on_assign=self._assign, on_revoke=self._revoke)
+        client.subscribe([*self.topics], on_assign=self._assign, on_revoke=self._revoke)
         began, told = time.monotonic(), False
         while not self._done():
             wanted = RECORDS_PER_POLL
@@ -65,12 +76,13 @@ class GroupReader:
                 wanted = min(wanted, self._left)
             batch = []
             for event in client.consume(wanted, POLL_S):
+                place = (event.topic() or "", event.partition() or 0)
                 if is_record(event):
                     batch.append(event)
-                    self._at_end.discard(event.partition() or 0)
-                    self._yielded[event.partition() or 0] = (event.offset() or 0) + 1
+                    self._at_end.discard(place)
+                    self._yielded[place] = (event.offset() or 0) + 1
                 elif event.error() is not None and self._is_end(event):
-                    self._at_end.add(event.partition() or 0)
+                    self._at_end.add(place)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -121,7 +133,7 @@ class GroupReader:
         from confluent_kafka import TopicPartition
 
         return [
-            TopicPartition(self.topic, partition, offset)
+            TopicPartition(*partition, offset)
             for partition, offset in sorted(self._printed.items())
             if self._committed.get(partition) != offset
         ]
@@ -138,7 +150,7 @@ class GroupReader:
         return error is not None and error.code() == KafkaError._PARTITION_EOF
 
     def _assign(self, client: Consumer, places: list[TopicPartition]) -> None:
-        self._assigned = {place.partition for place in places}
+        self._assigned = {(place.topic, place.partition) for place in places}
         self._at_end.clear()
         if not places:
             note(
@@ -160,6 +172,6 @@ class GroupReader:
                 "other members read some records again"
             )
         for place in places:
-            self._yielded.pop(place.partition, None)
-            self._printed.pop(place.partition, None)
+            self._yielded.pop((place.topic, place.partition), None)
+            self._printed.pop((place.topic, place.partition), None)
         self._assigned = None

@@ -12,7 +12,7 @@ from cli.kafka import clients
 from cli.shared_options import Target
 
 if TYPE_CHECKING:
-    from confluent_kafka.admin import AdminClient, OffsetSpec
+    from confluent_kafka.admin import AdminClient, ClusterMetadata, OffsetSpec
 
 Place = tuple[str, int]
 """Topic and partition."""
@@ -46,7 +46,12 @@ class PartitionSelectionType(click.ParamType[PartitionSelection]):
 
 def existing(client: Any, wanted: Iterable[PartitionSelection], target: Target) -> list[Place]:
     """All given partitions; CommandFailed for a topic or a partition that does not exist."""
-    found = clients.metadata(client, target).topics
+    return existing_in(clients.metadata(client, target), wanted)
+
+
+def existing_in(cluster: ClusterMetadata, wanted: Iterable[PartitionSelection]) -> list[Place]:
+    """The same, from metadata that is at hand."""
+    found = cluster.topics
     places: set[Place] = set()
     for topic, partitions in wanted:
         if topic not in found:

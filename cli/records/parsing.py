@@ -5,18 +5,22 @@ from __future__ import annotations
 import base64
 import binascii
 import json
+import re
+import time
 from collections.abc import Callable, Iterator
-from typing import IO, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from metadata.input.dates import moment_ms
+from metadata.input.files import RECORDS, InvalidFile, Source, decoded, lines, parse_json
 
-LINE_BYTES_MAX = 64 * 1024 * 1024
-"""A longer line is refused rather than read into memory."""
 NOW = 0
 """librdkafka's value for a missing timestamp."""
-_IGNORED = frozenset(("topic", "offset"))
-"""Fields that `quorate consume --output json` writes, which are ignored."""
 _KNOWN = frozenset(("key", "value", "headers", "timestamp_ms", "partition"))
+_OF_KCAT = {"payload": "value", "ts": "timestamp_ms"}
+_ACCEPTED = frozenset((*_KNOWN, *_OF_KCAT, "topic", "offset", "tstype", "broker"))
+"""With the fields of `quorate consume --output json` and `kcat -J` that are ignored."""
+_BETWEEN = re.compile(r"[\s{:,]*")
+_DECODER = json.JSONDecoder()
 
 Headers = list[tuple[str, bytes | None]]
 
@@ -43,11 +47,11 @@ class Text(NamedTuple):
     """Text that stands for a null key or value."""
 
 
-def text_records(source: IO[bytes], how: Text) -> Iterator[Outgoing]:
-    """A record per line, without its line end. CommandFailed for a line that is not one."""
+def text_records(source: Source, how: Text) -> Iterator[Outgoing]:
+    """A record per line, without its line end. InvalidFile for a line that is not one."""
     separator, key_encoding, value_encoding, null = how
     decode_key, decode_value = _DECODERS[key_encoding], _DECODERS[value_encoding]
-    for number, line in enumerate(lines(source), 1):
+    for number, line in enumerate(lines(source, RECORDS, binary=True), 1):
         key: bytes | None = None
         value: bytes | None = line
         if separator is not None and separator in line:
@@ -58,74 +62,131 @@ def text_records(source: IO[bytes], how: Text) -> Iterator[Outgoing]:
                 None if value is None or value == null else decode_value(value),
             )
         except (ValueError, binascii.Error) as error:
-            encodings = f"{key_encoding} key or {value_encoding} value"
-            raise _refused(number, f"not a {encodings}: {error}") from error
+            cause = f"not a {key_encoding} key or {value_encoding} value: {error}"
+            raise InvalidFile(source, cause, number) from error
 
 
-def json_records(source: IO[bytes]) -> Iterator[Outgoing]:
-    """A record per line, each a JSON object; CommandFailed for a line that is not one."""
-    for number, line in enumerate(lines(source), 1):
-        if not line.strip():
-            continue
+def json_records(source: Source) -> Iterator[Outgoing]:
+    """A record per line, each a JSON object; InvalidFile for a line that is not one."""
+    for number, line in enumerate(lines(source, RECORDS), 1):
         try:
-            yield _record(json.loads(line))
-        except (ValueError, RecursionError) as error:
-            raise _refused(number, str(error)) from error
+            text, errors = line.decode(), "strict"
+        except UnicodeDecodeError:
+            text, errors = line.decode(errors="surrogateescape"), "surrogateescape"
+        if not text or text.isspace():
+            continue
+        found = parse_json(text, source, number)
+        if errors != "strict" and not (isinstance(found, dict) and "payload" in found):
+            decoded(line, source, number)  # only kcat writes any bytes into its strings
+        try:
+            yield _record(found, text, errors)
+        except UnicodeEncodeError:
+            cause = "a string has half of a surrogate pair, or a header's name is not UTF-8"
+            raise InvalidFile(source, cause, number) from None
+        except ValueError as error:
+            raise InvalidFile(source, str(error), number) from error
 
 
-def lines(source: IO[bytes]) -> Iterator[bytes]:
-    """The lines of the input, without line ends."""
-    while line := source.readline(LINE_BYTES_MAX + 1):
-        if len(line) > LINE_BYTES_MAX:
-            raise CommandFailed(f"a line is longer than {LINE_BYTES_MAX} bytes", ExitCode.USAGE)
-        yield line.removesuffix(b"\n").removesuffix(b"\r")
-
-
-def _refused(number: int, why: str) -> CommandFailed:
-    return CommandFailed(f"line {number} of the input: {why}", ExitCode.USAGE)
-
-
-def _record(found: Any) -> Outgoing:
-    """A record from its JSON description; ValueError if it is invalid."""
+def _record(found: Any, text: str, errors: str) -> Outgoing:
+    """A record from its JSON description, whose source is `text`; ValueError if it is invalid."""
     if not isinstance(found, dict):
         raise ValueError("a JSON object is expected")
-    unknown = found.keys() - _KNOWN - _IGNORED
-    if unknown:
-        raise ValueError(f"{sorted(unknown)[0]!r} is not known; {', '.join(sorted(_KNOWN))} are")
+    if not found.keys() <= _ACCEPTED:
+        raise ValueError(
+            f"{min(found.keys() - _ACCEPTED)[:80]!r} is not known; {', '.join(sorted(_KNOWN))} "
+            "are. Without --input json, each line is sent as it is"
+        )
+    value = "payload" if "payload" in found else "value"
+    timestamp = "ts" if "ts" in found else "timestamp_ms"
+    for name in (value, timestamp):
+        if _OF_KCAT.get(name) in found:
+            raise ValueError(f"only one of {name} and {_OF_KCAT[name]} is possible")
     return Outgoing(
-        _bytes(found.get("key"), "key"),
-        _bytes(found.get("value"), "value"),
-        _headers(found.get("headers")),
-        _number(found, "timestamp_ms", NOW, 2**63 - 1),
+        _field(found, "key", text, errors),
+        _field(found, value, text, errors),
+        _headers(found.get("headers"), errors),
+        _timestamp(found, timestamp),
         _number(found, "partition", -1, 2**31 - 1),
     )
 
 
-def _bytes(found: Any, name: str) -> bytes | None:
-    """Text, {"hex": text}, {"base64": text}, or null."""
-    if found is None:
-        return None
-    if isinstance(found, str):
-        return found.encode()
-    if isinstance(found, dict) and len(found) == 1:
-        (encoding, text) = next(iter(found.items()))
-        if encoding in _DECODERS and isinstance(text, str):
-            return _DECODERS[encoding](text.encode())
-    raise ValueError(f'{name}: text, {{"hex": "..."}}, {{"base64": "..."}} or null is expected')
+def _field(found: dict[str, Any], name: str, text: str, errors: str) -> bytes | None:
+    """An object, a list or a number is sent as it was written: parsing loses digits."""
+    value = found.get(name)
+    if isinstance(value, str):
+        return value.encode("utf-8", errors)
+    if value is None or _is_encoded(value):
+        return _bytes(value, errors)
+    return _sources(text)[name].encode("utf-8", errors)
 
 
-def _headers(found: Any) -> Headers | None:
-    """A list of [name, value], or an object; names may repeat in a list."""
+def _sources(text: str) -> dict[str, str]:
+    """The text of each member of a valid JSON object."""
+    found, end = {}, 0
+    while True:
+        start = _BETWEEN.match(text, end).end()  # type: ignore[union-attr]
+        if text[start] == "}":
+            return found
+        name, end = _DECODER.raw_decode(text, start)
+        start = text.index(":", end) + 1
+        while text[start].isspace():
+            start += 1
+        _, end = _DECODER.raw_decode(text, start)
+        found[name] = text[start:end]
+
+
+def _is_encoded(found: Any) -> bool:
+    """{"hex": text} or {"base64": text}."""
+    if not isinstance(found, dict) or len(found) != 1:
+        return False
+    return isinstance(found.get("hex", found.get("base64")), str)
+
+
+def _bytes(found: Any, errors: str) -> bytes | None:
     if found is None:
         return None
-    pairs = list(found.items()) if isinstance(found, dict) else found
+    if not _is_encoded(found):
+        text = found if isinstance(found, str) else json.dumps(found, ensure_ascii=False)
+        return text.encode("utf-8", errors)
+    ((encoding, text),) = found.items()
+    try:
+        return _DECODERS[encoding](text.encode())
+    except binascii.Error as error:
+        raise ValueError(f"this is not {encoding}: {error}") from error
+
+
+def _headers(found: Any, errors: str) -> Headers | None:
+    """A list of [name, value], an object, or kcat's list of names and values in turn.
+
+    Names may repeat in a list. In an object, a list has the values of one name.
+    """
+    if found is None or found == []:
+        return None
+    pairs = found
+    if isinstance(found, dict):
+        lists = {name: some if isinstance(some, list) else [some] for name, some in found.items()}
+        pairs = [(name, value) for name, values in lists.items() for value in values]
+    elif isinstance(found, list) and isinstance(found[0], str) and len(found) % 2 == 0:
+        pairs = list(zip(found[::2], found[1::2], strict=True))
     shaped = isinstance(pairs, list) and all(
         isinstance(pair, list | tuple) and len(pair) == 2 and isinstance(pair[0], str)
         for pair in pairs
     )
     if not shaped:
         raise ValueError("headers: a list of [name, value] or an object is expected")
-    return [(name, _bytes(value, f"header {name!r}")) for name, value in pairs]
+    # The client library crashes on a name that it cannot encode.
+    return [(name.encode().decode(), _bytes(value, errors)) for name, value in pairs]
+
+
+def _timestamp(found: dict[str, Any], name: str) -> int:
+    """Milliseconds, or a time as text. -1 is what is printed for a record without one."""
+    given = found.get(name)
+    if not isinstance(given, str):
+        return NOW if given == -1 else _number(found, name, NOW, 2**63 - 1)
+    try:
+        return moment_ms(given, time.time_ns() // 1_000_000)
+    except ValueError as error:
+        raise ValueError(f"{name} {given[:80]!r}: {error}") from error
 
 
 def _number(found: dict[str, Any], name: str, default: int, most: int) -> int:

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from cli.commands.consume import watched, watermarks
+from cli.commands.consume import watched
 from cli.exits import CommandFailed
+from cli.records.ranges import watermarks
 from cli.shared_options import Address, Target
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import Reachability

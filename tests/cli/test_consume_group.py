@@ -66,6 +66,9 @@ class Event:
         self._offset = offset
         self._end = end
 
+    def topic(self) -> str:
+        return "t"
+
     def partition(self) -> int:
         return 0
 
@@ -85,7 +88,7 @@ TARGET = Target((Address("127.0.0.1", 1),), 1.0)
 
 def reading(member: Any, **how: Any) -> tuple[GroupReader, Iterator[list[Any]]]:
     asked = {"count": None, "until_end": False, "commit": True, **how}
-    reader = GroupReader("g", "t", "earliest", **asked)
+    reader = GroupReader("g", ("t",), "earliest", **asked)
     return reader, reader.settled(reader.batches(member, is_record))
 
 

@@ -12,11 +12,11 @@ import click
 
 from cli.commands.group.changes import delete, delete_offsets
 from cli.commands.group.reset import reset_offsets
+from cli.commands.group.selection import groups_argument, selected
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka import clients
 from cli.kafka.group_lists import SHARE, STREAMS
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.completion import complete_groups
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
 
 STATES = (
@@ -119,9 +119,7 @@ def list_groups(
 
 
 @group.command(epilog="Example: quorate group describe billing --members")
-@click.argument(
-    "names", nargs=-1, required=True, metavar="GROUP...", shell_complete=complete_groups
-)
+@groups_argument
 @click.option(
     "--members", is_flag=True, help="List members with their assigned partitions or tasks."
 )
@@ -129,7 +127,12 @@ def list_groups(
 @target_options
 @click.pass_context
 def describe(
-    ctx: click.Context, names: tuple[str, ...], members: bool, output: str, target: Target
+    ctx: click.Context,
+    names: tuple[str, ...],
+    all_groups: bool,
+    members: bool,
+    output: str,
+    target: Target,
 ) -> None:
     """Show a group's state, committed offsets and lag.
 
@@ -146,6 +149,7 @@ def describe(
     """
     from cli.kafka.groups import describe as described
 
+    names = selected(names, all_groups, target)
     client = clients.admin(target)
     found = []
     failures: list[CommandFailed] = []

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import click
 
+from cli.commands.group.selection import groups_argument, selected
 from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
 from cli.kafka import clients
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, Place
 from cli.shared_options import Target, output_option, target_options
@@ -15,13 +17,13 @@ _OUTCOME = {"outcome": "OUTCOME"}
 
 
 @click.command(epilog="Example: quorate group delete billing")
-@click.argument(
-    "names", nargs=-1, required=True, metavar="GROUP...", shell_complete=complete_groups
-)
+@groups_argument
 @click.option("--if-exists", is_flag=True, help="Succeed if a group does not exist.")
 @output_option
 @target_options
-def delete(names: tuple[str, ...], if_exists: bool, output: str, target: Target) -> None:
+def delete(
+    names: tuple[str, ...], all_groups: bool, if_exists: bool, output: str, target: Target
+) -> None:
     """Delete groups that have no members, with all their offsets. This cannot be undone.
 
     Each group's outcome is reported, also when others fail.
@@ -30,8 +32,10 @@ def delete(names: tuple[str, ...], if_exists: bool, output: str, target: Target)
 
     from cli.commands.topic import failed_of, settle
 
+    names = selected(names, all_groups, target)
     client = clients.admin(target)
-    futures = client.delete_consumer_groups(list(names), request_timeout=target.timeout_s)
+    limit_s = target.timeout_s
+    futures = client.delete_consumer_groups([*names], request_timeout=limit_s) if names else {}
     ignored = KafkaError.GROUP_ID_NOT_FOUND if if_exists else None
     rows, failures = [], []
     for name in names:
@@ -54,7 +58,7 @@ def delete(names: tuple[str, ...], if_exists: bool, output: str, target: Target)
 @click.command(
     "delete-offsets", epilog="Example: quorate group delete-offsets billing --topic orders:0,1"
 )
-@click.argument("group", shell_complete=complete_groups)
+@name_argument("group", "--group", shell_complete=complete_groups)
 @click.option(
     "--topic",
     "wanted",

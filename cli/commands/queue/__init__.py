@@ -6,7 +6,8 @@ write. `work` locks messages and runs commands for them (`worker`, `commands`).
 
 from __future__ import annotations
 
-from typing import IO, Any
+from pathlib import Path
+from typing import Any
 
 import click
 
@@ -16,6 +17,7 @@ from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
 from cli.commands.queue.work import work
 from cli.commands.topic import settle
 from cli.exits import CommandFailed
+from cli.input.paths import InputFile
 from cli.input.values import Seconds, Separator
 from cli.kafka import clients, configs
 from cli.kafka.share_groups.counting import RecordCounter
@@ -140,7 +142,7 @@ def create_topic(
     "--file",
     "-f",
     "source",
-    type=click.File("rb"),
+    type=InputFile(stdin=True),
     default="-",
     help="File with a message per line, if none is given as an argument; `-` is standard input.",
 )
@@ -163,7 +165,7 @@ def create_topic(
 def send(
     name: str,
     messages: tuple[str, ...],
-    source: IO[bytes],
+    source: Path,
     key_separator: bytes | None,
     headers: tuple[tuple[str, str], ...],
     output: str,

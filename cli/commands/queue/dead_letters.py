@@ -6,11 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.consume import assignment, batches, consume_partitions, end_offsets
+from cli.commands.consume import consume_partitions, places_of, read_ranges
 from cli.commands.produce import Tally, send_all
 from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
 from cli.kafka import clients
 from cli.records.parsing import Outgoing
+from cli.records.ranges import Selection, ranges_of
 from cli.records.rendering import json_lines
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
@@ -45,7 +46,7 @@ def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
         send_again(name, letters, output, target)
         return
     printer = json_lines() if output == "json" else line
-    shown = consume_partitions(letters, (), "earliest", None, True, printer, target)
+    shown = consume_partitions(Selection((letters,), until_end=True), None, printer, target)
     note(f"{shown} dead letters")
 
 
@@ -71,11 +72,11 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
     settings = {"enable.partition.eof": True, "auto.offset.reset": "error"}
     source = clients.consumer(target, **settings)
     try:
-        places = assignment(clients.metadata(source, target), letters, (), "earliest")
-        ends = end_offsets(source, places, target)
-        copied = [TopicPartition(letters, number, end) for number, end in ends.items()]
-        source.assign(places)
-        found = (revived(each) for batch in batches(source, ends, target) for each in batch)
+        wanted = Selection((letters,), until_end=True)
+        places = places_of(clients.metadata(source, target), wanted)
+        ranges = ranges_of(source, places, wanted, target)
+        copied = [TopicPartition(*place, each.stop) for place, each in ranges.items() if each]
+        found = (revived(each) for batch in read_ranges(source, ranges, target) for each in batch)
         send_all(sender(queue, target), queue, -1, [], found, Tally(), SENT_S, output)
     finally:
         source.close()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from cli.commands.produce import require_topic
+from cli.commands.produce import BUFFER_KIB, require_topic
 from cli.exits import CommandFailed
 from cli.kafka import clients, configs
 from cli.shared_options import Target
@@ -38,6 +38,7 @@ def sender(name: str, target: Target) -> Any:
         "enable.sparse.connections": False,
         "message.timeout.ms": int(SENT_S * 1000),
         "delivery.report.only.error": True,
+        "queue.buffering.max.kbytes": BUFFER_KIB,
         # Workers read the whole batch to get one message of it.
         "batch.num.messages": 50,
     }

@@ -16,6 +16,7 @@ from cli.commands.reassign import reassign
 from cli.commands.topic.changes import add_partitions, alter, trim
 from cli.commands.topic.compact import compact
 from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
 from cli.kafka import clients
 from cli.kafka.topic_partitions import Place, positions
 from cli.shared_options import Setting, Target, output_option, target_options
@@ -42,7 +43,7 @@ topic.add_command(trim)
 
 
 @topic.command(epilog="Example: quorate topic create orders --partitions 6 --replication-factor 3")
-@click.argument("names", nargs=-1, required=True, metavar="NAME...")
+@name_argument("names", "--topic", nargs=-1, required=True, metavar="NAME...")
 @click.option(
     "--partitions",
     "-p",
@@ -140,7 +141,9 @@ def list_topics(internal: bool, output: str, target: Target) -> None:
 
 
 @topic.command(epilog="Example: quorate topic describe orders --offsets")
-@click.argument("names", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics)
+@name_argument(
+    "names", "--topic", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics
+)
 @click.option("--offsets", is_flag=True, help="Include the first and the end offset.")
 @output_option
 @target_options
@@ -215,7 +218,9 @@ def _add_offsets(client: AdminClient, rows: list[dict[str, Any]], target: Target
 
 
 @topic.command(epilog="Example: quorate topic delete orders")
-@click.argument("names", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics)
+@name_argument(
+    "names", "--topic", nargs=-1, required=True, metavar="NAME...", shell_complete=complete_topics
+)
 @click.option("--if-exists", is_flag=True, help="Succeed if a topic does not exist.")
 @output_option
 @target_options

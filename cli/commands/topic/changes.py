@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
 from cli.kafka import clients
 from cli.shared_options import Setting, Target, output_option, partitions_option, target_options
 from cli.terminal.completion import complete_assignments, complete_settings, complete_topics
@@ -12,7 +13,7 @@ from cli.terminal.output import emit_rows
 
 
 @click.command(epilog="Example: quorate topic alter orders --config retention.ms=7d")
-@click.argument("name", shell_complete=complete_topics)
+@name_argument("name", "--topic", shell_complete=complete_topics)
 @click.option(
     "--config",
     "-c",
@@ -52,7 +53,7 @@ def alter(
 
 
 @click.command("add-partitions", epilog="Example: quorate topic add-partitions orders --total 12")
-@click.argument("name", shell_complete=complete_topics)
+@name_argument("name", "--topic", shell_complete=complete_topics)
 @click.option(
     "--total",
     required=True,
@@ -81,7 +82,7 @@ def add_partitions(name: str, total: int, output: str, target: Target) -> None:
 
 
 @click.command(epilog="Example: quorate topic trim orders --partition 0 --before 1500")
-@click.argument("name", shell_complete=complete_topics)
+@name_argument("name", "--topic", shell_complete=complete_topics)
 @partitions_option("A partition to trim.")
 @click.option("--before", type=click.IntRange(min=0), help="Delete records below this offset.")
 @click.option("--everything", is_flag=True, help="Delete all current records.")

@@ -39,25 +39,29 @@ def ago(duration_ms: int) -> Goal:
 
 def moves(
     client: AdminClient,
-    goal: Goal,
+    goal: Goal | Mapping[Place, int],
     places: Iterable[Place],
     current: Mapping[Place, int],
     target: Target,
 ) -> dict[Place, Move]:
-    """The move of each partition; CommandFailed when one cannot be determined."""
+    """The move of each partition; CommandFailed when one cannot be determined.
+
+    `goal` is for all partitions, or has the offset of each.
+    """
     from confluent_kafka.admin import OffsetSpec
 
     wanted = list(places)
     begins = positions(client, dict.fromkeys(wanted, OffsetSpec.earliest()), target).required()
     ends = positions(client, dict.fromkeys(wanted, OffsetSpec.latest()), target).required()
     times: dict[Place, int] = {}
-    if goal.kind == "time":
+    if isinstance(goal, Goal) and goal.kind == "time":
         spec = OffsetSpec.for_timestamp(goal.number)
         times = positions(client, dict.fromkeys(wanted, spec), target).required()
     found = {}
     for place in wanted:
         log, at_time = (begins[place], ends[place]), times.get(place, -1)
-        found[place] = move(goal, place, current.get(place), log, at_time)
+        own = goal if isinstance(goal, Goal) else Goal("offset", goal[place])
+        found[place] = move(own, place, current.get(place), log, at_time)
     return found
 
 

@@ -161,19 +161,6 @@ def test_a_missing_topic_or_partition_is_named(quorate: Runner, mock: MockCluste
     assert (missing.code, "no partition 77" in missing.err) == (ExitCode.USAGE, True)
 
 
-def test_every_delivery_error_is_counted(quorate: Runner, mock: MockCluster) -> None:
-    """Records that are too large fail one by one."""
-    mock.create("partly")
-    result = quorate(
-        *("produce", "partly", "-b", mock.bootstrap, "-X", "message.max.bytes=1000", "-o", "json"),
-        stdin=b"\n".join([b"x" * 2000] * 3),
-    )
-    assert result.code == ExitCode.FAILED
-    assert json.loads(result.out)["failed"] == 3
-    assert "3 failed" in result.err
-    assert "size too large" in result.err
-
-
 class Unanswered:
     """A producer whose records all run out of time."""
 

@@ -8,11 +8,13 @@ from typing import Any
 
 import pytest
 
-from cli.exits import CommandFailed, ExitCode
+from cli.exits import ExitCode
 from cli.records.parsing import Outgoing, Text, json_records, text_records
 from cli.records.rendering import formatter, json_lines
+from metadata.input.files import InvalidFile
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import MockCluster
+from tests.metadata.input.saving import WAYS, saved
 
 
 class Shown:
@@ -60,7 +62,7 @@ def test_lines_of_text() -> None:
 
 @pytest.mark.parametrize("encoding", ["hex", "base64"])
 def test_a_line_that_is_not_encoded_is_named(encoding: str) -> None:
-    with pytest.raises(CommandFailed, match="line 2 of the input: not a"):
+    with pytest.raises(InvalidFile, match="line 2: not a"):
         text(b"abcd\n!!\n", value_encoding=encoding)
 
 
@@ -84,7 +86,11 @@ def test_lines_of_json() -> None:
         ("[1]", "an object|a JSON object"),
         ("{", "line 1"),
         ('{"valeu": "x"}', "'valeu' is not known"),
-        ('{"value": 1}', "value: text"),
+        ('{"value": "a", "payload": "b"}', "only one"),
+        ('{"value": "caf\udce9"}', "not UTF-8"),
+        (r'{"headers": [["\ud800", "x"]]}', "surrogate"),
+        ('{"payload": "", "headers": ["\udcff", "x"]}', "header's name"),
+        ('{"timestamp_ms": "01/02/2026"}', "2026-01-02 .* or 2026-02-01"),
         ('{"key": {"hex": "zz"}}', "line 1"),
         ('{"headers": [["a"]]}', "headers"),
         ('{"partition": -1}', "partition"),
@@ -93,9 +99,38 @@ def test_lines_of_json() -> None:
     ],
 )
 def test_a_line_of_json_that_is_no_record_is_named(line: str, said: str) -> None:
-    with pytest.raises(CommandFailed, match=said) as failure:
-        list(json_records(io.BytesIO(line.encode())))
-    assert failure.value.exit_code == ExitCode.USAGE
+    with pytest.raises(InvalidFile, match=said):
+        list(json_records(io.BytesIO(line.encode(errors="surrogateescape"))))
+
+
+def test_other_json_is_sent_as_it_was_written() -> None:
+    for value in ('{"total": 9.50, "a":"}"}', "[1e400]", "0.10", "true", '{"text":"x"}', "{}"):
+        line = f' {{ "key":42 , "value" :\t{value} }}'
+        assert list(json_records(io.BytesIO(line.encode()))) == [Outgoing(b"42", value.encode())]
+
+
+def test_lines_of_kcat() -> None:
+    line = (
+        b'{"topic":"t","partition":1,"offset":0,"tstype":"create","ts":1798247195339,"broker":1,'
+        b'"headers":["a","1","b",null,"a","2"],"key":"k","payload":"v\xff\\u0000\xc3\xa9\\""}\n'
+    )
+    headers = [("a", b"1"), ("b", None), ("a", b"2")]
+    assert list(json_records(io.BytesIO(line))) == [
+        Outgoing(b"k", b'v\xff\0\xc3\xa9"', headers, 1798247195339, 1)
+    ]
+
+
+def test_records_saved_in_every_way() -> None:
+    records = [Outgoing("é".encode(), b"1"), Outgoing(b"b", b"2")]
+    for way in WAYS:
+        assert text(saved("é:1\nb:2\n", *way), separator=b":") == records
+        data = saved('{"key":"é","value":1}\n{"key":"b","value":"2"}\n', *way)
+        assert list(json_records(io.BytesIO(data))) == records
+
+
+def test_binary_lines_stay_as_they_are() -> None:
+    values = [b"\xff\xfe\0\0\xd8", b"a\rb", bytes(range(11, 256))]
+    assert [each.value for each in text(b"\n".join(values))] == values
 
 
 def test_what_is_consumed_as_json_can_be_produced_again() -> None:
@@ -146,8 +181,24 @@ def test_what_came_before_a_bad_line_is_sent_and_counted(
     assert quorate("consume", "partial", "-b", mock.bootstrap, "-e").out == "a\n"
 
 
+def test_a_record_that_is_too_large_stops_the_rest(quorate: Runner, mock: MockCluster) -> None:
+    mock.create("large")
+    lines = b"a\n" + b"x" * 2_000_000 + b"\nb\n"
+    result = quorate("produce", "large", "-b", mock.bootstrap, "-o", "json", stdin=lines)
+    assert (result.code, json.loads(result.out)["acknowledged"]) == (ExitCode.FAILED, 1)
+    assert "stopped at record 2" in result.err
+    assert "size too large" in result.err
+    assert json.loads(result.out)["failed"] == 1
+
+
 def test_options_that_contradict_each_other(quorate: Runner, mock: MockCluster) -> None:
     at = ("-b", mock.bootstrap)
     assert quorate("produce", "t", *at, "--input", "json", "-K", ":").code == ExitCode.USAGE
     assert quorate("consume", "t", *at, "--group", "g", "-p", "1").code == ExitCode.USAGE
     assert quorate("consume", "t", *at, "--group", "g", "--offset", "7").code == ExitCode.USAGE
+    for options in (
+        ("--group", "g", "--last", "1"),
+        ("--from-beginning", "--since", "1h"),
+        ("--since", "1h", "--until", "2h"),
+    ):
+        assert quorate("consume", "t", *at, *options).code == ExitCode.USAGE

@@ -1,0 +1,37 @@
+"""The groups of a command: those that are named, or all."""
+
+from __future__ import annotations
+
+import click
+
+from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
+from cli.shared_options import Command, Target
+from cli.terminal.completion import complete_groups
+
+
+def groups_argument(command: Command) -> Command:
+    """Add GROUP..., passed on as `names`, and `--all-groups`."""
+    everything = click.option("--all-groups", is_flag=True, help="Every group, instead of GROUP.")
+    return name_argument(
+        "names", "--group", nargs=-1, metavar="[GROUP]...", shell_complete=complete_groups
+    )(everything(command))
+
+
+def require_one_choice(names: tuple[str, ...], all_groups: bool) -> None:
+    """A usage error unless there are either names or `--all-groups`."""
+    if bool(names) is all_groups:
+        raise CommandFailed("give GROUP, or --all-groups", ExitCode.USAGE)
+
+
+def selected(names: tuple[str, ...], all_groups: bool, target: Target) -> tuple[str, ...]:
+    """Each group once. CommandFailed if all are wanted, and a broker does not list its own."""
+    from cli.kafka.groups import listing
+
+    require_one_choice(names, all_groups)
+    if names:
+        return tuple(dict.fromkeys(names))
+    rows, failures = listing(target)
+    if failures:
+        raise CommandFailed(f"--all-groups: the groups of a broker are missing: {failures[0]}")
+    return tuple([row["group"] for row in rows])

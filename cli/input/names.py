@@ -1,0 +1,41 @@
+"""Names of topics and groups: arguments here, `--topic` and `--group` in Kafka's tools."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+import click
+
+Command = TypeVar("Command", bound=Callable[..., Any])
+
+
+class _Names(click.Argument):
+    """An argument that also gets the values of its option."""
+
+    def handle_parse_result(
+        self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
+    ) -> tuple[Any, list[str]]:
+        more = opts.get(f"{self.name}_option")
+        if isinstance(more, list):
+            own = opts.get(self.name or "")
+            own = (own,) if isinstance(own, str) else own
+            names = (*own, *more) if isinstance(own, tuple) else tuple(more)
+            if self.nargs == 1 and len(names) > 1 and not ctx.resilient_parsing:
+                raise click.BadParameter("only one name is possible", ctx, self)
+            opts = {**opts, self.name or "": names[0] if self.nargs == 1 else names}
+        return super().handle_parse_result(ctx, opts, args)
+
+
+def name_argument(name: str, flag: str, **more: Any) -> Callable[[Command], Command]:
+    """Add the argument `name`, which may also be given with `flag`. `more` is for click."""
+    option = click.option(
+        flag,
+        f"{name}_option",
+        multiple=True,
+        expose_value=False,
+        metavar="NAME",
+        shell_complete=more.get("shell_complete"),
+        help="The same as the argument, as in Kafka's tools.",
+    )
+    return lambda command: click.argument(name, cls=_Names, **more)(option(command))

@@ -1,0 +1,64 @@
+"""Replicas of partitions as JSON, in the format of `kafka-reassign-partitions`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from metadata.cluster.decisions.balance import Place
+from metadata.input.files import PLAN, InvalidFile, Source, read_json
+
+_EXAMPLE = '{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}'
+
+
+def to_document(plan: Mapping[Place, Sequence[int]]) -> dict[str, Any]:
+    """What `read_plan` and Kafka's tool read."""
+    partitions = [
+        {"topic": topic, "partition": number, "replicas": [*ids], "log_dirs": ["any"] * len(ids)}
+        for (topic, number), ids in sorted(plan.items())
+    ]
+    return {"version": 1, "partitions": partitions}
+
+
+def read_plan(source: Source) -> dict[Place, list[int]]:
+    """The brokers of each partition. Raises InvalidFile.
+
+    `log_dirs` chooses nothing, because a broker has one directory.
+    """
+    document = read_json(source, PLAN)
+    entries = document.get("partitions") if isinstance(document, dict) else None
+    if not isinstance(entries, list) or not entries:
+        raise InvalidFile(source, f"there are no partitions; a reassignment is like {_EXAMPLE}")
+    if document.get("version", 1) != 1:
+        raise InvalidFile(source, "only version 1 is known")
+    plan: dict[Place, list[int]] = {}
+    for position, entry in enumerate(entries, 1):
+        try:
+            place, replicas = _entry(entry)
+            if place in plan:
+                raise ValueError(f"{place[0]!r} partition {place[1]} is given twice")
+        except ValueError as error:
+            raise InvalidFile(source, f"entry {position} of partitions: {error}") from None
+        plan[place] = replicas
+    return plan
+
+
+def _entry(entry: Any) -> tuple[Place, list[int]]:
+    if not isinstance(entry, dict) or not isinstance(entry.get("topic"), str):
+        raise ValueError("it has no topic")
+    replicas, directories = entry.get("replicas"), entry.get("log_dirs")
+    if not _is_id(entry.get("partition")):
+        raise ValueError("partition is not a whole number from 0")
+    if not isinstance(replicas, list) or not replicas or not all(map(_is_id, replicas)):
+        raise ValueError("replicas is not a list of brokers' ids")
+    if len(set(replicas)) < len(replicas):
+        raise ValueError("replicas has a broker twice")
+    if directories is not None and (
+        not isinstance(directories, list) or len(directories) != len(replicas)
+    ):
+        raise ValueError("log_dirs does not have one directory for each replica")
+    return (entry["topic"], entry["partition"]), replicas
+
+
+def _is_id(value: object) -> bool:
+    return type(value) is int and 0 <= value < 2**31
