@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -21,7 +22,6 @@ from bench.cluster import running, topic_on
 from bench.table import say
 from cli.input.values import Amount
 from metadata.input.units import BYTES
-from raftlog import launcher
 
 SIZES = (10**9, 10**10)
 LINE_BYTES = 1000
@@ -46,7 +46,7 @@ def _measure(arguments: tuple[str, ...], count: int, line_bytes: int) -> None:
     with (
         tempfile.TemporaryFile() as errors,
         subprocess.Popen(
-            launcher.quorate(*arguments),
+            [sys.executable, "-m", "cli.main", *arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=errors,

@@ -7,7 +7,8 @@ minutes; kafka: the same client against Apache Kafka (needs Java and Maven), que
 beside those of Apache Kafka and RabbitMQ's queues, meta: the embeddable store against etcd (needs
 Go), syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
 judged, workers: one machine with several brokers, scale: thousands of partitions, tls and rights:
-what they cost, only when they are named. Each figure stands beside a reference from this run.
+what they cost, commands: `quorate produce` and `consume` with 1 GB and 10 GB, only when they are
+named. Each figure stands beside a reference from this run.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from bench.assignments import bench_assignments
 from bench.checkers.cycles import bench_cycles
 from bench.checkers.histories import bench_histories
 from bench.cluster import BenchCluster, client, delete_topics, running
+from bench.commands import bench_commands
 from bench.compaction import bench_compaction, bench_compaction_load
 from bench.fetches import bench_sessions
 from bench.frames import frame
@@ -237,6 +239,7 @@ BY_DEFAULT = ["start", "compaction", *(part for part in PARTS if part not in ("k
 WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "start": bench_start,
     "compaction": bench_compaction,
+    "commands": bench_commands,
     "cycles": bench_cycles,
     "meta": bench_meta,
     "syncobj": bench_syncobj,

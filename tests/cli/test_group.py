@@ -170,7 +170,7 @@ def test_a_group_with_members_is_left_alone(quorate: Runner, fake: FakeAdmin) ->
         ["--to-latest"],
         ["--topic", "t", "--to-latest", "--to-earliest"],
         ["--topic", "t", "--all-topics", "--to-latest"],
-        ["--topic", "t", "--by-duration", "1h"],
+        ["--topic", "t", "--by-duration", "60"],
         ["--topic", "t", "--to-datetime", "yesterday"],
     ],
 )
