@@ -40,7 +40,7 @@ brokers-sim: $(VENV)/.installed-dev ## whole brokers: SEEDS=how many of each sce
 live: $(VENV)/.installed-dev        ## real processes, real clients
 	@$(BIN)/python .ci/checks.py live live2 live3 live4
 
-soak: $(VENV)/.installed-dev         ## tests that take long: tutorials, the suite of tooz, snapshots of etcd, thousands of partitions on a busy machine, new voters under load
+soak: $(VENV)/.installed-dev         ## the tests that `make test` has no time for: the manual's commands, live clusters under load and faults, more seeds and mutants
 	@$(BIN)/python -m pytest -q -m soak
 
 fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers: FRAMES=how many, SEED=one

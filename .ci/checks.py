@@ -35,12 +35,12 @@ STEPS: dict[str, list[str]] = {
     "types": [sys.executable, "-m", "mypy"],
     "imports": [str(BIN / "lint-imports"), "--no-logo"],
     "unit": [*PYTEST, "-m", "not (sim or live or soak)"],
-    "sim": [*PYTEST, "-m", "sim"],
+    "sim": [*PYTEST, "-m", "sim and not soak"],
     "unit2": [*PYTEST, "-m", "not (sim or live or soak)"],
-    "live": [*PYTEST, "-m", "live"],
-    "live2": [*PYTEST, "-m", "live"],
-    "live3": [*PYTEST, "-m", "live"],
-    "live4": [*PYTEST, "-m", "live"],
+    "live": [*PYTEST, "-m", "live and not soak"],
+    "live2": [*PYTEST, "-m", "live and not soak"],
+    "live3": [*PYTEST, "-m", "live and not soak"],
+    "live4": [*PYTEST, "-m", "live and not soak"],
 }
 """Where two are the same, each takes the modules that no other has begun: `tests/conftest.py`."""
 LAST = ("live", "live2", "live3", "live4")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import re
 import signal
 from functools import cache
 from pathlib import Path
@@ -26,17 +27,19 @@ settings.load_profile("quorate")
 
 SHARED = os.environ.pop("SHARED_TESTS", "")
 """A directory, for processes that share the tests of a step. Not for those that tests start."""
+SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim", "soak": r"mark\.soak|tests\.soak"}
+"""What the text of a module has if it has tests with this marker."""
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Few modules have live tests or simulations: to import all of them takes ten seconds."""
-    marker = config.option.markexpr
-    if marker in ("live", "sim", "soak") and collection_path.match("test_*.py"):
-        return f"mark.{marker}" not in collection_path.read_text() or None
+    signs = SIGNS.get(config.option.markexpr.removesuffix(" and not soak"))
+    if signs and collection_path.match("test_*.py"):
+        return not re.search(signs, collection_path.read_text()) or None
     return None
 
 
-LONG = ("test_jepsen.py", "test_reassignment.py", "test_queue_commands.py", "test_scenarios.py")
+LONG = ("test_jepsen.py", "test_queue_commands.py", "test_former_directories.py")
 """Modules that begin first: at the end, the other processes would wait for one of them."""
 
 
@@ -73,3 +76,4 @@ def pytest_collection_finish() -> None:
     """Thousands of tests and their modules stay: the collector of cycles need not look at them."""
     gc.collect()
     gc.freeze()
+    gc.set_threshold(20_000)  # simulations make millions of objects that live shortly

@@ -78,7 +78,7 @@ def test_it_is_in_step_with_quorate() -> None:
         assert ours[table][key] == quorate[table][key]
 
 
-@pytest.mark.live
+@pytest.mark.soak
 def test_the_examples_run_with_it_alone(tmp_path: Path) -> None:
     """In a new environment, which pip fills from the package index."""
     pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]

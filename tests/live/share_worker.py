@@ -39,8 +39,7 @@ def main(bootstrap: str, group: str, topic: str, *hangs: str) -> None:
 
 
 def _say(what: str, offsets: list[int | None]) -> None:
-    sys.stdout.write("".join([f"{what} {offset}\n" for offset in offsets]))
-    sys.stdout.flush()
+    print(what, *offsets, flush=True)
 
 
 if __name__ == "__main__":

@@ -35,6 +35,7 @@ def test_every_broker_names_the_leaders_of_a_topic_that_was_made(shared_cluster:
     assert not unled
 
 
+@pytest.mark.soak
 def test_each_broker_forwards_to_the_controller_of_the_moment(cluster: Cluster) -> None:
     """The client is a new one: it would wait for the stopped broker if it had asked that one
     before, since each broker names itself as the controller."""
@@ -46,6 +47,7 @@ def test_each_broker_forwards_to_the_controller_of_the_moment(cluster: Cluster) 
     create(AdminClient({"bootstrap.servers": str(other.kafka)}), "after", replicas=2)
 
 
+@pytest.mark.soak
 def test_an_admin_client_goes_on_without_the_broker_that_it_asked(cluster: Cluster) -> None:
     """With librdkafka's default of 300 s between refreshes of its metadata, it may try to reach the
     dead broker for as long."""

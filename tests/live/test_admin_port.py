@@ -172,6 +172,7 @@ def test_what_is_counted_is_what_was_done(shared_quorate: Command, shared_cluste
 
 
 @pytest.mark.usefixtures("short_sessions")
+@pytest.mark.soak
 def test_a_dead_broker_shows(quorate: Command, cluster: Cluster) -> None:
     quorate.succeeds("topic", "create", "t", "-p", "6", "-r", "3")
     wait_for_leaders(cluster, "t")
@@ -198,6 +199,7 @@ def test_a_dead_broker_shows(quorate: Command, cluster: Cluster) -> None:
     assert total(scrape_all(cluster), "quorate_partitions_led") == 6
 
 
+@pytest.mark.soak
 def test_readyz_turns_when_the_quorum_is_lost_and_back(cluster: Cluster) -> None:
     survivor = cluster.brokers[3]
     assert get(survivor.admin, "/readyz") == (200, "text/plain; charset=utf-8", "ready\n")

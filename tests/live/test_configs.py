@@ -370,6 +370,7 @@ def test_settings_outlive_the_death_of_all_brokers(cluster: Cluster) -> None:
     assert client.produce(topic.name, [Record(b"two are enough")])[0] >= 1
 
 
+@pytest.mark.soak
 def test_without_a_quorum_nothing_is_changed_and_that_is_said(cluster: Cluster) -> None:
     topic = Owner(TOPIC, new_topic(cluster))
     cluster.kill(1)

@@ -51,6 +51,7 @@ def test_members_join_leave_and_are_killed(quick_cluster: Cluster) -> None:
         assert set(group.committed().values()) == {NOTHING}
 
 
+@pytest.mark.soak
 def test_the_coordinator_is_killed(quick_cluster: Cluster) -> None:
     with grouped(quick_cluster, "moved", CONSUMER) as group:
         consumers = [group.consumer() for _ in range(2)]

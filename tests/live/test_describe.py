@@ -180,6 +180,7 @@ def outcomes(admin: AdminClient, kind: ElectionType, *numbers: int) -> dict[int,
     }
 
 
+@pytest.mark.soak
 def test_leaderships_go_back_on_request_after_a_broker_was_away(
     cluster: Cluster, quorate: Command
 ) -> None:
@@ -238,6 +239,7 @@ def _is_down(quorate: Command, node: int) -> None:
 
 
 @pytest.mark.usefixtures("short_sessions")
+@pytest.mark.soak
 def test_an_unclean_election_is_refused_by_name(cluster: Cluster) -> None:
     admin = librdkafka_admin(cluster)
     made(admin, NewTopic("elected", 1, replica_assignment=[[3]]))
@@ -263,6 +265,7 @@ def test_an_unclean_election_is_refused_by_name(cluster: Cluster) -> None:
 # --- a copy out of service
 
 
+@pytest.mark.soak
 def test_a_copy_that_is_offline_is_counted_where_it_is(cluster: Cluster, quorate: Command) -> None:
     client = ConfluentClient(cluster.bootstrap)
     client.create_topic("damaged", 1, segment_bytes="100000")

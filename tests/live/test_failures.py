@@ -40,6 +40,7 @@ def test_the_second_run_finds_the_data_of_the_first(tmp_path: Path) -> None:
         assert consumed(Command(second)) == sorted(values("kept"))
 
 
+@pytest.mark.soak
 def test_dev_starts_a_killed_broker_again(tmp_path: Path) -> None:
     with running(tmp_path, restart=True) as cluster:
         victim = cluster.brokers[2].pid

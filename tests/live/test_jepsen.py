@@ -55,12 +55,14 @@ def run(store: Path, *arguments: str, code: int = 0) -> Any:
         pytest.param("etcd", "register", marks=etcd),
     ],
 )
+@pytest.mark.soak
 def test_a_system_keeps_its_promises(system: str, workload: str, tmp_path: Path) -> None:
     faults = ["--links=proxies", "--nemesis=kill,pause,partition", "--time-limit=10"]
     run(tmp_path, f"--system={system}", f"--workload={workload}", *faults)
 
 
 @redis
+@pytest.mark.soak
 def test_redis_keeps_its_entries_as_long_as_nothing_happens(tmp_path: Path) -> None:
     verdict = run(tmp_path, "--system=redis", "--nemesis=none", "--time-limit=2")
     assert verdict["polled"] == verdict["sent"] > 0
@@ -72,6 +74,7 @@ def test_brokers_that_die_stand_still_and_restart_cost_no_record(tmp_path: Path)
     assert [row["fault"] for row in rows] == ["kill", "pause", "restart"]
 
 
+@pytest.mark.soak
 def test_brokers_that_lose_their_disk_and_partitions_that_move_cost_no_record(
     tmp_path: Path,
 ) -> None:
@@ -81,6 +84,7 @@ def test_brokers_that_lose_their_disk_and_partitions_that_move_cost_no_record(
     assert rows[1]["whom"] in ("[1]", "[2]", "[3]"), "the node has joined during the fault"
 
 
+@pytest.mark.soak
 def test_a_copy_loop_neither_loses_nor_repeats_a_record(tmp_path: Path) -> None:
     """Its transactions survive that brokers and copiers are killed and paused."""
     faults = "kill:one,pause:one,kill-clients,pause-clients"
@@ -92,6 +96,7 @@ def test_a_copy_loop_neither_loses_nor_repeats_a_record(tmp_path: Path) -> None:
     assert met == {"kill", "pause", "kill-clients", "pause-clients"}
 
 
+@pytest.mark.soak
 def test_brokers_do_not_wait_for_tcp_after_a_cut(tmp_path: Path) -> None:
     """The longer a cut lasts, the later TCP sends its data again."""
     why = KINDS["namespaces"].missing()
@@ -103,6 +108,7 @@ def test_brokers_do_not_wait_for_tcp_after_a_cut(tmp_path: Path) -> None:
     assert row["writes_after_heal_s"] < TCP_RETRY_S
 
 
+@pytest.mark.soak
 def test_brokers_with_a_mistake_are_found_out(tmp_path: Path) -> None:
     """No faults are needed: members join, leave, and commit with their former identities."""
     broken = ["--workload=offsets", "--mutant=take-commits-of-zombies", "--nemesis=none"]

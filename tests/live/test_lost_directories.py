@@ -62,6 +62,7 @@ def ruin_the_properties(directory: Path) -> None:
         (ruin_the_properties, "meta.properties"),
     ],
 )
+@pytest.mark.soak
 def test_the_majority_serves_without_the_broker_that_refuses(
     root: Path, harm: Callable[[Path], None], named: str
 ) -> None:

@@ -43,6 +43,7 @@ def lines(*logs: Path) -> Counter[str]:
     return Counter([line for log in logs if log.exists() for line in log.read_text().split()])
 
 
+@pytest.mark.soak
 def test_a_killed_worker_loses_no_message(
     shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
 ) -> None:

@@ -66,8 +66,8 @@ class Queue:
         assert worker.stdout is not None
         with worker.stdout:
             for line in worker.stdout:
-                what, offset = line.split()
-                self.said.append((what, int(offset)))
+                what, *offsets = line.split()
+                self.said += [(what, int(offset)) for offset in offsets]  # all at once
 
     def offsets(self, what: str) -> Counter[int]:
         return Counter([offset for said, offset in list(self.said) if said == what])
@@ -104,6 +104,7 @@ def test_no_record_is_lost_when_a_worker_is_killed(shared_cluster: Cluster) -> N
         assert set(jobs.offsets("accepted").values()) == {1}, "each was accepted once"
 
 
+@pytest.mark.soak
 def test_a_new_leader_goes_on(cluster: Cluster) -> None:
     with queue(cluster, "orders") as orders:
         orders.write(RECORDS)

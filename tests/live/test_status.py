@@ -39,6 +39,7 @@ def reachable(found: dict[str, Any]) -> dict[int, bool]:
 
 
 @pytest.mark.usefixtures("short_sessions")
+@pytest.mark.soak
 def test_a_dead_broker_is_shown_at_once_and_after_its_session(
     quorate: Command, cluster: Cluster
 ) -> None:

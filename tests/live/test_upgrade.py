@@ -23,7 +23,7 @@ from tests.live.conftest import Command
 from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 BROKERS = (1, 2, 3)
 PARTITIONS = 6

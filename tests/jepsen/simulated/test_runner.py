@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from jepsen.simulated import run_seed
+from tests.soak import first
 
 ROOT = Path(__file__).resolve().parents[3]
 DIGEST = """
@@ -20,27 +21,30 @@ print(run_seed(*sys.argv[1:]).digest)
 
 
 def test_a_seed_gives_the_same_run() -> None:
-    first, again, other = (run_seed("queue", "leader", seed) for seed in (4, 4, 5))
-    assert first == again
-    assert first.digest != other.digest
-    assert first.verdict.valid
+    one, again, other = (run_seed("queue", "leader", seed) for seed in (4, 4, 5))
+    assert one == again
+    assert one.digest != other.digest
+    assert one.verdict.valid
 
 
 @pytest.mark.sim
 @pytest.mark.parametrize(
-    ("workload", "faults"),
-    [
-        ("queue", "storm"),
-        ("queue", "power"),
-        ("subscribe", "restarts"),
-        ("copy", "cut"),
-        ("offsets", "groups"),
-        ("admin", "topics"),
-    ],
+    "run",
+    first(
+        1,
+        [
+            "copy cut",
+            "queue storm",
+            "queue power",
+            "subscribe restarts",
+            "offsets groups",
+            "admin topics",
+        ],
+    ),
 )
-def test_in_processes_with_different_hash_seeds(workload: str, faults: str) -> None:
+def test_in_processes_with_different_hash_seeds(run: str) -> None:
     def digest(hash_seed: str) -> bytes:
-        command = [sys.executable, "-c", DIGEST, workload, faults, "7"]
+        command = [sys.executable, "-c", DIGEST, *run.split(), "7"]
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
         return subprocess.run(
             command, cwd=ROOT, env=environment, capture_output=True, check=True

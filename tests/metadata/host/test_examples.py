@@ -27,7 +27,7 @@ def addresses() -> list[list[str]]:
     return [[own, *(each for each in three if each != own)] for own in three]
 
 
-@pytest.mark.live
+@pytest.mark.soak
 def test_a_service_is_registered_while_it_lives(tmp_path: Path) -> None:
     names = ["api", "mail", "shop"]
     members = addresses()
@@ -49,7 +49,7 @@ def test_a_service_is_registered_while_it_lives(tmp_path: Path) -> None:
             services[killed] = start(killed)
 
 
-@pytest.mark.live
+@pytest.mark.soak
 def test_one_process_schedules_and_another_goes_on(tmp_path: Path) -> None:
     members = addresses()
     lines: queue.SimpleQueue[str] = queue.SimpleQueue()
@@ -80,7 +80,7 @@ def test_one_process_schedules_and_another_goes_on(tmp_path: Path) -> None:
         assert next_report()[0] > last
 
 
-@pytest.mark.live
+@pytest.mark.soak
 def test_flags_change_in_all_processes(tmp_path: Path) -> None:
     members = addresses()
     web = free_ports.pick(len(NUMBERS))
@@ -119,7 +119,7 @@ def test_flags_change_in_all_processes(tmp_path: Path) -> None:
             wait_for_text("flags", f"without-{killed}")
 
 
-@pytest.mark.live
+@pytest.mark.soak
 def test_a_program_for_pysyncobj_loses_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -23,6 +23,7 @@ from tests.metadata.host import virtual
 from tests.metadata.host.programs import HOLD_S, TTL_S, Programs
 from tests.metadata.store.judging import judge
 from tests.metadata.store.virtual import VirtualStore
+from tests.soak import first
 
 SEEDS = range(1, 1 + int(os.environ.get("STORE_SEEDS", "10")))
 SHOWS_ALL = 4
@@ -94,7 +95,7 @@ class Simulation:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", first(3, SEEDS))
 def test_seed(seed: int) -> None:
     """STORE_SEEDS=1000 runs more of them."""
     simulation = Simulation(seed)

@@ -158,6 +158,7 @@ def test_who_waits_at_a_member_that_was_away_gets_the_lock() -> None:
 
 
 @pytest.mark.live
+@pytest.mark.soak
 async def test_holders_that_are_stopped_for_longer_than_their_leases_last(tmp_path: Path) -> None:
     """None believes afterwards that it still has the lock."""
     history = History()

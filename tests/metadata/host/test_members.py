@@ -14,6 +14,7 @@ from metadata.host.client import connect
 from metadata.host.store import Store
 from metadata.store.errors import Unavailable
 from tests.metadata.host.processes import OPEN, PATIENCE_S, Members, members
+from tests.soak import first
 
 pytestmark = pytest.mark.live
 
@@ -43,7 +44,7 @@ async def voting(store: Store, *addresses: str) -> None:
             await trio.sleep(0.05)
 
 
-@pytest.mark.parametrize("order", list(permutations([1, 2, 3])))
+@pytest.mark.parametrize("order", first(1, permutations([1, 2, 3])))
 async def test_three_found_a_store_in_any_order(three: Members, order: tuple[int, ...]) -> None:
     for number in order:
         await three.start(number)
@@ -73,6 +74,7 @@ async def test_what_changes_from_now_on_is_for_a_majority_to_say(three: Members)
 
 @pytest.mark.parametrize("killed", [1, 2, 3])
 @pytest.mark.parametrize("moment", ["founding", "meta.properties"])
+@pytest.mark.soak
 async def test_one_is_killed_while_they_found_it(three: Members, killed: int, moment: str) -> None:
     """As soon as it has that file."""
     for number in (1, 2, 3):
@@ -106,6 +108,7 @@ async def test_a_wiped_directory_is_replaced(three: Members) -> None:
         assert await store.get("key")
 
 
+@pytest.mark.soak
 async def test_one_member_grows_to_three_under_load(three: Members) -> None:
     await three.start(1, peers=[])
     assert await three.said(1) == OPEN
@@ -134,6 +137,7 @@ async def test_one_member_grows_to_three_under_load(three: Members) -> None:
 
 
 @pytest.mark.parametrize("runs", [True, False])
+@pytest.mark.soak
 async def test_a_removed_member_stops(three: Members, runs: bool) -> None:
     for number in (1, 2, 3):
         await three.start(number)

@@ -12,6 +12,7 @@ from partitions.testing.client import LATEST
 from partitions.testing.leader_visibility import check_healed, check_leaders
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_observers import caught_up
+from tests.soak import first
 
 TOPIC = "words"
 PARTITIONS = 6
@@ -77,7 +78,7 @@ async def shown(client: SimClient, node: int) -> int:
     return -1 if answer is None else answer.topics[0].partitions[0].offset
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", first(2, range(5)))
 def test_a_leader_that_is_cut_off_shows_no_end_that_has_been_passed(seed: int) -> None:
     """The others may have chosen another and gone on before it gives up."""
     cluster = SimCluster(seed)

@@ -15,6 +15,7 @@ from partitions.storage.states import expiry
 from partitions.testing import SimCluster
 from partitions.testing.timestamps import Timestamps
 from tests.partitions.sim.test_dynamic_settings import TOPIC, succeed
+from tests.soak import first
 
 SECOND_US = 1_000_000
 SETTINGS = {"log.retention.check.interval.ms": "500", "producer.id.expiration.ms": "20000"}
@@ -101,7 +102,7 @@ def expires_by_the_leaders_clock(seed):
     assert {replica.log.last() for replica in replicas(cluster)} == last, "an idle log stays idle"
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("seed", first(2, range(1, 5)))
 def test_producers_expire_by_the_leaders_clock_on_every_replica(seed):
     expires_by_the_leaders_clock(seed)
 

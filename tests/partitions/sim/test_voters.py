@@ -13,6 +13,7 @@ from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from raftlog.types import METADATA_GROUP, Configuration
 from tests.partitions.kit import batch_of
+from tests.soak import first
 
 
 def members(cluster: SimCluster) -> Configuration | None:
@@ -105,7 +106,7 @@ def test_a_voter_with_a_new_disk_votes_again() -> None:
     cluster.run(story())
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", first(4, range(10)))
 def test_a_change_is_completed_whoever_dies(seed: int) -> None:
     cluster = SimCluster(seed, 5, voters=(1, 2, 3))
     cluster.start()

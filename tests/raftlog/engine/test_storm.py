@@ -11,6 +11,7 @@ from raftlog.errors import NotLeader
 from raftlog.testing.busy_process import BusyProcess
 from raftlog.testing.reactor import VirtualProcess
 from raftlog.types import EntryKind
+from tests.soak import first
 
 from .rig import Node, Rig
 
@@ -74,7 +75,7 @@ def propose(leader: Node, group: int) -> None:
         pass  # since then another one leads
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", first(1, range(3)))
 def test_all_groups_elect_leaders_although_all_begin_at_once(seed: int) -> None:
     rig = Starved(seed, from_the_start=True)
     assert rig.elections() <= 2 * GROUPS

@@ -25,6 +25,7 @@ from raftlog.testing.shrinking.shrink import transcript
 from raftlog.testing.simulation.cluster import SimCluster
 from raftlog.testing.simulation.options import Options
 from tests.raftlog.sim.mutants import MUTANTS
+from tests.soak import first
 
 KEPT = sorted((Path(__file__).parent / "schedules").glob("*.txt"))
 """What failures have shrunk to; those named after a mutant were made with it, and tell what it
@@ -96,7 +97,7 @@ def test_recording_changes_nothing() -> None:
     assert plain.trace.digest() == recorded.trace.digest()
 
 
-@pytest.mark.parametrize("seed", RECORDED)
+@pytest.mark.parametrize("seed", first(2, RECORDED))
 def test_any_part_of_a_run_is_a_fair_run(seed: int) -> None:
     """The right code breaks nothing, whatever is left out: what shrinking finds is a defect."""
     cluster, events = record(seed)

@@ -29,6 +29,7 @@ def show(summary: Summary) -> None:
 
 
 @pytest.mark.sim
+@pytest.mark.soak
 def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
     processes = os.cpu_count() or 1
     seeds = [*range(1, 100), ROLLS_BACK]
@@ -41,7 +42,7 @@ def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
 
 
 def test_a_few_seeds_hold_every_invariant() -> None:
-    for seed in range(5001, 5009):
+    for seed in range(5001, 5021):
         outcome = run_seed(Options.draw(seed, seconds=3))
         assert not isinstance(outcome, Failure), outcome.report
         assert outcome.operations["write ok"] > 0
