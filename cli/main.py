@@ -50,6 +50,7 @@ COMMANDS = {
     "cluster": Entry(
         "cli.commands.cluster", "cluster", "Cluster status; recovery from a lost majority."
     ),
+    "profile": Entry("cli.commands.profile", "profile", "Keep addresses and logins under names."),
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
     "broker": Entry("cli.commands.broker", "broker", "Run, drain, empty or remove a broker."),
     "storage": Entry("cli.commands.storage", "storage", "Prepare a broker's data directory."),

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 import click
+
+from cli.input.paths import InputFile
 
 SECRET_VARIABLE = "QUORATE_META_SECRET"
 """The secret is not an option, because every user of the machine can read a command's arguments."""
 PEER_SECRET_VARIABLE = "QUORATE_META_PEER_SECRET"
 KEY_PASSWORD_VARIABLE = "QUORATE_META_KEY_PASSWORD"
-PEM_FILE = click.Path(exists=True, dir_okay=False)
+PEM_FILE = InputFile()
 _FILES = {
     "cacert": "Use TLS, and trust the CAs in this PEM file.",
     "cert": "Use TLS, and present the certificate in this PEM file.",
@@ -33,11 +35,18 @@ class Credentials:
     cacert: str = ""
     cert: str = ""
     key: str = ""
+    kept: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False, kw_only=True)
+    """The profile's values of `VARIABLES`."""
 
     @classmethod
-    def take(cls, given: dict[str, Any]) -> Credentials:
+    def take(cls, given: dict[str, Any], kept: Mapping[str, str]) -> Credentials:
         """Remove the options from a command's arguments."""
-        return cls(*[given.pop(f"tls_{name}") or "" for name in _FILES])
+        files = [given.pop(f"tls_{x}") or kept.get(f"QUORATE_META_{x.upper()}", "") for x in _FILES]
+        return cls(*map(str, files), kept=kept)
+
+    def variable(self, name: str) -> str:
+        """The value in the environment, or else in the profile."""
+        return os.environ.get(name) or self.kept.get(name, "")
 
     def arguments(self) -> dict[str, Any]:
         """The arguments of `metadata.connect`."""
@@ -47,10 +56,10 @@ class Credentials:
             trusted_ca_file=self.cacert,
             cert_file=self.cert,
             key_file=self.key,
-            key_password=os.environ.get(KEY_PASSWORD_VARIABLE, ""),
+            key_password=self.variable(KEY_PASSWORD_VARIABLE),
         )
         wanted = self.cacert or self.cert or self.key
-        return {"secret": os.environ.get(SECRET_VARIABLE, ""), "tls": tls if wanted else None}
+        return {"secret": self.variable(SECRET_VARIABLE), "tls": tls if wanted else None}
 
 
 def credential_options() -> list[Callable[[Any], Any]]:

@@ -16,7 +16,7 @@ Generated from the commands by `python -m cli.reference > docs/reference/cli.md`
 current. `quorate COMMAND --help` shows the same texts.
 
 Every command that prints results supports `--output json`; stdout is JSON or empty then, and errors
-are on stderr. `--bootstrap` (or `QUORATE_BOOTSTRAP`) has the addresses of the cluster. `quorate
+are on stderr. [Connecting](../use/connecting.md) says which cluster a command uses. `quorate
 jepsen` has [exit codes of its own](../jepsen/jepsen.md).
 """
 

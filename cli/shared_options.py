@@ -5,66 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from math import isnan
-from pathlib import Path
 from typing import Any, TypeVar
 
 import click
 
+from cli.input import destination, profiles
+from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, Address, AddressList, AddressText
+from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.kafka.security import client_settings
 from cli.meta_credentials import Credentials, credential_options
-from raftlog.addresses import InvalidAddress, join, split
 
-DEFAULT_BOOTSTRAP = "127.0.0.1:9092"
-DEFAULT_META = "127.0.0.1:7001"
+__all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText"]
+"""What commands import from here, besides what is defined here."""
+
 DEFAULT_TIMEOUT_S = 10.0
 
 Command = TypeVar("Command", bound=Callable[..., Any])
-
-
-@dataclass(frozen=True, slots=True)
-class Address:
-    """Host and port of a listener."""
-
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return join(self.host, self.port)
-
-
-class AddressText(click.ParamType[Address]):
-    """`host:port`, an IPv6 host in brackets."""
-
-    name = "host:port"
-
-    def convert(
-        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
-    ) -> Address:
-        """Parse, or fail with what is wrong."""
-        if isinstance(value, Address):
-            return value
-        try:
-            return Address(*split(str(value)))
-        except InvalidAddress as error:
-            self.fail(f"{error} (for example {DEFAULT_BOOTSTRAP})", param, ctx)
-
-
-class AddressList(click.ParamType[tuple[Address, ...]]):
-    """`host:port[,host:port...]`."""
-
-    name = "host:port,..."
-
-    def convert(
-        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
-    ) -> tuple[Address, ...]:
-        """Parse, or fail with the part that is wrong."""
-        if isinstance(value, tuple):
-            return value
-        parts = [part.strip() for part in str(value).split(",") if part.strip()]
-        if not parts:
-            self.fail("no address given; expected host:port", param, ctx)
-        return tuple(AddressText().convert(part, param, ctx) for part in parts)
 
 
 class Number(click.FloatRange):
@@ -78,6 +35,22 @@ class Number(click.FloatRange):
         if isnan(number):
             self.fail(f"{value!r} is not a number", param, ctx)
         return number
+
+
+class Respelled(click.Option):
+    """An option that also has the other spellings of Kafka's tools, which the help leaves out."""
+
+    def __init__(self, *args: Any, also: Sequence[str], **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._also = also
+
+    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
+        """Let the parser know all spellings."""
+        shown, self.opts = self.opts, [*self.opts, *self._also]
+        try:
+            super().add_to_parser(parser, ctx)
+        finally:
+            self.opts = shown
 
 
 class Setting(click.ParamType[tuple[str, str]]):
@@ -95,32 +68,6 @@ class Setting(click.ParamType[tuple[str, str]]):
         if not equals or not key.strip():
             self.fail(f"{value!r} is not key=value", param, ctx)
         return key.strip(), text.strip()
-
-
-class SettingsFile(click.ParamType[tuple[tuple[str, str], ...]]):
-    """A file with lines of `key=value`; `#` begins a comment."""
-
-    name = "file"
-
-    def convert(
-        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
-    ) -> tuple[tuple[str, str], ...]:
-        """Read the file. Errors name a line, but do not show it: it may be a password."""
-        if isinstance(value, tuple):
-            return value
-        try:
-            lines = Path(value).read_text(encoding="utf-8").splitlines()
-        except (OSError, UnicodeDecodeError) as error:
-            self.fail(f"{value}: {error}", param, ctx)
-        settings = []
-        for number, line in enumerate(lines, 1):
-            key, equals, text = line.partition("=")
-            if not line.strip() or line.lstrip().startswith("#"):
-                continue
-            if not equals or not key.strip():
-                self.fail(f"{value}, line {number}: this is not key=value", param, ctx)
-            settings.append((key.strip(), text.strip()))
-        return tuple(settings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,26 +134,40 @@ class Members:
 
 
 def target_options(command: Command) -> Command:
-    """Add `--bootstrap`, `--timeout`, `--client-config` and `--client-setting`, passed on as one
-    Target."""
+    """Add `--bootstrap`, `--timeout`, `--profile`, `--client-config` and `--client-setting`, passed
+    on as one Target. `cli.input.destination` decides what they mean together."""
 
     def target(given: dict[str, Any]) -> Target:
-        settings = (*given.pop("client_config"), *given.pop("client_settings"))
-        click.get_current_context().with_resource(client_settings(settings))
-        return Target(given.pop("bootstrap"), given.pop("timeout_s"), settings)
+        ctx = click.get_current_context()
+        for name in ("bootstrap", "profile", "client_config", "client_settings"):
+            del given[name]
+        found = destination.cluster_of(ctx)
+        settings = tuple(found.settings.items())
+        ctx.with_resource(client_settings(settings))
+        ctx.with_resource(destination.announced(ctx, found, "cluster"))
+        return Target(found.addresses, given.pop("timeout_s"), settings)
 
     return passed_as("target", target, _target_options(), command)
 
 
 def members_options(command: Command) -> Command:
-    """Add `--address`, `--timeout` and credentials, passed on as one Members."""
+    """Add `--address`, `--timeout`, `--profile` and credentials, passed on as one Members."""
 
     def members(given: dict[str, Any]) -> Members:
-        addresses = [address for some in given.pop("addresses") for address in some]
-        return Members(tuple(addresses), given.pop("timeout_s"), Credentials.take(given))
+        ctx = click.get_current_context()
+        del given["addresses"], given["profile"]
+        found = destination.store_of(ctx)
+        ctx.with_resource(destination.announced(ctx, found, "store"))
+        credentials = Credentials.take(given, found.settings)
+        return Members(found.addresses, given.pop("timeout_s"), credentials)
 
-    options = [_address_option(), _timeout_option(), *credential_options()]
+    options = [_address_option(), _timeout_option(), _profile_option(), *credential_options()]
     return passed_as("members", members, options, command)
+
+
+def complete_profiles(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
+    """Profiles that begin with `incomplete`."""
+    return [name for name in profiles.names() if name.startswith(incomplete)]
 
 
 def passed_as(
@@ -236,11 +197,11 @@ def _address_option() -> Callable[[Any], Any]:
         "--address",
         "-a",
         "addresses",
-        type=AddressList(),
+        metavar="HOST:PORT,...",
         multiple=True,
         default=[DEFAULT_META],
         show_default=True,
-        envvar="QUORATE_META",
+        envvar=destination.META_VARIABLE,
         help="Addresses of the store's members; one that responds is enough. May be repeated. "
         "[env: QUORATE_META]",
     )
@@ -257,32 +218,52 @@ def _timeout_option() -> Callable[[Any], Any]:
     )
 
 
+def _profile_option() -> Callable[[Any], Any]:
+    return click.option(
+        "--profile",
+        metavar="NAME",
+        envvar=destination.PROFILE_VARIABLE,
+        shell_complete=complete_profiles,
+        help="Address and login of `quorate profile`. [env: QUORATE_PROFILE]",
+    )
+
+
 def _target_options() -> list[Callable[[Any], Any]]:
     return [
         click.option(
             "--bootstrap",
+            "--bootstrap-server",
             "-b",
-            type=AddressList(),
+            "bootstrap",
+            cls=Respelled,
+            also=("--bootstrap-servers", "--broker-list"),
+            metavar="HOST:PORT,...",
             default=DEFAULT_BOOTSTRAP,
             show_default=True,
-            envvar="QUORATE_BOOTSTRAP",
+            envvar=destination.BOOTSTRAP_VARIABLE,
             help="Addresses of the cluster; one that responds is enough. [env: QUORATE_BOOTSTRAP]",
         ),
         _timeout_option(),
+        _profile_option(),
         click.option(
             "--client-config",
-            type=SettingsFile(),
-            default=(),
-            envvar="QUORATE_CLIENT_CONFIG",
-            help="A file with librdkafka settings, such as sasl.password=...: other users of this "
-            "machine can read the arguments of commands. [env: QUORATE_CLIENT_CONFIG]",
+            "--command-config",
+            "client_config",
+            cls=Respelled,
+            also=("--producer.config", "--consumer.config", "--admin.config"),
+            type=UserPath(dir_okay=False),
+            envvar=destination.CLIENT_CONFIG_VARIABLE,
+            help="A file with the settings of a Java or librdkafka client. Put passwords there: "
+            "other users can read the arguments of commands. [env: QUORATE_CLIENT_CONFIG]",
         ),
         click.option(
             "--client-setting",
             "-X",
             "client_settings",
+            cls=Respelled,
+            also=("--command-property", "--producer-property", "--consumer-property"),
             type=Setting(),
             multiple=True,
-            help="A librdkafka setting, such as security.protocol=SSL. May be repeated.",
+            help="A client's setting, such as security.protocol=SSL. May be repeated.",
         ),
     ]

@@ -19,6 +19,9 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda number, frame: None)
 
+# Commands must not go to the cluster of the developer's current profile.
+os.environ["QUORATE_PROFILE"] = "none"
+
 # Deadlines measure the machine, not the code; a slow build server is not a failing property.
 settings.register_profile(
     "quorate", deadline=None, max_examples=100, suppress_health_check=[HealthCheck.too_slow]

@@ -14,6 +14,7 @@ import click
 
 from cli import parent_exit
 from cli.exits import CommandFailed, ExitCode
+from cli.input import destination
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.shared_options import DEFAULT_BOOTSTRAP, output_option
@@ -219,7 +220,9 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
     from cli.dev.security import ADMIN, client_config, examples
 
     up = [broker for broker in plan.brokers if broker.id not in supervisor.down]
-    at = "" if str(up[0].kafka) == DEFAULT_BOOTSTRAP else f" -b {up[0].kafka}"
+    is_default = str(up[0].kafka) == DEFAULT_BOOTSTRAP and not destination.is_preset()
+    at = "" if is_default else f" -b {up[0].kafka}"
+    at += " --profile none" if destination.has_profile() else ""
     quorate = own_name()
     bootstrap = ",".join(str(broker.kafka) for broker in up)
     login = f"  export QUORATE_CLIENT_CONFIG={client_config(plan, ADMIN)}"

@@ -12,8 +12,8 @@ from typing import Final
 
 from cli.dev.plan import BrokerPlan, Plan
 from cli.exits import CommandFailed, ExitCode
+from cli.input.client_files import read_client_file
 from cli.offline.first_users import first_users
-from cli.shared_options import SettingsFile
 from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl, AclSet, FirstUser
 from metadata.cluster.scram_credentials import Mechanism
@@ -40,7 +40,7 @@ def client_config(plan: Plan, user: str) -> Path:
 
 def client_settings(plan: Plan, user: str) -> dict[str, str]:
     """The user's settings, with librdkafka's names."""
-    return dict(SettingsFile().convert(str(client_config(plan, user)), None, None))
+    return read_client_file(client_config(plan, user)).settings
 
 
 def prepare(plan: Plan) -> tuple[FirstUser, ...]:

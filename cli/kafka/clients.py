@@ -146,8 +146,9 @@ def consumer(target: Target, **more: Any) -> Consumer:
 
     reach(target)
     defaults = {"group.id": CONSUMER_GROUP, "enable.auto.commit": False}
+    group = {"group.id": more["group.id"]} if "group.id" in more else {}  # not the client file's
     try:
-        return Consumer(settings(target, **{**defaults, **more}))
+        return Consumer(settings(target, **{**defaults, **more}) | group)
     except KafkaException as error:
         refuse_settings(error)
 

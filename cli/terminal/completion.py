@@ -6,14 +6,14 @@ complete nothing.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
-from cli.kafka.security import ClientSettings, client_settings
-from cli.shared_options import DEFAULT_BOOTSTRAP, Address, AddressList, SettingsFile
+from cli.input.destination import cluster_of
+from cli.kafka.security import client_settings
+from cli.shared_options import Address
 
 if TYPE_CHECKING:
     from partitions.client_connection import Connection
@@ -77,26 +77,13 @@ def _matching(
     ctx: click.Context, incomplete: str, names: Callable[[Address], Iterable[str]]
 ) -> list[str]:
     try:
-        address = _bootstrap(ctx)[0]
-        with client_settings(_client_settings(ctx)):
+        cluster = cluster_of(ctx)
+        address = cluster.addresses[0]
+        with client_settings(tuple(cluster.settings.items())):
             found = sorted({name for name in names(address) if name.startswith(incomplete)})
     except Exception:  # a completion must never print anything, whatever it is
         return []
     return [name for name in found if incomplete or not name.startswith("__")][:NAMES_MAX]
-
-
-def _bootstrap(ctx: click.Context) -> tuple[Address, ...]:
-    """The addresses of --bootstrap if given already; else the environment's, else the default."""
-    given: Any = ctx.params.get("bootstrap")
-    text = given or os.environ.get("QUORATE_BOOTSTRAP") or DEFAULT_BOOTSTRAP
-    return AddressList().convert(text, None, None)
-
-
-def _client_settings(ctx: click.Context) -> ClientSettings:
-    """The settings of --client-config, or of the environment's file, and of --client-setting."""
-    file: Any = ctx.params.get("client_config") or os.environ.get("QUORATE_CLIENT_CONFIG")
-    from_file = SettingsFile().convert(file, None, None) if file else ()
-    return (*from_file, *(ctx.params.get("client_settings") or ()))
 
 
 def _topics(address: Address) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import secrets
 import subprocess
 from collections.abc import Collection, Sequence
@@ -136,8 +137,9 @@ class Quorate(QuorateNodes, Brokers):
         """Write the brokers' stack traces, and the cluster's status to `status.json`."""
         super().dump()
         asked = ("cluster", "status", "--output=json", f"--bootstrap={self.bootstrap()}")
+        alone = ("--profile=none", f"--client-config={os.devnull}")  # without the user's login
         with (self.directory / "status.json").open("wb") as status:
-            subprocess.run([*QUORATE, *asked], stdout=status, timeout=READY_S, check=False)
+            subprocess.run([*QUORATE, *asked, *alone], stdout=status, timeout=READY_S, check=False)
 
     def settings(self, node: int) -> dict[str, str | int]:
         others = [self.for_peers(each) for each in self.nodes if each != node]

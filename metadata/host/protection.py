@@ -14,6 +14,7 @@ from typing import NoReturn
 
 from trio.lowlevel import wait_readable
 
+from metadata.input.certificates import read_pem
 from metadata.store.tls import MEMBER_URI, Tls
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.mesh import listed_names
@@ -173,7 +174,7 @@ def _options(tls: Tls) -> TlsOptions:
     files = {"cert_file": tls.cert_file, "key_file": tls.key_file}
     own = tuple([Pem(name, os.fspath(file)) for name, file in files.items() if file])
     trusted = Pem("trusted_ca_file", os.fspath(tls.trusted_ca_file))
-    return TlsOptions("", own, trusted, tls.key_password, "key_password")
+    return TlsOptions("", own, trusted, read_pem, tls.key_password, "key_password")
 
 
 async def _after_handshake(secured: TlsSocket) -> TlsSocket:

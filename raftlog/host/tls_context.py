@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import re
 import ssl
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
 import trio
@@ -28,7 +27,6 @@ log = get_logger()
 READ_AGAIN_S: Final = 5.0
 HTTP_VERSIONS: Final = ("h2", "http/1.1")
 """For ALPN. Clients with gRPC refuse a port that does not offer HTTP/2."""
-FILE_BYTES_MAX: Final = 4 * 1024 * 1024
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 _MODERN: Final = (
     *("TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"),
@@ -61,6 +59,8 @@ class TlsOptions:
     own: tuple[Pem, ...]
     """Together, the private key and the certificate chain. A client may have none."""
     trusted: Pem
+    read: Callable[[str], str]
+    """Gives the PEM of a file, or raises ValueError with a sentence."""
     password: str = field(default="", repr=False)
     password_name: str = "ssl.key.password"
     versions: Sequence[str] = tuple(_VERSIONS)
@@ -139,18 +139,9 @@ class TlsContext:
         if source.text or not location:
             return source.text
         try:
-            with Path(location).open("rb") as file:
-                data = file.read(FILE_BYTES_MAX)
-        except OSError as error:
-            self._refuse(name, f"cannot read {location}: {error.strerror}")
-        if b"-----BEGIN " not in data:
-            self._refuse(
-                name,
-                f"{location} is not in PEM format. Convert a Java keystore with `keytool "
-                "-importkeystore -srckeystore FILE -destkeystore new.p12 -deststoretype PKCS12`, "
-                "then `openssl pkcs12 -in new.p12 -out new.pem`",
-            )
-        return data.decode("latin-1")
+            return self._options.read(location)
+        except ValueError as error:
+            self._refuse(name, f"cannot read {error}")
 
     # --- contexts
 

@@ -157,7 +157,9 @@ def test_the_environment_names_the_cluster(
     assert "[::1]:3 (" in result.err
 
 
-@pytest.mark.parametrize("address", ["nonsense", ":9092", "host:0", "host:65536", "host:x", " , "])
+@pytest.mark.parametrize(
+    "address", ["9092", "a/b", ":9092", "host:0", "host:65536", "host:x", " , "]
+)
 def test_a_malformed_address_is_a_usage_error(quorate: Runner, address: str) -> None:
     result = quorate("topic", "list", "--bootstrap", address)
     assert result.code == ExitCode.USAGE

@@ -6,13 +6,14 @@ import asyncio
 import json
 import ssl
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any, Final
 
 import pytest
 from aiokafka import AIOKafkaProducer
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
-from cli.shared_options import SettingsFile
+from cli.input.client_files import read_client_file
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Result, command
 
@@ -28,7 +29,7 @@ def secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def settings_of(cluster: Cluster, user: str) -> dict[str, str]:
-    return dict(SettingsFile().convert(cluster.client_configs[user], None, None))
+    return read_client_file(Path(cluster.client_configs[user])).settings
 
 
 def quorate(cluster: Cluster, *arguments: str, user: str = "admin") -> Result:

@@ -66,7 +66,7 @@ if TYPE_CHECKING:
 )
 @click.option(
     "--etcd",
-    type=AddressText(),
+    type=AddressText(port=2379),
     help="Also serve etcd's API at this address, gRPC and JSON, for etcdctl and other clients of "
     "etcd.",
 )

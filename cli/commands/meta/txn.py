@@ -56,15 +56,18 @@ def txn(ctx: click.Context, lines: tuple[str, ...], output: str, members: Member
     A key that does not exist has version 0. Words are quoted as in a shell. Exits with 1 when a
     condition did not hold and the `else` lines were applied instead.
     """
-    if not lines:
-        data = io.BytesIO(files.read_bytes("-", files.TRANSACTION))
-        data.name = "-"
-        lines = tuple(map(os.fsdecode, files.lines(data, files.TRANSACTION, binary=True)))
-    conditions, then, otherwise = parse(lines)
+    conditions, then, otherwise = parse(lines or standard_input())
     result = ask(members, lambda store: store.txn(conditions, then, otherwise))
     emit(result, output)
     if not result.succeeded:
         ctx.exit(ExitCode.FAILED)
+
+
+def standard_input() -> list[str]:
+    """Its lines. Values may have any bytes."""
+    data = io.BytesIO(files.read_bytes("-", files.TRANSACTION))
+    data.name = "-"
+    return [os.fsdecode(line) for line in files.lines(data, files.TRANSACTION, binary=True)]
 
 
 def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Operation]]:

@@ -1,7 +1,8 @@
 """TLS and logins of the connections that commands make without librdkafka.
 
 They take librdkafka's settings, so that one file (`--client-config`) serves all commands:
-`settings` reads them, `tls` encrypts, and `logins` logs in, with `scram`.
+`settings` reads them, `stores` their files, `tls` encrypts, and `logins` logs in, with
+`scram`.
 
 A command talks to one cluster, but the functions that query its brokers know only addresses. The
 settings are therefore kept here while a command runs. Every command imports this module, so it

@@ -5,19 +5,21 @@ from __future__ import annotations
 import ssl
 from collections.abc import Callable
 from functools import lru_cache, partial
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka.security import ClientSettings, in_use
+from cli.kafka.security.stores import with_contents
+from raftlog.system import secret_file
 
 PROTOCOLS: Final = ("plaintext", "ssl", "sasl_plaintext", "sasl_ssl")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 DEFAULTS: Final = {
     "security.protocol": "plaintext",
     "ssl.ca.location": "",
-    "ssl.certificate.location": "",
-    "ssl.key.location": "",
+    "ssl.ca.pem": "",
+    "ssl.certificate.pem": "",
+    "ssl.key.pem": "",
     "ssl.key.password": "",
     "ssl.endpoint.identification.algorithm": "https",
     "enable.ssl.certificate.verification": "true",
@@ -27,6 +29,12 @@ DEFAULTS: Final = {
 }
 PREFIXES: Final = ("ssl.", "sasl.", "security.", "enable.ssl.")
 """Other settings, such as those of producers, mean nothing to these connections."""
+OF_OTHER_MECHANISMS: Final = ("sasl.kerberos.", "sasl.oauthbearer.")
+FILES: Final = (
+    *("ssl.certificate.location", "ssl.key.location"),
+    *("ssl.keystore.location", "ssl.keystore.password", "ssl.truststore.password"),
+)
+"""`stores` reads them."""
 
 
 class Login(NamedTuple):
@@ -53,16 +61,16 @@ def current() -> Security:
 def parse(settings: ClientSettings) -> Security:
     """Read the settings. CommandFailed (USAGE) if one is wrong, or not supported here: without it,
     connections could be less secure than the user wants."""
-    given = dict(DEFAULTS)
+    given = DEFAULTS | dict.fromkeys(FILES, "")
     for key, value in settings:
         name = "sasl.mechanism" if key == "sasl.mechanisms" else key
         if name in given:
             given[name] = value
-        elif name.startswith(PREFIXES):
+        elif name.startswith(PREFIXES) and not name.startswith(OF_OTHER_MECHANISMS):
             raise _wrong(name, "this command does not use librdkafka, and does not support it")
     protocol = _one_of(given, "security.protocol", PROTOCOLS)
     return Security(
-        _context(given) if protocol.endswith("ssl") else None,
+        _context(DEFAULTS | with_contents(given)) if protocol.endswith("ssl") else None,
         _login(given) if protocol.startswith("sasl") else None,
     )
 
@@ -94,30 +102,29 @@ def _context(given: dict[str, str]) -> ssl.SSLContext:
     named = _one_of(given, "ssl.endpoint.identification.algorithm", ("https", "none")) == "https"
     context.check_hostname = verify and named
     context.verify_mode = ssl.CERT_REQUIRED if verify else ssl.CERT_NONE
-    authorities = given["ssl.ca.location"]
-    if not authorities:
+    if given.get("ssl.keystore.location"):
+        cause = "this command reads PKCS12 only with the extra `secure` (docs/start/install.md)"
+        raise _wrong("ssl.keystore.location", cause)
+    if given["ssl.ca.pem"]:
+        _load("ssl.ca.location", given["ssl.ca.pem"], context.load_verify_locations)
+    elif given["ssl.ca.location"] in ("", "probe"):
         context.load_default_certs()
-    elif Path(authorities).is_dir():
-        context.load_verify_locations(capath=authorities)
     else:
-        _load(given, "ssl.ca.location", lambda: context.load_verify_locations(authorities))
-    chain, key, password = (
-        given[f"ssl.{name}"] for name in ("certificate.location", "key.location", "key.password")
-    )
-    if chain:
+        context.load_verify_locations(capath=given["ssl.ca.location"])
+    if given["ssl.certificate.pem"]:
         # With a function, OpenSSL does not ask for the password on the terminal.
-        load = partial(context.load_cert_chain, chain, key or None, lambda: password)
-        _load(given, "ssl.certificate.location", load)
+        load = partial(context.load_cert_chain, password=lambda: given["ssl.key.password"])
+        own = given["ssl.key.pem"] + given["ssl.certificate.pem"]
+        _load("ssl.certificate.location", own, load)
     return context
 
 
-def _load(given: dict[str, str], name: str, load: Callable[[], None]) -> None:
-    """Load files; CommandFailed (USAGE) if one cannot be read."""
+def _load(name: str, pem: str, load: Callable[[str], None]) -> None:
+    """CommandFailed (USAGE) if OpenSSL refuses it."""
     try:
-        load()
+        with secret_file(pem.encode("ascii", "replace")) as path:
+            load(path)
     except ssl.SSLError as error:
-        reason = (error.reason or "no certificate").replace("_", " ").lower()
-        more = " with ssl.key.location and ssl.key.password" if "certificate" in name else ""
-        raise _wrong(name, f"{given[name]}{more} is not usable PEM: {reason}") from error
-    except OSError as error:
-        raise _wrong(name, f"{given[name]} or its key: {error.strerror}") from error
+        reason = (error.reason or "unreadable").replace("_", " ").lower()
+        more = " with its key and ssl.key.password" if "certificate" in name else ""
+        raise _wrong(name, f"the certificate{more} is not usable PEM: {reason}") from error

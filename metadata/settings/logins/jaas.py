@@ -7,7 +7,6 @@ one counts. Besides, names and values such as `user_a@example.org` or `1234` nee
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 PLAIN_MODULE: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -37,7 +36,7 @@ def plain_passwords(text: str) -> dict[str, str]:
     """
     return {
         name.removeprefix(USER_PREFIX): value
-        for name, value in _options(text, "PLAIN", PLAIN_MODULE)
+        for name, value in _options(text, "PLAIN", PLAIN_MODULE).items()
         if name.startswith(USER_PREFIX)
     }
 
@@ -51,28 +50,35 @@ class KerberosLogin(NamedTuple):
 
 def kerberos_login(text: str) -> KerberosLogin:
     """The options `principal` and `keyTab` of Krb5LoginModule. ValueError if one is missing."""
-    options = dict(_options(text, "GSSAPI", KERBEROS_MODULE))
+    options = _options(text, "GSSAPI", KERBEROS_MODULE)
     principal, keytab = options.get("principal"), options.get("keyTab")
     if not principal or not keytab:
         raise ValueError('it needs principal="kafka/HOST@REALM" and keyTab="FILE"')
     return KerberosLogin(principal, keytab)
 
 
-def _options(text: str, mechanism: str, module: str) -> Iterator[tuple[str, str]]:
+def module_and_options(text: str) -> tuple[str, dict[str, str]]:
+    """The name of any login module, and its options. ValueError, without any password."""
     head = _HEAD.match(text)
     if head is None:
         raise ValueError('it must look like: MODULE required name="value" ... ;')
-    if _unquoted(head[1]) != module:
-        raise ValueError(f"the login module of {mechanism} is {module}")
-    place = head.end()
+    place, options = head.end(), {}
     while (option := _OPTION.match(text, place)) is not None:
         place = option.end()
-        yield _unquoted(option[1]), _unquoted(option[2])
+        options[_unquoted(option[1])] = _unquoted(option[2])
     if _END.fullmatch(text, place) is None:
         raise ValueError(
             f"option {text[:place].count('=') + 1} is not understood: options are "
             'name="value", and a semicolon follows the last one'
         )
+    return _unquoted(head[1]), options
+
+
+def _options(text: str, mechanism: str, module: str) -> dict[str, str]:
+    found, options = module_and_options(text)
+    if found != module:
+        raise ValueError(f"the login module of {mechanism} is {module}")
+    return options
 
 
 def _unquoted(token: str) -> str:

@@ -10,6 +10,7 @@ import ssl
 from collections.abc import Sequence
 from typing import Final, NoReturn
 
+from metadata.input.certificates import read_pem
 from metadata.settings import BrokerSettings
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import cipher_suites, client_auth
@@ -115,6 +116,7 @@ def _options(settings: BrokerSettings, listener: str) -> TlsOptions:
         listener,
         (own,),
         Pem(trusted, text(trusted), text("ssl.truststore.certificates")),
+        read_pem,
         text("ssl.key.password"),
         versions=settings.of_listener(listener, "ssl.enabled.protocols"),
         cipher_suites=cipher_suites(text("ssl.cipher.suites")),

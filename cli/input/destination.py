@@ -1,0 +1,247 @@
+"""Where a command connects, and how: the one place that decides it.
+
+An address on the command line wins. Otherwise the environment, the client file and the profile have
+to agree, and the default counts only if none of them names an address. Settings are those of the
+profile, then of the client file, then of `-X`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+import click
+from click.core import ParameterSource
+
+from cli.exits import CommandFailed, ExitCode
+from cli.input import profiles
+from cli.input.addresses import KAFKA_PORT, META_PORT, Address, parse_addresses, protocols_in
+from cli.terminal.output import note, printable
+from raftlog.addresses import InvalidAddress, normal_host
+
+if TYPE_CHECKING:
+    from cli.input.client_files import ClientSettings
+
+BOOTSTRAP_VARIABLE: Final = "QUORATE_BOOTSTRAP"
+CLIENT_CONFIG_VARIABLE: Final = "QUORATE_CLIENT_CONFIG"
+META_VARIABLE: Final = "QUORATE_META"
+PROFILE_VARIABLE: Final = "QUORATE_PROFILE"
+DESTRUCTIVE: Final = frozenset(
+    (
+        *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
+        *("reset-offsets", "abort", "decommission", "replace", "refill", "upgrade"),
+    )
+)
+"""The last words of commands that destroy something, or that cannot be undone."""
+_ADDRESSES: Final = "bootstrap.servers"
+_ALTERNATIVES: Final = (
+    ("ssl.ca.location", "ssl.ca.pem"),
+    ("ssl.keystore.location", "ssl.certificate.location", "ssl.certificate.pem"),
+    ("ssl.keystore.location", "ssl.key.location", "ssl.key.pem"),
+)
+"""Ways to give one thing. A later one replaces an earlier one."""
+
+
+class Destination(NamedTuple):
+    """A cluster or a store."""
+
+    addresses: tuple[Address, ...]
+    origin: str
+    """What names the addresses; empty for the command line."""
+    settings: dict[str, str]
+    """A Kafka client's settings, without addresses; for a store, the variables of its profile."""
+    warnings: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        origin = f" ({self.origin})" if self.origin else ""
+        return printable(",".join(map(str, self.addresses)) + origin)
+
+
+class _Named(NamedTuple):
+    """Addresses as one place has them."""
+
+    origin: str
+    text: str
+
+
+def cluster_of(ctx: click.Context) -> Destination:
+    """The cluster of a command with `target_options`. Raises CommandFailed and InvalidFile."""
+    from cli.kafka.security.stores import with_contents
+
+    typed, file = typed_settings(ctx), _given(ctx, "client_config", CLIENT_CONFIG_VARIABLE)
+    layers = [_of_file(file)] if file else []
+    # A file with an address describes a cluster of its own, to which the current profile's login
+    # does not belong.
+    profile, is_chosen = _profile(ctx, implied=not (layers and layers[0].settings.get(_ADDRESSES)))
+    if profile is not None:
+        layers.insert(0, _of_profile(profile))
+    named = [_Named(each.origin, each.settings.get(_ADDRESSES, "")) for each in layers[::-1]]
+    named.append(_Named(BOOTSTRAP_VARIABLE, os.environ.get(BOOTSTRAP_VARIABLE, "")))
+    if typed is not None:
+        layers.append(typed)
+    first = _given(ctx, "bootstrap")
+    if first is None and typed is not None:
+        first = typed.settings.get(_ADDRESSES)
+    named = [each for each in named if each.text.strip()] if first is None else [_Named("", first)]
+    if not named and is_chosen:
+        raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
+    settings = merged([each.settings for each in layers])
+    settings.pop(_ADDRESSES, None)
+    addresses, origin = _agreed(named, KAFKA_PORT, "--bootstrap")
+    _check_protocol(named, settings)
+    warnings = [text for each in layers for text in each.warnings()]
+    warnings += [*_unprotected(settings), *_exposed(profile)]
+    return Destination(addresses, origin, with_contents(settings), tuple(warnings))
+
+
+def store_of(ctx: click.Context) -> Destination:
+    """The store of a command with `members_options`. Raises CommandFailed and InvalidFile."""
+    profile, is_chosen = _profile(ctx, implied=True)
+    variables = {} if profile is None else profile.meta
+    origin = "" if profile is None else f"profile {profile.name}"
+    named = [
+        _Named(origin, variables.get(META_VARIABLE, "")),
+        _Named(META_VARIABLE, os.environ.get(META_VARIABLE, "")),
+    ]
+    named = [each for each in named if each.text.strip()]
+    if typed := _given(ctx, "addresses"):
+        named = [_Named("", ",".join(typed))]
+    if not named and is_chosen:
+        raise _usage(f"{origin} has no address of a store: give --address")
+    return Destination(*_agreed(named, META_PORT, "--address"), variables, _exposed(profile))
+
+
+def has_profile() -> bool:
+    """Whether commands without options use a profile."""
+    return (os.environ.get(PROFILE_VARIABLE) or profiles.current()) not in (None, profiles.NONE)
+
+
+def is_preset() -> bool:
+    """Whether the environment may send commands without options to another cluster than the
+    default."""
+    return any(map(os.environ.get, (BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE)))
+
+
+def typed_settings(ctx: click.Context) -> ClientSettings | None:
+    """Those of `-X`."""
+    given = _given(ctx, "client_settings")
+    if not given:
+        return None
+    from cli.input.client_files import translated
+    from metadata.input.properties import Property
+
+    return translated([Property(*each, 0) for each in given], "--client-setting", typed=True)
+
+
+def merged(layers: Sequence[dict[str, str]]) -> dict[str, str]:
+    """The settings of all; a later one wins."""
+    found: dict[str, str] = {}
+    for layer in layers:
+        replaced = {name for some in _ALTERNATIVES if layer.keys() & some for name in some}
+        found = {name: text for name, text in found.items() if name not in replaced} | layer
+    return found
+
+
+@contextmanager
+def announced(ctx: click.Context, destination: Destination, kind: str) -> Iterator[None]:
+    """Tell the user where the command goes: before it destroys something, and when it gets no
+    response. `kind` is "cluster" or "store"."""
+    for warning in destination.warnings:
+        note(f"quorate: warning: {printable(warning)}")
+    if ctx.command.name in DESTRUCTIVE:
+        note(f"{kind}: {destination}")
+    try:
+        yield
+    except CommandFailed as error:
+        if error.exit_code not in (ExitCode.UNREACHABLE, ExitCode.TIMED_OUT):
+            raise
+        is_named = any(str(address) in error.message for address in destination.addresses)
+        if is_named and not destination.origin:
+            raise
+        message = f"{error.message} [{kind}: {destination}]"
+        raise CommandFailed(message, ExitCode(error.exit_code)) from error
+
+
+def _given(ctx: click.Context, name: str, variable: str = "") -> Any:
+    """The value of an option on the command line, or else of the variable, or None."""
+    if ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE:
+        return ctx.params[name]
+    return os.environ.get(variable) or None
+
+
+def _usage(message: str) -> CommandFailed:
+    return CommandFailed(printable(message), ExitCode.USAGE)
+
+
+def _profile(ctx: click.Context, *, implied: bool) -> tuple[profiles.Profile | None, bool]:
+    """The profile, and whether it was named. `implied`: else the current one counts."""
+    chosen = _given(ctx, "profile", PROFILE_VARIABLE)
+    name = profiles.current() if chosen is None and implied else chosen
+    if name is None or name == profiles.NONE:
+        return None, False
+    return profiles.load(name), chosen is not None
+
+
+def _of_file(path: str | Path) -> ClientSettings:
+    from cli.input.client_files import read_client_file
+    from metadata.input.files import expanded
+
+    return read_client_file(expanded(path))
+
+
+def _of_profile(profile: profiles.Profile) -> ClientSettings:
+    from cli.input.client_files import translated
+    from metadata.input.properties import Property
+
+    given = [Property(name, value, 0) for name, value in profile.settings.items()]
+    return translated(given, f"profile {profile.name}")
+
+
+def _agreed(named: list[_Named], port: int, option: str) -> tuple[tuple[Address, ...], str]:
+    """The addresses that all places name, and the first of these places."""
+    if not named:
+        return (Address("127.0.0.1", port),), "the default"
+    lists = []
+    for origin, text in named:
+        try:
+            lists.append(parse_addresses(text, port))
+        except InvalidAddress as error:
+            raise _usage(f"{origin or option}: {str(error)[:200]}") from error
+    common = set.intersection(*({_compared(each) for each in some} for some in lists))
+    if not common:
+        places = " and ".join(f"{origin} names {text}" for origin, text in named)
+        raise _usage(f"which address is meant? {places}. Give {option}, or remove one of them")
+    return tuple(each for each in lists[0] if _compared(each) in common), named[0].origin
+
+
+def _compared(address: Address) -> tuple[str, int]:
+    host = normal_host(address.host).lower()
+    return "127.0.0.1" if host == "localhost" else host, address.port
+
+
+def _check_protocol(named: list[_Named], settings: dict[str, str]) -> None:
+    """Kafka's clients ignore a protocol before an address; it must not seem to turn TLS on."""
+    protocol = settings.get("security.protocol", "PLAINTEXT").upper()
+    for origin, text in named:
+        for wanted in sorted(protocols_in(text)):
+            if wanted.endswith("SSL") and not protocol.endswith("SSL"):
+                raise _usage(
+                    f"{origin or '--bootstrap'} has {wanted}://, but security.protocol is "
+                    f"{protocol}: set it to {wanted}"
+                )
+
+
+def _unprotected(settings: dict[str, str]) -> list[str]:
+    unused = [name for name in settings if name.startswith(("ssl.", "sasl."))]
+    if not unused or "security.protocol" in settings:
+        return []
+    return [f"security.protocol is not set, so there is no TLS and no login, despite {unused[0]}"]
+
+
+def _exposed(profile: profiles.Profile | None) -> tuple[str, ...]:
+    if profile is None or not profiles.is_exposed(profile.name):
+        return ()
+    return (f"other users have access to {profiles.path_of(profile.name)}: give it the mode 0600",)

@@ -1,0 +1,56 @@
+"""All commands, from the table of commands, each with arguments that it accepts."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import click
+
+from cli.main import cli
+
+ARGUMENTS = {
+    "debug bundle": (),
+    "meta status": (),
+    "queue work": ("thumbnails", "--", "true"),
+}
+"""For commands whose example in the help names other machines, or files that do not exist."""
+
+
+class Command(NamedTuple):
+    name: str
+    definition: click.Command
+
+    def has(self, option: str) -> bool:
+        return any(option in each.opts for each in self.definition.params)
+
+    def line(self) -> list[str]:
+        """The command with the arguments of its first example."""
+        if self.name in ARGUMENTS:
+            return [*self.name.split(), *ARGUMENTS[self.name]]
+        example = re.search(
+            rf"quorate ({self.name}\b.*?)(    |[;|&<>)\n]|$)", self.definition.epilog
+        )
+        return shlex.split(example[1])
+
+    def with_options(self, *options: str) -> list[str]:
+        """The line with these before its arguments, which may end with another program's."""
+        words = len(self.name.split())
+        return [*self.line()[:words], *options, *self.line()[words:]]
+
+
+def _below(group: click.Group, words: tuple[str, ...]) -> Iterator[Command]:
+    context = click.Context(group)
+    for name in group.list_commands(context):
+        command = group.get_command(context, name)
+        if isinstance(command, click.Group):
+            yield from _below(command, (*words, name))
+        else:
+            yield Command(" ".join((*words, name)), command)
+
+
+ALL = list(_below(cli, ()))
+OF_CLUSTERS = [each for each in ALL if each.has("--profile") and each.has("--bootstrap")]
+OF_STORES = [each for each in ALL if each.has("--profile") and each.has("--address")]
