@@ -13,7 +13,8 @@ from uuid import uuid4
 import trio
 
 from metadata.etcd.bbolt.reader import is_database
-from metadata.store.snapshots import read, successor
+from metadata.input.files import InvalidFile, Kind, read_bytes
+from metadata.store.snapshots import MAGIC, read, successor
 from metadata.store.state.machine import GROUP, StoreMachine
 from raftlog import system
 from raftlog.addresses import split
@@ -86,10 +87,13 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
 
 def _read(path: Path) -> StoreMachine:
     try:
-        if path.stat().st_size > SNAPSHOT_BYTES_MAX:
-            raise ValueError(f"it has more than {SNAPSHOT_BYTES_MAX} bytes")
-        file = path.read_bytes()
+        kind = Kind("a snapshot", SNAPSHOT_BYTES_MAX)
+        file = read_bytes(path, kind, lambda head: head.startswith(MAGIC) or is_database(head))
         return successor(_read_etcd(file) if is_database(file) else read(file))
+    except InvalidFile as error:
+        if isinstance(error.__cause__, OSError):
+            raise error.__cause__ from None
+        raise Misconfigured(f"{path} cannot be restored: {error.cause}") from error
     except ValueError as error:
         raise Misconfigured(f"{path} cannot be restored: {error}") from error
 

@@ -9,13 +9,14 @@ All raise InvalidFile, whose message never shows content: it may be a secret.
 from __future__ import annotations
 
 import codecs
+import io
 import json
 import os
 import re
 import stat
 import sys
 import tomllib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import chain
 from pathlib import Path
@@ -96,10 +97,18 @@ def name_of(source: Source) -> str:
     return name if isinstance(name, str) else "the input"
 
 
-def read_bytes(source: Source, kind: Kind) -> bytes:
-    """The whole file, byte for byte."""
+def read_bytes(source: Source, kind: Kind, is_one: Callable[[bytes], bool] | None = None) -> bytes:
+    """The whole file, byte for byte. `is_one` tells by the beginning of a long file whether it is
+    of this kind, so that a wrong one is not read to the limit."""
+    data = io.BytesIO()
     with _opened(source) as file:
-        return b"".join(_whole(file, source, kind))
+        for chunk in _whole(file, source, kind):
+            data.write(chunk)
+            if is_one is not None and data.tell() >= CHUNK_BYTES:
+                if not is_one(data.getvalue()):
+                    raise InvalidFile(source, f"it is not {kind.name}")
+                is_one = None
+    return data.getvalue()
 
 
 def read_text(source: Source, kind: Kind, *, latin1: bool = False) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import shlex
 import sys
 from pathlib import Path
@@ -77,6 +78,7 @@ def test_the_way_of_saving_does_not_matter(name, monkeypatch):
         "topic list --client-config {}",
         "topic list -X security.protocol=SSL -X ssl.ca.location={}",
         "meta get k --cacert {}",
+        "meta snapshot restore --directory d {}",
         "jepsen analyze --workload register {}",
     ],
 )
@@ -86,9 +88,9 @@ def test_a_huge_file_is_refused_with_a_sentence(quorate, line, endless, default,
     with open("huge", "wb") as sparse:
         sparse.truncate(3 * 2**30)
     result = quorate(*line.format(name).split())
-    assert result.code in (2, 255)
+    assert result.code in (2, 5, 255)
     assert result.err.count("\n") == 1
-    assert f"{name}: larger than" in result.err or f"{name}, line 1: this is not text" in result.err
+    assert re.search(f"{name}.*: (larger than|this is not text|it is not a snapshot)", result.err)
     assert not default.seen()
 
 
