@@ -17,7 +17,7 @@ from jepsen.checkers.verdict import Verdict, merged
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import kind_of
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
-from jepsen.histories import edn, files
+from jepsen.histories import files
 from jepsen.histories.operation import Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
@@ -29,7 +29,7 @@ from jepsen.systems.system import System
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
-from metadata.input.files import InvalidFile, extension, read_json
+from metadata.input.files import InvalidFile, read_json
 
 HISTORY: Final = "history.jsonl"
 NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
@@ -178,17 +178,7 @@ def history_of(path: Path) -> Iterable[Op]:
 
     Raises ValueError if the file is invalid.
     """
-    if path.is_dir():
-        return files.Recording(path / HISTORY)
-    if extension(path) == ".edn":
-        return list(edn.read(path))
-    recording = files.Recording(path)
-    if path.is_file():
-        return recording
-    history = list(recording)  # a pipe can be read only once
-    if recording.truncated:
-        raise InvalidFile(path, "its last line is incomplete")
-    return history
+    return files.read(path / HISTORY if path.is_dir() else path)
 
 
 def judge(history: Iterable[Op], workload: str) -> Verdict:

@@ -133,7 +133,7 @@ def typed_settings(ctx: click.Context) -> ClientSettings | None:
     from cli.input.client_files import translated
     from metadata.input.properties import Property
 
-    return translated([Property(*each, 0) for each in given], "--client-setting", typed=True)
+    return translated([Property(name, text, 0) for name, text in given], "-X", typed=True)
 
 
 def merged(layers: Sequence[dict[str, str]]) -> dict[str, str]:

@@ -15,7 +15,7 @@ CHARACTERS_MAX: Final = 1_000
 
 def read_password(prompt: str) -> str:
     """Ask for it twice on a terminal; otherwise it is the next line of standard input."""
-    if sys.stdin is not None and sys.stdin.isatty():  # type: ignore[redundant-expr]
+    if sys.stdin is not None and sys.stdin.isatty():
         given = str(click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True))
     else:
         command = click.get_current_context().meta

@@ -6,7 +6,7 @@ Files of other programs may have more fields, which are ignored, or be one array
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from functools import lru_cache, partial
 from itertools import chain
@@ -15,6 +15,7 @@ from typing import Any, Literal, Self
 
 import msgspec
 
+from jepsen.histories import edn
 from jepsen.histories.operation import Op
 from metadata.input import files
 from metadata.input.files import HISTORY, InvalidFile
@@ -112,6 +113,21 @@ class Recording:
             except msgspec.ValidationError as error:
                 cause = f"item {number} is not an operation: {error}"
                 raise InvalidFile(self.path, cause) from None
+
+
+def read(path: Path) -> Iterable[Op]:
+    """The history in a file of either format, for several loops. Raises ValueError: at once if the
+    file does not begin like a history."""
+    if files.extension(path) == ".edn":
+        return list(edn.read(path))
+    recording = Recording(path)
+    if path.is_file():
+        next(iter(recording), None)
+        return recording
+    history = list(recording)  # a pipe can be read only once
+    if recording.truncated:
+        raise InvalidFile(path, "its last line is incomplete")
+    return history
 
 
 def _operations(lines: bytes) -> Iterator[Op]:

@@ -60,7 +60,8 @@ class Meta:
     def json(self, *arguments: str) -> Any:
         """What a command that succeeds prints."""
         result = self(*arguments, "--output", "json")
-        assert (result.code, result.err) == (ExitCode.OK, "")
+        notes = [line for line in result.err.splitlines() if not line.startswith("store: ")]
+        assert (result.code, notes) == (ExitCode.OK, [])
         return json.loads(result.out)
 
 

@@ -29,11 +29,13 @@ from cli.terminal.output import emit_rows, note
 @output_option
 def analyze(path: Path, workload: str | None, edn: Path | None, output: str) -> None:
     """Check the history of a stored run again, or one of Jepsen's."""
-    from jepsen import runs
     from jepsen.clients.client import Unsuitable
+    from jepsen.histories import files
     from jepsen.histories.edn import write
 
     if path.is_dir():
+        from jepsen import runs
+
         recorded = runs.read_results(path)["workload"]
         if workload not in (None, recorded):
             raise click.UsageError(f"{path} is a run of the workload {recorded}: omit --workload.")
@@ -41,10 +43,12 @@ def analyze(path: Path, workload: str | None, edn: Path | None, output: str) -> 
     if workload is None:
         raise click.UsageError("A history file does not name its workload: add --workload.")
     try:
-        history = runs.history_of(path)
+        history = runs.history_of(path) if path.is_dir() else files.read(path)
+        from jepsen.runs import judge  # takes a second, which a wrong file does not wait for
+
         if edn is not None:
             write(edn, history)
-        verdict = runs.judge(history, workload)
+        verdict = judge(history, workload)
     except (ValueError, OSError) as error:
         raise Unsuitable(str(error)) from error
     except (TypeError, LookupError, AttributeError, RecursionError) as error:

@@ -16,7 +16,7 @@ from cli.exits import CommandFailed, ExitCode
 from metadata.input.files import InvalidFile
 
 _BLOCK: Final = re.compile(
-    r"-----BEGIN (?:TRUSTED )?([A-Z0-9 ]+)-----((?:[^-]|-(?!--))*+)-----END "
+    r"-----BEGIN (?:TRUSTED )?([A-Z0-9 ]+)-----((?>[^-]+|-(?!--))*+)-----END "
 )
 _CERTIFICATE, _KEY = "CERTIFICATE", "PRIVATE KEY"
 _INLINE: Final = {

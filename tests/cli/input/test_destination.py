@@ -8,13 +8,16 @@ from pathlib import Path
 
 import click
 import pytest
+from click.shell_completion import ShellComplete
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input import profiles
 from cli.input.addresses import parse_addresses
 from cli.input.client_files import read_client_file
 from cli.input.destination import cluster_of
-from cli.shared_options import target_options
+from cli.kafka import clients
+from cli.main import cli
+from cli.shared_options import Target, target_options
 from metadata.input.files import InvalidFile
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
@@ -168,3 +171,19 @@ def test_wrong_uses_of_profiles(quorate, line, default):
     quorate("profile", "create", "store", "--meta", default.address)
     assert quorate(*line.split()).code == ExitCode.USAGE
     assert (profiles.names(), default.seen()) == (["store"], [])
+
+
+def test_completion_asks_the_same_cluster(quorate, listeners, default):
+    named = listeners[0]
+    quorate("profile", "create", "p", "-b", named.address)
+    Path("c").write_text(f"bootstrap.servers={named.address}")
+    for options in (["--profile", "p"], ["--client-config", "c"], ["-b", named.address]):
+        ShellComplete(cli, {}, "quorate", "").get_completions(["topic", "describe", *options], "")
+        assert named.seen() and not default.seen()
+
+
+def test_a_commands_group_wins_over_the_files(monkeypatch, default):
+    monkeypatch.setattr("confluent_kafka.Consumer", dict)
+    monkeypatch.setattr(clients, "reach", lambda target: None)
+    target = Target(parse_addresses(default.address, 0), 1.0, (("group.id", "billing"),))
+    assert clients.consumer(target, **{"group.id": "mine"})["group.id"] == "mine"

@@ -137,7 +137,7 @@ def test_an_encrypted_key_needs_its_password() -> None:
         ({"ssl__keystore__key": "-----BEGIN RSA PRIVATE KEY-----\nx"}, "unreadable key"),
         ({"ssl__keystore__key": CHAIN}, "needs a private key"),
         ({"ssl__truststore__certificates": KEY}, "no readable certificate"),
-        ({"ssl__truststore__location": "/nowhere", "ssl__truststore__certificates": ""}, "No such"),
+        ({"ssl__truststore__location": "/nowhere", "ssl__truststore__certificates": ""}, "no such"),
         ({"ssl__cipher__suites": "TLS_RSA_WITH_NULL_SHA"}, "no secure cipher suite TLS_RSA"),
         (
             {"ssl__cipher__suites": "TLS_AES_128_GCM_SHA256", "ssl__enabled__protocols": "TLSv1.2"},
