@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
+from cli.input.destination import has_profile
+
 # Started in the background, or under nohup: processes that tests start would inherit what is
 # ignored, and go on when a test ends them.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
@@ -19,8 +21,10 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda number, frame: None)
 
-# Commands must not go to the cluster of the developer's current profile.
-os.environ["QUORATE_PROFILE"] = "none"
+# Commands must not go to the cluster of the developer's profile. The variable is set only if need
+# be: brokers of earlier releases refuse it.
+if has_profile():
+    os.environ["QUORATE_PROFILE"] = "none"
 
 # Deadlines measure the machine, not the code; a slow build server is not a failing property.
 settings.register_profile(
