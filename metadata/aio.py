@@ -102,6 +102,7 @@ class Store:
     add_member = _call(on_trio.Store.add_member)
     remove_member = _call(on_trio.Store.remove_member)
     replace_member = _call(on_trio.Store.replace_member)
+    update_member = _call(on_trio.Store.update_member)
     grant = _call(on_trio.Store.grant)
     revoke = _call(on_trio.Store.revoke)
     keep_alive = _call(on_trio.Store.keep_alive)

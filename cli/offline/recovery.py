@@ -13,6 +13,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.offline import recovery_text as text
 from cli.terminal.output import emit_json
 from metadata.input import files
+from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
 from partitions.recover import Comparison, Copy, Directory, Forced, Report
 from raftlog.disk.fs import OsFileSystem
@@ -69,7 +70,13 @@ class GroupSelection:
 
 def _goes_with_the_metadata(copy: Copy) -> bool:
     """True for the store, unless its copy is damaged: that must not prevent the recovery."""
-    return copy.group == METADATA_GROUP or (copy.topic is None and not copy.offline)
+    return copy.group == METADATA_GROUP or (copy.group == STORE_GROUP and not copy.offline)
+
+
+def _is_spared(each: Comparison, me: ReplicaId) -> bool:
+    """True for a store that has its majority, or whose copy here is empty or has no vote."""
+    copy = each.copy
+    return copy.is_store and (each.majority or not copy.last.index or not copy.votes(me))
 
 
 class Session(NamedTuple):
@@ -88,10 +95,13 @@ class Session(NamedTuple):
         picked = choice.pick(here.copies)
         alone = [copy for copy in picked if copy.alone(here.properties.replica)]
         todo = [copy for copy in picked if copy not in alone]
-        others = [(str(path), _read(path)) for path in reports]
+        others = [(str(path), read_report(path)) for path in reports]
         groups = [copy.group for copy in (todo if choice.named else here.copies)]
         compared = recover.compare(mine, others, groups)
         if choice.named:
+            spared = [c.copy for c in compared if _is_spared(c, here.properties.replica)]
+            todo = [copy for copy in todo if copy not in spared]
+            compared = [each for each in compared if each.copy not in spared]
             refuse_comparison(compared, others, accept_worse=choice.accept_worse)
         survivors = [other.properties.replica for _, other in others]
         plan = self._plan(here, todo, survivors, choice, digits)
@@ -133,7 +143,7 @@ class Session(NamedTuple):
         """Plan or carry out the changes that another broker's recovery requires in this
         directory."""
         fs = OsFileSystem(self.data)
-        leader = _read(path)
+        leader = read_report(path)
         here = recover.examine(fs, self.part_bytes)
         plan = recover.plan_follow(here, leader)
         if forced:
@@ -148,21 +158,25 @@ class Session(NamedTuple):
 
 
 def refuse_comparison(
-    compared: Sequence[Comparison], others: Sequence[tuple[str, Report]], *, accept_worse: bool
+    compared: Sequence[Comparison],
+    others: Sequence[tuple[str, Report]],
+    *,
+    accept_worse: bool,
+    noun: str = "broker",
 ) -> None:
     """CommandFailed (PRECONDITION) when forcing would lose data unnecessarily."""
     for each in compared:
         if each.majority and others:
             nodes = ", ".join(str(replica.node) for replica in each.present)
             raise CommandFailed(
-                f"{each.copy.name}: nothing is lost: brokers {nodes} hold a majority of its "
+                f"{each.copy.name}: nothing is lost: {noun}s {nodes} hold a majority of its "
                 "copies. Start them, and force nothing",
                 ExitCode.PRECONDITION,
             )
         if each.worse and not accept_worse:
             term, index = each.best_rank
             raise CommandFailed(
-                f"{each.copy.name}: broker {each.best[0]} has a better copy: it ends at term "
+                f"{each.copy.name}: {noun} {each.best[0]} has a better copy: it ends at term "
                 f"{term}, index {index}, this one at term {each.copy.last.term}, index "
                 f"{each.copy.last.index}. Force that one, or add --accept-worse-copy and lose "
                 "what only it has",
@@ -170,7 +184,8 @@ def refuse_comparison(
             )
 
 
-def _read(path: Path) -> Report:
+def read_report(path: Path) -> Report:
+    """The report in a file; CommandFailed (USAGE) if it is none."""
     try:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))
     except Misconfigured as error:

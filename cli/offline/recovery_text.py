@@ -144,10 +144,8 @@ def _show_copy(copy: Copy, term: int, me: ReplicaId, *, done: bool) -> None:
     nodes = _nodes(voter for voter in voters_of(copy.configuration) if voter != me)
     offsets = f" (offsets below {last.offset})" if copy.topic is not None else ""
     click.echo(f"{copy.name}: this copy {became} the only voter, without {nodes}.")
-    click.echo(
-        f"  All up to term {last.term}, index {last.index}{offsets} {kept}; then comes entry "
-        f"{last.index + 1} in term {term}."
-    )
+    then = "its revisions jump" if copy.is_store else f"comes entry {last.index + 1} in term {term}"
+    click.echo(f"  All up to term {last.term}, index {last.index}{offsets} {kept}; then {then}.")
     if not copy.votes(me):
         click.echo("  THIS COPY IS NO VOTER: no commit waited for it, so it may be far behind.")
 

@@ -105,6 +105,8 @@ class RemoteStore(Store):
         """Number of the current connection; 0: there is none."""
         self._waiting: list[Callable[[], None]] = []
         self._watches = 0
+        self._saving = 0
+        """Stale snapshots that are being read: the member needs no leader for them."""
         self.problem = "no member could be reached yet"
         self.on_unreachable: Callable[[], None] = lambda: None
         """Called when no address is reachable, once per interruption."""
@@ -165,7 +167,7 @@ class RemoteStore(Store):
         call = self.question("status", None, once=True)
         with trio.move_on_after(SILENT_S), suppress(StoreError):
             status = Status(*await self.answer(call))
-            if status.leader is None and len(self._addresses) > 1:
+            if status.leader is None and len(self._addresses) > 1 and not self._saving:
                 return "knows no leader: is a majority of the members running?"
             return ""
         return "does not respond any more"
@@ -261,10 +263,14 @@ class RemoteStore(Store):
     async def status(self) -> Status:
         return Status(*await self.ask("status", len(Status._fields)))
 
-    async def _snapshot(self) -> AsyncIterator[bytes]:
-        await self.ask("snapshot", None)
-        while part := await self.answer(self.question("snapshot_part", None, once=True)):
-            yield part
+    async def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
+        self._saving += stale
+        try:
+            await self.ask("snapshot", stale)
+            while part := await self.answer(self.question("snapshot_part", None, once=True)):
+                yield part
+        finally:
+            self._saving -= stale
 
     async def _leases(self, after: int) -> list[list[int]]:
         found: list[list[int]] = await self.ask("leases", after)

@@ -16,11 +16,12 @@ from metadata.store.errors import LeaseNotFound, Unavailable
 from metadata.store.lessor import GONE
 from metadata.store.member import Member
 from metadata.store.operations import Operation, Range
+from metadata.store.stale_snapshots import parts_of_replica
 from metadata.store.state.transactions import read
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
-from raftlog.errors import Misconfigured
+from raftlog.errors import CannotSave, Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
 from raftlog.seams import Reactor
@@ -100,11 +101,16 @@ class LocalStore(Store):
         await trio.lowlevel.checkpoint()
         return self.member.status()
 
-    async def _snapshot(self) -> AsyncIterator[bytes]:
-        await self._current()
-        for part in self.member.machine.snapshot():
-            yield part
-            await trio.lowlevel.checkpoint()
+    async def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
+        member = self.member
+        if not stale:
+            await self._current()
+        try:
+            for part in parts_of_replica(member.replica) if stale else member.machine.snapshot():
+                yield part
+                await trio.lowlevel.checkpoint()
+        except CannotSave as error:
+            raise Unavailable(str(error)) from error
 
     async def _leases(self, after: int) -> list[list[int]]:
         call = Call()

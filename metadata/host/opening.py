@@ -53,7 +53,7 @@ class _Opened:
         rpc = Rpc(reactor, me, engine.send_app_frame)
         engine.on_app_frame = rpc.receive
         engine.on_peer_lost = lambda peer: rpc.disconnected(peer.node)
-        properties = self._host.properties
+        properties = self._peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
         self.member.membership.on_present = self._peers.changed
         mesh = self._host.mesh
@@ -102,7 +102,7 @@ async def open_store(
     host = RaftHost(
         directory, listen=where, secret=protection.peer_secret, sync=sync, tls=tls and protection
     )
-    others = Peers(OsFileSystem(directory), host)
+    others = Peers(OsFileSystem(directory), host, address)
     opened = _Opened(host, others, limits or StoreLimits(), protection, objects)
 
     async def begin(nursery: trio.Nursery) -> None:
@@ -113,6 +113,8 @@ async def open_store(
     async with background(begin) as nursery:
         store = LocalStore(opened.member, opened.member.reactor, nursery, timeout, host, protection)
         try:
+            await others.check_address(peers, opened.connections, store._write)
+            nursery.start_soon(others.warn_if_moved, opened.member)
             yield store
         finally:
             store.end()

@@ -1,22 +1,28 @@
-"""The other members: their addresses, and whether this one was removed."""
+"""The members' addresses, and whether this one was moved or removed."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final
 
 import trio
 
 from metadata.host.client_connections import Connections, ask_once
-from metadata.store.bootstrap import IS_NEEDED
+from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Founded, New
 from metadata.store.errors import Removed
 from metadata.store.member import Member
+from metadata.store.operations import Operation, UpdateMember
 from metadata.store.state.members import Listed
-from raftlog.addresses import split
+from raftlog.addresses import normal, split
 from raftlog.disk.peer_addresses import read_addresses, update_addresses
+from raftlog.disk.properties import Properties, Voter
+from raftlog.errors import Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
+from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
+
+log = get_logger()
 
 PATIENCE_S: Final = 2.0
 """Time without a leader after which this member asks whether it was removed."""
@@ -25,11 +31,15 @@ PATIENCE_S: Final = 2.0
 class Peers:
     """The other members, as one member knows them."""
 
-    def __init__(self, fs: FileSystem, host: RaftHost) -> None:
+    def __init__(self, fs: FileSystem, host: RaftHost, address: str) -> None:
+        """`address` is where this member was opened."""
+        self._address = normal(address)
+        self._changed = Wake()
         self._fs = fs
         self._host = host
         self._addresses = {v.node_id: v.address for v in host.properties.voters}
         self._set(read_addresses(fs) or self._addresses)
+        self._was_listed_at = self._listed_at
 
     def _set(self, addresses: Mapping[int, str]) -> None:
         for node in self._addresses.keys() - addresses.keys():
@@ -43,6 +53,65 @@ class Peers:
         later = {node: address for node, address in self._addresses.items() if node > last}
         self._set({member.node: member.address for member in members} | later)
         update_addresses(self._fs, self._addresses)
+        self._changed.set()
+
+    @property
+    def properties(self) -> Properties:
+        """Those of the directory, with the founders' last known addresses."""
+        known, properties = self._addresses, self._host.properties
+        moved = [Voter(*v[:2], *split(known.get(v.node_id, v.address))) for v in properties.voters]
+        return properties._replace(voters=tuple(moved))
+
+    @property
+    def _listed_at(self) -> str:
+        return self._addresses.get(self._host.me.node, self._address)
+
+    async def check_address(
+        self,
+        peers: Sequence[str],
+        connections: Connections,
+        write: Callable[[Operation], Awaitable[object]],
+    ) -> None:
+        """Raises Misconfigured if this member was opened where the others do not look for it. The
+        only member of a store moves there."""
+        me, listed_at = self._host.me, self._was_listed_at
+        if listed_at == self._address:
+            return
+        if len(self._addresses) == 1:
+            await write(UpdateMember(me.node, self._address))
+            log.warning("the store's only member has moved", was=listed_at, now=self._address)
+            return
+        others = {*self._addresses.values(), *map(normal, peers)} - {listed_at, self._address}
+        async with trio.open_nursery() as nursery:
+            for other in sorted(others):
+                nursery.start_soon(self._ask_whether_moved, other, connections)
+        if self._was_listed_at != self._address:
+            raise Misconfigured(
+                f"this is the directory of the member at {listed_at}, not {self._address}. To move "
+                f"it, first call `update_member` (`quorate meta member update {listed_at} "
+                f"{self._address}`) at a running member. To only bind another address, use `listen`"
+            )
+
+    async def _ask_whether_moved(self, other: str, connections: Connections) -> None:
+        """Its address may have been changed while this member was stopped."""
+        me = self._host.me
+        mine = INTRODUCTION.pack(New("", me.directory, ()))  # with an address, it might join there
+        store = (await ask_once(connections, other, INTRODUCE, mine, INTRODUCTION)).value
+        if type(store) is Founded and Listed(*me, self._address) in store.members:
+            self._was_listed_at = self._address
+            self.changed(store.members, max(member.node for member in store.members))
+
+    async def warn_if_moved(self, member: Member) -> None:
+        """Log whenever the store lists this member at another address than the one it has."""
+        while True:
+            await self._changed.wait()
+            if self._listed_at != self._address:
+                current = trio.Event()  # old entries, applied late, have old addresses
+                member.reads.confirm(current.set)
+                await current.wait()
+            if self._listed_at != self._address:
+                text = "this member's address was changed: restart it at the new one"
+                log.warning(text, runs_at=self._address, new=self._listed_at)
 
     async def until_removed(self, member: Member, connections: Connections) -> None:
         """Check for a removal while this member was offline, by asking the others. Raises

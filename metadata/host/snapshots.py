@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import AsyncIterable
+from collections.abc import AsyncIterable, AsyncIterator
 from errno import EEXIST
 from pathlib import Path
 from random import SystemRandom
@@ -14,8 +14,10 @@ import trio
 
 from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import InvalidFile, Kind, read_bytes
-from metadata.store.snapshots import MAGIC, read, successor
+from metadata.store.snapshots import MAGIC, read, sealed, successor
+from metadata.store.stale_snapshots import STALE, WARNING
 from metadata.store.state.machine import GROUP, StoreMachine
+from metadata.store.values import Saved
 from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
@@ -24,7 +26,27 @@ from raftlog.disk.properties import DIRECTORY_ID_BYTES, Voter
 from raftlog.disk.snapshot_file import SNAPSHOT_BYTES_MAX
 from raftlog.errors import Misconfigured
 from raftlog.host.service import WAL_PART_BYTES, format_directory
+from raftlog.logs import get_logger
 from raftlog.types import Configuration, ReplicaId
+
+log = get_logger()
+
+
+async def save_parts(parts: AsyncIterable[bytes], path: Path) -> Saved:
+    """Write the file of a store's snapshot, as `save` does. A stale one is logged."""
+    kinds: list[bool] = []
+
+    async def noted() -> AsyncIterator[bytes]:
+        async for part in parts:
+            if not kinds:
+                kinds.append(part == STALE)
+            yield part
+
+    saved = Saved(await save(sealed(noted()), path))
+    saved.stale = any(kinds)
+    if saved.stale:
+        log.warning(WARNING, file=str(path))
+    return saved
 
 
 async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
@@ -89,6 +111,8 @@ def _read(path: Path) -> StoreMachine:
     try:
         kind = Kind("a snapshot", SNAPSHOT_BYTES_MAX)
         file = read_bytes(path, kind, lambda head: head.startswith(MAGIC) or is_database(head))
+        if file.startswith(MAGIC + STALE):
+            log.warning(WARNING, file=str(path))
         return successor(_read_etcd(file) if is_database(file) else read(file))
     except InvalidFile as error:
         if isinstance(error.__cause__, OSError):

@@ -16,7 +16,7 @@ from metadata.host.calls import Call, Calls
 from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
 from metadata.host.locks import Held, Leadership, elect, lock
-from metadata.host.snapshots import save
+from metadata.host.snapshots import save_parts
 from metadata.store.errors import Closed, NotAMember, OutcomeUnknown, Unavailable
 from metadata.store.lessor import LISTED_MAX
 from metadata.store.locks import oldest
@@ -33,8 +33,9 @@ from metadata.store.operations import (
     RemoveMember,
     Revoke,
     Txn,
+    UpdateMember,
 )
-from metadata.store.snapshots import sealed
+from metadata.store.stale_snapshots import MAJORITY_US
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.rows import LEASE
 from metadata.store.tls import Tls
@@ -43,6 +44,7 @@ from metadata.store.values import (
     KeyValue,
     LeaseStatus,
     MemberStatus,
+    Saved,
     Status,
     TxnResult,
     as_bytes,
@@ -216,9 +218,16 @@ class Store(ABC):
     async def status(self) -> Status:
         """The status of the member that answers."""
 
-    async def save(self, file: str | os.PathLike[str]) -> int:
-        """Save the current state to a file, for `metadata.restore`; returns its size in bytes."""
-        return await save(sealed(self._snapshot()), Path(file))
+    async def save(self, file: str | os.PathLike[str]) -> Saved:
+        """Save the current state to a file, for `metadata.restore`; returns its size in bytes.
+
+        Without a majority, this saves what one member has, and the result's `stale` is True.
+        """
+        stale = True
+        with trio.move_on_after(min(MAJORITY_US / 1e6, self._timeout_s / 2)):
+            await self._read(Range(b"\0", count_only=True), 0)
+            stale = False
+        return await save_parts(self._snapshot(stale), Path(file))
 
     async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
         """Serve etcd's API, gRPC and JSON, until this store is closed; returns the URL.
@@ -253,11 +262,14 @@ class Store(ABC):
         """Replace a member whose directory is lost by a new one at the same address."""
         await self._remove(address, replace=True)
 
+    async def update_member(self, address: str, new_address: str) -> None:
+        """Give a member another address, running or not. Then open its directory at that one."""
+        moved = _member_at(await self.members(), address)
+        await self._write(UpdateMember(moved.node, normal(new_address)))
+
     async def _remove(self, address: str, replace: bool) -> None:
         members = await self.members()
-        gone = next((member for member in members if member.address == normal(address)), None)
-        if gone is None:
-            raise NotAMember(f"there is no member at {address}")
+        gone = _member_at(members, address)
         check_removal(members, gone)
         await self._write(RemoveMember(gone.node, replace))
         deadline = trio.current_time() + self._timeout_s
@@ -330,8 +342,15 @@ class Store(ABC):
         """List leases with ids above `after`, as `Lessor.leases` does."""
 
     @abstractmethod
-    def _snapshot(self) -> AsyncIterator[bytes]:
-        """The parts of a snapshot, which includes all writes acknowledged before."""
+    def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
+        """The parts of a snapshot. Unless `stale`, it includes all writes acknowledged before."""
+
+
+def _member_at(members: Sequence[MemberStatus], address: str) -> MemberStatus:
+    found = next((member for member in members if member.address == normal(address)), None)
+    if found is None:
+        raise NotAMember(f"there is no member at {address}")
+    return found
 
 
 def _in_ms(max_age: float) -> int | None:

@@ -16,6 +16,11 @@ STATE_DIRECTORIES: Final[Mapping[int, str]] = {METADATA_GROUP: "metadata", STORE
 METADATA_DIRECTORY: Final = STATE_DIRECTORIES[METADATA_GROUP]
 
 
+def directory_of(group: int) -> str:
+    """The path of such a group's log, or of one in the directory of a `raftlog.host.RaftHost`."""
+    return STATE_DIRECTORIES.get(group, f"group-{group}")
+
+
 def first_members(creation: bytes, properties: Properties) -> Configuration:
     """The configuration at the start of such a group's log: that in its `creation` in the
     write-ahead log, or else the voters that the directory was formatted with."""

@@ -14,7 +14,16 @@ from metadata.store.client_session import OnResult, Session
 from metadata.store.errors import InvalidRequest, NoSpace, TooLarge
 from metadata.store.lessor import Lessor
 from metadata.store.membership import Membership
-from metadata.store.operations import AddMember, Compact, Grant, Operation, Put, RemoveMember, Txn
+from metadata.store.operations import (
+    AddMember,
+    Compact,
+    Grant,
+    Operation,
+    Put,
+    RemoveMember,
+    Txn,
+    UpdateMember,
+)
 from metadata.store.pending import PendingRequests
 from metadata.store.reads import Reads
 from metadata.store.state.machine import StoreMachine, encode_write
@@ -101,7 +110,7 @@ class Member:
 
     def check(self, operation: Operation) -> None:
         """Raises NoSpace above the quota, and InvalidRequest for changes of fixed members."""
-        if self._fixed and type(operation) in (AddMember, RemoveMember):
+        if self._fixed and type(operation) in (AddMember, RemoveMember, UpdateMember):
             raise InvalidRequest(self._fixed)
         if self.machine.keys.bytes_used > self.limits.quota_bytes and _grows(operation):
             raise NoSpace(

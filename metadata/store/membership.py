@@ -111,7 +111,8 @@ class Membership:
         voters = {voter.node for voter in voters_of(node.configuration)}
         voters -= {member.node for member in listed}
         leaving = [m for m in self._present if m.node in voters or not settled]
-        present = listed + tuple([member for member in leaving if member not in listed])
+        nodes = {member.node for member in listed}
+        present = listed + tuple([member for member in leaving if member.node not in nodes])
         if present != self._present:
             self._present = present
             self.on_present(present, self._machine.members.last)

@@ -166,6 +166,13 @@ class RemoveMember(NamedTuple):
     """Add a new member at the same address; the answer is its node id."""
 
 
+class UpdateMember(NamedTuple):
+    """Change the address of a member."""
+
+    node: int
+    address: str
+
+
 class Call(NamedTuple):
     """Call methods of replicated objects, in order; `machine.Objects` runs them."""
 
@@ -188,6 +195,7 @@ Operation = (
     | JoinMember
     | RemoveMember
     | Call
+    | UpdateMember
 )
 KINDS: Final[tuple[type[Any], ...]] = (
     Range,
@@ -204,6 +212,7 @@ KINDS: Final[tuple[type[Any], ...]] = (
     JoinMember,
     RemoveMember,
     Call,
+    UpdateMember,
 )
 """The order is the format: new kinds come last."""
 _NUMBERS: Final = {kind: number for number, kind in enumerate(KINDS)}
@@ -429,6 +438,7 @@ _SHAPES: Final = {
         _fields(AddMember, _Address()),
         _fields(JoinMember, _Address(), _DIRECTORY),
         _fields(RemoveMember, _NUMBER, BOOL),
+        _fields(UpdateMember, _NUMBER, _Address()),
         _fields(Call, Items(_CALL, _MANY)),
     )
 }

@@ -11,7 +11,8 @@
 - `keep_alive`: a lease -> its remaining milliseconds, or GONE.
 - `leases`: a lease -> those with higher ids, as from `Lessor.leases`.
 - `status`: how many fields the client knows, null for those of level 1 -> these of a `Status`.
-- `snapshot`: null -> null; then `snapshot_part`: null -> bytes, empty after the last.
+- `snapshot`: whether it may be stale -> null.
+- `snapshot_part`: null -> bytes, empty after the last.
 
 `changes` is a long poll: it waits for changes, for up to POLL_US. So nothing is queued for slow
 clients. The first revision in the answer is that up to which the client has seen all changes.
@@ -20,6 +21,7 @@ clients. The first revision in the answer is that up to which the client has see
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from metadata.rpc import Answer, OnAnswer, Rpc
@@ -37,6 +39,7 @@ from metadata.store.operations import (
     checked,
 )
 from metadata.store.snapshots import Snapshots
+from metadata.store.stale_snapshots import parts_of_replica
 from metadata.store.state.machine import checked_write
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.transactions import read
@@ -318,13 +321,17 @@ class StoreService:
     def _snapshot(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def begin() -> None:
             try:
-                self._snapshots.begin(sender.node)
+                self._snapshots.begin(sender.node, stale)
             except Unavailable as error:
                 on_answer(Answer(error=UNAVAILABLE, message=str(error)))
             else:
                 on_answer(Answer())
 
-        self._confirmed(sender, on_answer, begin)
+        stale = partial(parts_of_replica, self._member.replica) if arguments is True else None
+        if stale is None:
+            self._confirmed(sender, on_answer, begin)
+        else:
+            begin()
 
     def _snapshot_part(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         try:

@@ -2,7 +2,7 @@
 
 A file is MAGIC, the parts of a snapshot of the machine, and a CRC-32C of everything before. A
 member sends the parts one by one: each takes a few milliseconds. `metadata.etcd.snapshots` has the
-files of etcd.
+files of etcd, and `stale_snapshots` the parts that a member without a majority sends.
 
 A restored store is a new store. Its revisions and sessions start GAP above the saved ones, above
 any that the lost store may have reached later. So lock tokens keep rising, watchers get an error
@@ -11,13 +11,14 @@ that the changes since are not available, and no new write is mistaken for an ol
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, AsyncIterator, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterator
 from operator import itemgetter
 from typing import Final
 
 from crc32c import crc32c
 
 from metadata.store.errors import Unavailable
+from metadata.store.stale_snapshots import STALE, replayed
 from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.rows import MODIFIED
@@ -54,8 +55,10 @@ def unsealed(magic: bytes, file: bytes) -> bytes:
 
 def read(file: bytes) -> StoreMachine:
     """The state in a file; ValueError if the file is invalid."""
-    machine = StoreMachine()
-    machine.restore(unsealed(MAGIC, file))
+    machine, content = StoreMachine(), unsealed(MAGIC, file)
+    if content.startswith(STALE):
+        return replayed(content)
+    machine.restore(content)
     return machine
 
 
@@ -81,13 +84,13 @@ class Snapshots:
         self._machine = machine
         self._open: dict[int, tuple[Iterator[bytes], Timer]] = {}
 
-    def begin(self, client: int) -> None:
-        """Start a snapshot of the current state. Raises Unavailable."""
+    def begin(self, client: int, parts: Callable[[], Iterator[bytes]] | None = None) -> None:
+        """Start a snapshot of the current state, or of other `parts`. Raises Unavailable."""
         self.end(client)
         if len(self._open) >= OPEN_MAX:
             raise Unavailable(f"{OPEN_MAX} snapshots are being read from this member already")
         try:
-            self._keep(client, self._machine.snapshot())
+            self._keep(client, (parts or self._machine.snapshot)())
         except CannotSave as error:
             raise Unavailable(str(error)) from error
 

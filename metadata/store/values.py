@@ -106,6 +106,13 @@ class Status(NamedTuple):
     """Which formats the members may use; it rises when all of them support a higher one."""
 
 
+class Saved(int):
+    """The size of a snapshot file in bytes."""
+
+    stale: bool = False
+    """Whether no majority has confirmed it, so that it may lack acknowledged writes."""
+
+
 def as_bytes(key: Key) -> bytes:
     """The stored form of a key or value. TypeError for numbers: `bytes(n)` would be n zeros."""
     if isinstance(key, str):

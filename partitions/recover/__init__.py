@@ -17,7 +17,9 @@ Rules:
 - The operator copies a report (`report`, JSON) between brokers: before, to compare replicas, and
   afterwards to let the other survivors follow (`following`).
 
-Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`.
+Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`. `store`
+has what differs for the embedded store, which `quorate meta recover` also finds in the directory of
+a member.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import NamedTuple
 
-from metadata.quorum.groups import STATE_DIRECTORIES
+from metadata.quorum.groups import STATE_DIRECTORIES, directory_of, first_members
 from partitions.replicas.creation import Creation
 from partitions.storage import FileCache, LogConfig
 from raftlog.core import members_of
@@ -18,6 +18,7 @@ from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.storage import GroupLog
 from raftlog.types import (
+    METADATA_GROUP,
     ZERO_POSITION,
     Configuration,
     Entry,
@@ -52,8 +53,13 @@ class Copy(NamedTuple):
     def name(self) -> str:
         """The name on the command line."""
         if self.topic is None:
-            return STATE_DIRECTORIES[self.group]
+            return STATE_DIRECTORIES.get(self.group, "store")
         return f"{self.topic}:{self.partition}"
+
+    @property
+    def is_store(self) -> bool:
+        """Is it the brokers' store, or the store in the directory of a member?"""
+        return self.topic is None and self.group != METADATA_GROUP
 
     @property
     def rank(self) -> tuple[int, int]:
@@ -152,7 +158,7 @@ class _Copies:
         self._fs = fs
         self._known = known
         self._files = FileCache(fs)
-        self._voters = properties.founders
+        self._properties = properties
         self._creations: dict[int, Creation] = {}
         self.logs: dict[int, GroupLog] = {}
         self._broken: dict[int, str] = {}
@@ -163,13 +169,14 @@ class _Copies:
                 self._broken[group] = str(error)
 
     def _open(self, group: int, known: RecoveredGroup) -> None:
-        if group not in STATE_DIRECTORIES:
+        is_partition = group not in STATE_DIRECTORIES and bool(known.creation)
+        if is_partition:
             self._creations[group] = Creation.decode(known.creation)
         if known.offline:
             self._broken[group] = known.offline
-        elif group in STATE_DIRECTORIES:
-            founders = Configuration(self._voters)
-            self.logs[group] = open_log(self._fs, STATE_DIRECTORIES[group], known, founders)
+        elif not is_partition:
+            founders = first_members(known.creation, self._properties)
+            self.logs[group] = open_log(self._fs, directory_of(group), known, founders)
         else:
             self.logs[group] = self._creations[group].open_log(
                 self._fs, group, known, LogConfig(), self._files

@@ -46,7 +46,7 @@ def plan_follow(here: Directory, report: Report) -> Following:
         raise Misconfigured(
             "the report belongs to another side of a forced recovery of the metadata"
         )
-    retired = [copy for copy in here.copies if copy.group in report.forced]
+    retired = [copy for copy in here.copies if copy.group in report.forced and not copy.is_store]
     return Following(after, tuple(retired))
 
 
@@ -61,9 +61,9 @@ def follow(
 ) -> None:
     """Carry out a plan, durably. The caller must hold the directory's lock.
 
-    The replicas of the metadata and the store are removed. Replicas of partitions go offline and
-    keep their files, which may have records that exist nowhere else. Raises CorruptLog, DiskFailed
-    and OSError.
+    The replica of the metadata is removed; that of the store gets the forced one's snapshot later.
+    Replicas of partitions go offline and keep their files, which may have records that exist
+    nowhere else. Raises CorruptLog, DiskFailed and OSError.
     """
     facts = {
         "follows_node": leader.properties.node_id,

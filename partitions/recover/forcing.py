@@ -6,18 +6,23 @@ from collections.abc import Iterable, Sequence
 from random import Random
 from typing import NamedTuple
 
-from metadata.quorum.groups import STATE_DIRECTORIES
+from metadata.quorum.groups import STORE_GROUP
 from partitions.recover import audit
 from partitions.recover.copies import Copy, Opened, opened
+from partitions.recover.store import NO_COPY, recovered_state, replace_log
 from raftlog.addresses import split
+from raftlog.core.membership import members_of, voters_of
 from raftlog.disk.forced_recovery import forced_term, stage_sole_voter
+from raftlog.disk.fs import replace_file
+from raftlog.disk.peer_addresses import write_addresses
 from raftlog.disk.properties import (
     ABANDONED_MAX,
+    FILE_NAME,
     Properties,
     Voter,
+    encode_properties,
     next_recovery,
     read_properties,
-    replace_properties,
 )
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
@@ -53,8 +58,14 @@ def plan(
     me = properties.replica
     for copy in copies:
         _check(copy, me, accept_worse=accept_worse)
-    kept = {me, *survivors}
-    lost = {member for copy in copies for member in copy.others(me)} - kept
+    terms = tuple([forced_term(copy.hard_state.term, copy.last.term) for copy in copies])
+    if any(copy.is_store and copy.group != STORE_GROUP for copy in copies):
+        voter = _own_voter(properties, address)
+        if address:
+            voter = Voter(*me, *split(address))  # it may have moved since it was a founder
+        new_store = properties._replace(cluster_id=f"recovered-{digits.hex()}", voters=(voter,))
+        return Forced(new_store, tuple(copies), terms)
+    lost = {member for copy in copies for member in _at_stake(copy)} - {me, *survivors}
     abandoned = tuple(sorted({*properties.abandoned, *lost}))
     if len(abandoned) > ABANDONED_MAX:
         raise Misconfigured(
@@ -65,8 +76,13 @@ def plan(
     if any(copy.group == METADATA_GROUP for copy in copies):
         recovery = next_recovery(properties.recovery, digits)
         after = after._replace(voters=(_own_voter(properties, address),), recovery=recovery)
-    terms = tuple([forced_term(copy.hard_state.term, copy.last.term) for copy in copies])
     return Forced(after, tuple(copies), terms)
+
+
+def _at_stake(copy: Copy) -> tuple[ReplicaId, ...]:
+    """The members whose data may contradict the forced one. Learners of the store get its new
+    state."""
+    return (voters_of if copy.is_store else members_of)(copy.configuration)
 
 
 def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
@@ -106,15 +122,27 @@ def force(fs: FileSystem, wanted: Forced, wall_ms: int, *, part_bytes: int, rand
     groups = [copy.group for copy in wanted.copies]
     found = opened(fs, before, part_bytes, groups, random)
     _check_unchanged(found, wanted)
-    facts = _facts(wanted)
+    me, facts = wanted.properties.replica, _facts(wanted)
+    try:
+        stores = [copy for copy in wanted.copies if copy.is_store]
+        states = {copy.group: recovered_state(found, copy, wanted.properties) for copy in stores}
+    except Misconfigured:
+        found.close(clean=False)
+        raise
     audit.record(fs, wall_ms, "forced recovery begins", facts)
     _save_founders(fs, found)
     if before != wanted.properties:
-        replace_properties(fs, wanted.properties)
-    me = wanted.properties.replica
-    for copy, term in zip(wanted.copies, wanted.terms, strict=True):
-        staged = stage_sole_voter(found.wal, copy.group, me, copy.hard_state, copy.last)
-        assert staged == HardState(term, me), f"{copy.name}: {staged} instead of term {term}"
+        replace_file(fs, FILE_NAME, encode_properties(wanted.properties))
+    if before.cluster_id != wanted.properties.cluster_id:
+        write_addresses(fs, {me.node: wanted.properties.voters[0].address})
+    forced = list(zip(wanted.copies, wanted.terms, strict=True))
+    for copy, term in forced:
+        if copy.is_store:
+            replace_log(fs, found, copy.group, me, term, states[copy.group])
+    for copy, term in forced:
+        if not copy.is_store:
+            staged = stage_sole_voter(found.wal, copy.group, me, copy.hard_state, copy.last)
+            assert staged == HardState(term, me), f"{copy.name}: {staged} instead of term {term}"
     found.write()
     found.close(clean=True)
     audit.record(fs, wall_ms, "forced recovery is durable", facts)
@@ -122,7 +150,7 @@ def force(fs: FileSystem, wanted: Forced, wall_ms: int, *, part_bytes: int, rand
 
 def _check_unchanged(found: Opened, wanted: Forced) -> None:
     for copy in wanted.copies:
-        if found.copies.get(copy.group) != copy:
+        if found.copies.get(copy.group, NO_COPY) != copy:
             found.close(clean=False)
             raise Misconfigured(
                 f"{copy.name}: it has changed since the inspection; has the broker run in "
@@ -137,7 +165,7 @@ def _save_founders(fs: FileSystem, found: Opened) -> None:
     crash between the change of the properties and the forced entry, this replica would then be
     elected alone, in a term that was used before.
     """
-    for group in STATE_DIRECTORIES.keys() & found.logs.keys():
+    for group in [group for group in found.logs if found.copies[group].topic is None]:
         checkpoint = found.logs[group].checkpoint()
         found.logs[group].sync_job()()
         found.wal.stage_checkpoint(group, checkpoint)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from random import Random
 
 from metadata.cluster.codec import decode_entry
-from metadata.cluster.image import EMPTY_IMAGE, apply_records
+from metadata.cluster.image import EMPTY_IMAGE, MetadataImage, apply_records
 from metadata.cluster.image.snapshot import decode_snapshot
 from partitions.recover.copies import WAL_DIRECTORY, opened
 from raftlog.disk.fs import OsFileSystem
@@ -36,21 +36,26 @@ def remember_protection(fs: FileSystem) -> None:
 def may_stay_open(directory: str) -> bool:
     """True for a readable directory of a cluster at level 1 that was never protected."""
     try:
-        fs = OverlayFileSystem(OsFileSystem(directory))
+        fs = OsFileSystem(directory)
         if fs.exists(PROTECTED) or not fs.exists(WAL_DIRECTORY):
             return False
-        found = opened(fs, read_properties(fs), PART_BYTES, [METADATA_GROUP], Random(0))
-        try:
-            log = found.logs.get(METADATA_GROUP)
-            return isinstance(log, SegmentLog) and _level(log) == 1
-        finally:
-            found.close(clean=False)
+        return image_of(fs).feature_level == 1
     except (RaftError, OSError):
         return False
 
 
-def _level(log: SegmentLog) -> int:
-    """The feature level at the end of the log, committed or not; 0 for an empty one."""
+def image_of(fs: FileSystem) -> MetadataImage:
+    """The metadata at the end of a stopped broker's log, committed or not. Changes nothing."""
+    overlay = OverlayFileSystem(fs)
+    found = opened(overlay, read_properties(fs), PART_BYTES, [METADATA_GROUP], Random(0))
+    try:
+        log = found.logs.get(METADATA_GROUP)
+        return _replayed(log) if isinstance(log, SegmentLog) else EMPTY_IMAGE
+    finally:
+        found.close(clean=False)
+
+
+def _replayed(log: SegmentLog) -> MetadataImage:
     index = log.snapshot().position.index
     image = decode_snapshot(log.snapshot_bytes()) if index else EMPTY_IMAGE
     while index < log.last().index:
@@ -59,4 +64,4 @@ def _level(log: SegmentLog) -> int:
             if entry.kind is EntryKind.DATA:
                 position = LogPosition(index, entry.term, entry.end)
                 image, _ = apply_records(image, decode_entry(entry.payload), position)
-    return image.feature_level
+    return image

@@ -42,6 +42,21 @@ def test_etcd(site, desk):
     assert moved.split() == ["detour", "store", "origin", "etcd"]
 
 
+def test_recovery(site):
+    members = [site.machine(number) for number in (1, 2, 3)]
+    with reading("embed/recovery.md", members[0]) as page:
+        survivor, *lost = page.start("--peer=", members)
+        page.follow("put precious")
+        for machine, process in zip(members[1:], lost, strict=True):
+            process.interrupt()
+            machine.run("rm -r data")
+        page.follow("rescue.snapshot")
+        survivor.interrupt()
+        page.start("meta recover")
+        page.machine = site.machine(4)
+        page.start("member add")
+
+
 def test_pysyncobj(desk):
     with reading("embed/pysyncobj.md", desk):
         pass

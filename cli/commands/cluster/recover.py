@@ -44,7 +44,9 @@ class DataDirectory:
     type=UserPath(exists=True, file_okay=False),
     help="The stopped broker's data directory, instead of --config.",
 )
-@click.option("--metadata", is_flag=True, help="Select the metadata quorum.")
+@click.option(
+    "--metadata", is_flag=True, help="Select the metadata quorum, and the brokers' store."
+)
 @click.option(
     "--partition",
     "partitions",
@@ -112,10 +114,10 @@ def recover(
     """
     from cli.offline import recovery
 
-    place = _place(config, data_dir)
+    place = place_of(config, data_dir)
     choice = recovery.GroupSelection(metadata, partitions, topics, accept_worse_copy, forced)
     _check_usage(choice, reports, leader)
-    with _machine_errors(place.data), _locked(place.data):
+    with machine_errors(place.data), locked(place.data):
         session = recovery.Session(place.data, place.part_bytes, int(time.time() * 1000), output)
         digits = secrets.token_bytes(8)
         if leader is not None:
@@ -139,7 +141,8 @@ def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path
         )
 
 
-def _place(config: Path | None, data_dir: Path | None) -> DataDirectory:
+def place_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
+    """The directory that one of the two options names."""
     from cli.commands.broker import load
     from raftlog.wal.wal import PART_BYTES
 
@@ -155,7 +158,8 @@ def _place(config: Path | None, data_dir: Path | None) -> DataDirectory:
 
 
 @contextmanager
-def _locked(data: Path) -> Iterator[None]:
+def locked(data: Path) -> Iterator[None]:
+    """Hold the lock of a data directory, so that its process is stopped."""
     from raftlog.disk.fs import OsFileSystem
     from raftlog.disk.properties import DirectoryLock, read_properties
 
@@ -165,7 +169,8 @@ def _locked(data: Path) -> Iterator[None]:
 
 
 @contextmanager
-def _machine_errors(data: Path) -> Iterator[None]:
+def machine_errors(data: Path) -> Iterator[None]:
+    """Turn errors of the directory into CommandFailed."""
     from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
 
     try:

@@ -15,6 +15,7 @@ from cli.commands.meta.holding import elect, lock
 from cli.commands.meta.keys import compact, delete, get, put, range_
 from cli.commands.meta.lease import lease
 from cli.commands.meta.member import member
+from cli.commands.meta.recover import recover
 from cli.commands.meta.serve import serve
 from cli.commands.meta.snapshot import snapshot
 from cli.commands.meta.status import status
@@ -36,7 +37,7 @@ def meta() -> None:
 
 
 for command in (
-    *(serve, status, member, snapshot),
+    *(serve, status, member, snapshot, recover),
     *(get, put, delete, range_, watch, txn, lease, lock, elect, compact),
 ):
     meta.add_command(command)

@@ -20,7 +20,7 @@ address_argument = click.argument("member", type=AddressText(), metavar="HOST:PO
 
 @click.group()
 def member() -> None:
-    """List, add, remove and replace members of a running store."""
+    """List, add, remove, replace and move members of a running store."""
 
 
 @member.command("list", epilog="Example: quorate meta member list")
@@ -66,3 +66,14 @@ def replace(member: Address, output: str, members: Members) -> None:
     """Replace a member whose directory is lost by a new one at the same address."""
     ask(members, lambda store: store.replace_member(str(member)))
     emit_record(output, {"replaced": str(member)})
+
+
+@member.command(epilog="Example: quorate meta member update 10.0.0.3:7001 10.0.1.3:7001")
+@address_argument
+@click.argument("new_address", type=AddressText(), metavar="NEW_HOST:PORT")
+@output_option
+@members_options
+def update(member: Address, new_address: Address, output: str, members: Members) -> None:
+    """Give a member another address. Then start it at that one, with its directory."""
+    ask(members, lambda store: store.update_member(str(member), str(new_address)))
+    emit_record(output, {"updated": str(member), "address": str(new_address)})

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from cli.commands.meta.connecting import use
 from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile, UserPath
+from cli.logs import configure
 from cli.shared_options import (
     DEFAULT_META,
     Address,
@@ -19,6 +22,9 @@ from cli.shared_options import (
 )
 from cli.terminal.output import emit_record
 
+if TYPE_CHECKING:
+    from metadata.store.values import Saved
+
 
 @click.group()
 def snapshot() -> None:
@@ -27,18 +33,49 @@ def snapshot() -> None:
 
 @snapshot.command(epilog="Example: quorate meta snapshot save store.snapshot")
 @click.argument("file", type=UserPath(dir_okay=False))
+@click.option(
+    "--directory",
+    "-d",
+    type=UserPath(exists=True, file_okay=False),
+    help="Read the data directory of a stopped member or broker, instead of a running store.",
+)
 @output_option
 @members_options
-def save(file: Path, output: str, members: Members) -> None:
+def save(file: Path, directory: Path | None, output: str, members: Members) -> None:
     """Save a consistent copy of keys, history and leases. Writes are not blocked.
 
-    The file appears once it is complete, and replaces an older one.
+    The file appears once it is complete, and replaces an older one. Without a majority of the
+    members, and from --directory, it has what one member has, and is marked as stale.
     """
     try:
-        size = use(members, lambda store: store.save(file))
+        if directory is None:
+            saved = use(members, lambda store: store.save(file))
+        else:
+            saved = _save_directory(directory, file)
     except OSError as error:
         raise CommandFailed(f"cannot write {file}: {error.strerror or error}") from error
-    emit_record(output, {"file": str(file), "bytes": size})
+    emit_record(output, {"file": str(file), "bytes": int(saved), "stale": saved.stale})
+
+
+def _save_directory(directory: Path, file: Path) -> Saved:
+    import trio
+
+    from cli.commands.cluster.recover import locked
+    from metadata.host.snapshots import save_parts
+    from partitions.recover.store import saved_parts
+    from raftlog.disk.fs import OsFileSystem
+    from raftlog.errors import CannotSave, CorruptLog, Misconfigured
+
+    async def each(parts: Iterator[bytes]) -> AsyncIterator[bytes]:
+        for part in parts:
+            yield part
+
+    configure("text", "stderr")
+    try:
+        with locked(directory), saved_parts(OsFileSystem(directory)) as parts:
+            return trio.run(save_parts, each(parts), file)
+    except (Misconfigured, CannotSave, CorruptLog) as error:
+        raise CommandFailed(f"{directory}: {error}", ExitCode.PRECONDITION) from error
 
 
 @snapshot.command(
@@ -72,6 +109,7 @@ def restore(file: Path, directory: Path, address: Address, output: str) -> None:
     from metadata.host.snapshots import restore
     from raftlog.errors import Misconfigured
 
+    configure("text", "stderr")
     try:
         restore(file, directory, str(address))
     except (Misconfigured, OSError) as error:

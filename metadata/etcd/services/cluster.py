@@ -18,11 +18,12 @@ from metadata.etcd.messages import (
     MemberAddResponse,
     MemberListResponse,
     MemberRemoveResponse,
+    MemberUpdateResponse,
 )
 from metadata.etcd.services.backend import Backend, Rejected
 from metadata.store.errors import Unavailable
 from metadata.store.membership import check_removal
-from metadata.store.operations import AddMember, RemoveMember
+from metadata.store.operations import AddMember, RemoveMember, UpdateMember
 from metadata.store.state.members import Listed
 from metadata.store.values import MemberStatus
 from raftlog.addresses import normal
@@ -70,15 +71,21 @@ class ClusterService:
         else:
             refresh(call, request)
 
-    def add(self, call: Call, request: Any) -> None:
-        """Add a member, which then has to be started."""
+    def _free_address(self, request: Any, owner: int | None = None) -> str:
+        """The address in the request, which no other member than `owner` may have."""
         try:
             (url,) = request.peerURLs
-            address = normal(url.removeprefix(SCHEME))
+            address = normal(url.removeprefix(SCHEME).removeprefix("https://"))
         except (ValueError, Misconfigured):
             raise Rejected(MEMBER_BAD_URLS) from None
-        if any(member.address == address for member in self._backend.member.membership.listed):
+        listed = self._backend.member.membership.listed
+        if any(member.address == address and member.node != owner for member in listed):
             raise Rejected(PEER_URL_EXISTS)
+        return address
+
+    def add(self, call: Call, request: Any) -> None:
+        """Add a member, which then has to be started."""
+        address = self._free_address(request)
 
         def added(revision: int, node: int) -> None:
             members, header = self._members(), self._backend.cluster_header()
@@ -106,6 +113,16 @@ class ClusterService:
             call.reply(MemberRemoveResponse(header=header, members=self._members()))
 
         self._backend.write(call, RemoveMember(gone.node, False), removed)
+
+    def update(self, call: Call, request: Any) -> None:
+        """Change the address of a member."""
+        node = self._find(request).node
+
+        def updated(revision: int, answer: None) -> None:
+            header = self._backend.cluster_header()
+            call.reply(MemberUpdateResponse(header=header, members=self._members()))
+
+        self._backend.write(call, UpdateMember(node, self._free_address(request, node)), updated)
 
     def promote(self, call: Call, request: Any) -> None:
         """Refused: learners become voters by themselves once they have caught up."""

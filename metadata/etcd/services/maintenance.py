@@ -32,9 +32,14 @@ from metadata.etcd.messages import (
 from metadata.etcd.services.backend import Backend, Rejected
 from metadata.etcd.snapshots import saved
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
+from metadata.store.stale_snapshots import MAJORITY_US, WARNING, complete_state
 from metadata.store.state.rows import MODIFIED, Row
 from raftlog.core import voters_of
+from raftlog.engine import MachineReplica
 from raftlog.errors import CannotSave, NotLeader
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 VERSION: Final = "3.5.13"
 """The release of etcd whose API this is. Clients decide by it which features they use."""
@@ -157,29 +162,55 @@ class MaintenanceService:
     # --- snapshots
 
     def snapshot(self, call: Call, request: Any) -> None:
-        """Send the store as a snapshot file of etcd."""
-        self._backend.confirmed(call, self._snapshot, request)
+        """Send the store as a snapshot file of etcd; without a majority, what this member has."""
+        member = self._backend.member
 
-    def _snapshot(self, call: Call, request: Any) -> None:
+        def current() -> None:
+            if member.pending.end(number):
+                self._snapshot(call, lambda: saved(self._backend.keys))
+
+        def late() -> None:
+            self._snapshot(call, lambda: _saved_stale(member.replica))
+
+        if member.pending.full:
+            raise Rejected(TOO_MANY_REQUESTS)
+        member.reads.confirm(current)
+        number = member.pending.add(call, MAJORITY_US, lambda: member.reads.forget(current), late)
+
+    def _snapshot(self, call: Call, parts: Callable[[], Iterator[tuple[int, bytes]]]) -> None:
         if call.ended:
             return
         if self._snapshots >= OPEN_MAX:
-            raise Rejected(TOO_MANY_REQUESTS)
+            call.end(TOO_MANY_REQUESTS)
+            return
         self._snapshots += 1
-        _Snapshot(self._backend, call, self._ended).send_soon()
+        _Snapshot(self._backend, call, parts(), self._ended).send_soon()
 
     def _ended(self) -> None:
         self._snapshots -= 1
 
 
+def _saved_stale(replica: MachineReplica[None]) -> Iterator[tuple[int, bytes]]:
+    """The protocol cannot say that a snapshot may be stale: the member's log does."""
+    log.warning(WARNING)
+    for machine in complete_state(replica):
+        yield from [(0, b"")] if machine is None else saved(machine.keys)
+
+
 class _Snapshot:
     """One snapshot that is being sent: the next part follows when the client has taken the last."""
 
-    def __init__(self, backend: Backend, call: Call, on_ended: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        backend: Backend,
+        call: Call,
+        parts: Iterator[tuple[int, bytes]],
+        on_ended: Callable[[], None],
+    ) -> None:
         self._backend = backend
         self._call = call
         self._reactor = backend.member.reactor
-        self._parts = saved(backend.keys)
+        self._parts = parts
         self._scheduled = False
         self._on_ended = on_ended
         self._proceeded = True

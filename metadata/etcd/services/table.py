@@ -114,6 +114,7 @@ def _cluster_methods(backend: Backend, urls: ClientUrls) -> list[Method]:
     return [
         cluster("MemberAdd", "add", "MemberAddRequest", members.add),
         cluster("MemberRemove", "remove", "MemberRemoveRequest", members.remove),
+        cluster("MemberUpdate", "update", "MemberUpdateRequest", members.update),
         cluster("MemberList", "list", "MemberListRequest", members.list),
         cluster("MemberPromote", "promote", "MemberPromoteRequest", members.promote),
     ]

@@ -30,6 +30,7 @@ from metadata.store.operations import (
     RemoveMember,
     Revoke,
     Txn,
+    UpdateMember,
     checked,
     decode,
     encode,
@@ -198,7 +199,9 @@ class StoreMachine:
             return self.sessions.open()
         if type(operation) is Call:
             return self._objects().call(*operation)
-        if isinstance(operation, FoundMembers | AddMember | JoinMember | RemoveMember):
+        if isinstance(
+            operation, FoundMembers | AddMember | JoinMember | RemoveMember | UpdateMember
+        ):
             return self._change_members(operation)
         return perform(keys, operation)
 
@@ -208,7 +211,7 @@ class StoreMachine:
         return self.objects
 
     def _change_members(
-        self, operation: FoundMembers | AddMember | JoinMember | RemoveMember
+        self, operation: FoundMembers | AddMember | JoinMember | RemoveMember | UpdateMember
     ) -> int | None:
         members = self.members
         if type(operation) is AddMember:
@@ -217,6 +220,8 @@ class StoreMachine:
             return members.remove(*operation)
         if type(operation) is JoinMember:
             members.join(*operation)
+        elif type(operation) is UpdateMember:
+            members.update(*operation)
         elif type(operation) is FoundMembers:
             members.found(operation.founders)
         return None

@@ -61,6 +61,15 @@ class Members:
         joined = expected._replace(directory=directory)
         self.listed = tuple([joined if m is expected else m for m in self.listed])
 
+    def update(self, node: int, address: str) -> None:
+        """Change the address of a member."""
+        if all(member.node != node for member in self.listed):
+            raise NotAMember(f"there is no member {node}")
+        if any(member.address == address and member.node != node for member in self.listed):
+            raise InvalidRequest(f"there is already another member at {address}")
+        changed = [m._replace(address=address) if m.node == node else m for m in self.listed]
+        self.listed = tuple(changed)
+
     def remove(self, node: int, replace: bool) -> int:
         """Remove a member for good. With `replace`, add a new one at its address, and return that
         one's node id; else 0."""

@@ -7,6 +7,7 @@ from typing import Any
 from metadata.store.errors import StoreError
 from metadata.store.member import Member
 from metadata.store.operations import Operation, Put
+from metadata.store.snapshots import GAP
 from partitions.testing import SimCluster
 from tests.partitions.sim.test_recover import force_all
 
@@ -58,7 +59,7 @@ def test_what_was_written_survives_a_power_cut_and_a_forced_recovery() -> None:
     assert names == ["metadata", "store"]
     cluster.brokers[3].start()
     assert cluster.run(value(cluster, 3, b"a")) == b"2"
-    cluster.run(write(cluster, 3, Put(b"a", b"3")))
+    assert cluster.run(write(cluster, 3, Put(b"a", b"3"))) > GAP
 
 
 def test_without_its_setting_a_member_goes_on_for_the_others() -> None:

@@ -98,3 +98,17 @@ def test_authentication_is_not_enabled(client: EtcdClient) -> None:
     assert client.ask("AuthEnable") == errors.NO_ROOT_USER
     for method in ("Authenticate", "UserAdd", "RoleGrantPermission"):
         assert client.ask(method) == errors.AUTH_NOT_ENABLED
+
+
+def test_a_member_gets_another_address() -> None:
+    client = EtcdClient(VirtualStore(11))
+    first, second, _ = client.ask("MemberList", linearizable=True).members
+    for _ in range(2):
+        moved = client.ask("MemberUpdate", ID=second.ID, peerURLs=["http://new:2380"]).members
+        assert [each.peerURLs[0] for each in moved[:2]] == ["http://member:1", "http://new:2380"]
+    for node, url, error in (
+        (first.ID, "http://new:2380", errors.PEER_URL_EXISTS),
+        (first.ID, "nowhere", errors.MEMBER_BAD_URLS),
+        (7, "http://other:1", errors.MEMBER_NOT_FOUND),
+    ):
+        assert client.ask("MemberUpdate", ID=node, peerURLs=[url]) == error

@@ -1,0 +1,80 @@
+"""`quorate meta recover`: continue from one survivor after a store has lost its majority."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from pathlib import Path
+
+import click
+
+from cli.commands.cluster.recover import locked, machine_errors, place_of
+from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile, UserPath
+from cli.shared_options import output_option
+
+
+@click.command(epilog="Example: quorate meta recover --directory /var/lib/store")
+@click.option(
+    "--directory",
+    "-d",
+    type=UserPath(exists=True, file_okay=False),
+    help="The data directory of the stopped member or broker.",
+)
+@click.option(
+    "--config",
+    type=InputFile(),
+    help="The settings file of a stopped broker, instead of --directory.",
+)
+@click.option(
+    "--compare",
+    "reports",
+    multiple=True,
+    type=InputFile(),
+    help="Output of this command with --output json on another survivor. May be repeated: give "
+    "all of them. This prevents forcing a copy that is behind another one, or without need.",
+)
+@click.option(
+    "--accept-worse-copy",
+    is_flag=True,
+    help="Force this copy although another survivor's has more entries, or although it is not "
+    "a voter.",
+)
+@click.option(
+    "--empty",
+    is_flag=True,
+    help="Give the brokers a new, empty store, if none of them has a copy of the former one.",
+)
+@click.option(
+    "--force-unclean-recovery",
+    "forced",
+    is_flag=True,
+    help="Apply the recovery. WRITES THAT ONLY THE LOST MEMBERS HAD ARE LOST, ACKNOWLEDGED OR "
+    "NOT. Without this option nothing is changed.",
+)
+@output_option
+def recover(
+    directory: Path | None,
+    config: Path | None,
+    reports: tuple[Path, ...],
+    accept_worse_copy: bool,
+    empty: bool,
+    forced: bool,
+    output: str,
+) -> None:
+    """Make a new store of one survivor, after a majority of the members is lost for good.
+
+    Works on the directory of one stopped member or broker, which becomes the only voter. Revisions
+    rise by a thousand million, as in a restore. Without --force-unclean-recovery it shows what
+    would change and what may be lost.
+
+    If a majority still exists, don't use this command: start those members.
+    """
+    from cli.offline.store_recovery import Choice, recover_store
+
+    if (config is None) == (directory is None):
+        raise CommandFailed("give either --directory or --config", ExitCode.USAGE)
+    place, choice = place_of(config, directory), Choice(reports, accept_worse_copy, empty, forced)
+    with machine_errors(place.data), locked(place.data):
+        wall_ms, digits = int(time.time() * 1000), secrets.token_bytes(8)
+        recover_store(place.data, place.part_bytes, choice, wall_ms, digits, output)

@@ -1,0 +1,142 @@
+"""The implementation of `quorate meta recover`: inspect, compare, plan and force."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from random import SystemRandom
+from typing import NamedTuple
+
+import click
+
+from cli.exits import CommandFailed, ExitCode
+from cli.offline.recovery import read_report, refuse_comparison
+from cli.offline.recovery_text import compared_row
+from cli.terminal.output import emit_json, emit_record
+from metadata.quorum.groups import STORE_GROUP
+from metadata.store.snapshots import GAP
+from partitions import recover
+from partitions.recover import Copy, Directory, Forced, Report
+from partitions.recover.open_peers import image_of
+from partitions.recover.store import NO_COPY, copy_of_store
+from raftlog.core.membership import voters_of
+from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.peer_addresses import read_addresses
+from raftlog.host.service import WAL_PART_BYTES
+from raftlog.types import METADATA_GROUP
+
+
+class Choice(NamedTuple):
+    """The operator's options."""
+
+    reports: Sequence[Path]
+    accept_worse: bool
+    empty: bool
+    forced: bool
+
+
+def recover_store(
+    data: Path, part_bytes: int, choice: Choice, wall_ms: int, digits: bytes, output: str
+) -> None:
+    """Show the plan for a locked directory, or carry it out. `digits`: 8 random bytes."""
+    fs = OsFileSystem(data)
+    here = recover.examine(fs, part_bytes)
+    copy, me = copy_of_store(here), here.properties.replica
+    in_broker = any(each.group == METADATA_GROUP for each in here.copies)
+    mine = Report(here.properties, here.copies if copy is not NO_COPY else (*here.copies, copy))
+    others = [(str(path), read_report(path)) for path in choice.reports]
+    compared = recover.compare(mine, others, [copy.group])
+    plan, report = None, None
+    if choice.forced or choice.empty or others or output != "json" or _is_usable(copy, here):
+        _check_data(fs, copy, choice, in_broker=in_broker, best_index=compared[0].best_rank[1])
+        noun = "broker" if in_broker else "member"
+        refuse_comparison(compared, others, accept_worse=choice.accept_worse, noun=noun)
+        plan = None if copy.alone(me) else _plan(fs, here, copy, others, choice, digits)
+    if choice.forced and plan is not None:
+        mine = Report(plan.properties, mine.copies, (copy.group,))
+        report = recover.keep_report(fs, wall_ms, json.dumps(recover.encode_report(mine, plan)))
+        size = part_bytes if in_broker else WAL_PART_BYTES
+        recover.force(fs, plan, wall_ms, part_bytes=size, random=SystemRandom())
+    if output == "json":
+        emit_json({**recover.encode_report(mine, plan), "compared": [compared_row(compared[0])]})
+    else:
+        _show(data, here, copy, plan, report)
+
+
+def _is_usable(copy: Copy, here: Directory) -> bool:
+    """The report of another copy is printed without a plan: it is still needed for --compare."""
+    return bool(copy.last.index) and copy.votes(here.properties.replica)
+
+
+def _check_data(
+    fs: OsFileSystem, copy: Copy, choice: Choice, *, in_broker: bool, best_index: int
+) -> None:
+    problem = ""
+    if choice.empty and not in_broker:
+        problem = "--empty is for a broker that has run; elsewhere, use an empty directory"
+    elif choice.empty and best_index:
+        problem = "--empty would discard data: the store has some, here or on a compared broker"
+    elif choice.empty and image_of(fs).store_founders == ():
+        problem = "this cluster has never had a store: set store.listener, which creates one"
+    elif not choice.empty and not copy.last.index and not copy.offline:
+        problem = "this directory has no data of a store: use another survivor's"
+        problem += ". If there is none, --empty creates a new store" if in_broker else ""
+    if problem:
+        raise CommandFailed(problem, ExitCode.PRECONDITION)
+
+
+def _plan(
+    fs: OsFileSystem,
+    here: Directory,
+    copy: Copy,
+    others: Sequence[tuple[str, Report]],
+    choice: Choice,
+    digits: bytes,
+) -> Forced:
+    return recover.plan(
+        here.properties,
+        [copy],
+        [other.properties.replica for _, other in others],
+        accept_worse=choice.accept_worse or choice.empty,
+        digits=digits,
+        address=read_addresses(fs).get(here.properties.node_id, ""),
+    )
+
+
+def _show(data: Path, here: Directory, copy: Copy, plan: Forced | None, report: str | None) -> None:
+    in_broker = copy.group == STORE_GROUP
+    record = {
+        "directory": str(data),
+        "broker" if in_broker else "member": here.properties.node_id,
+        "voters": [voter.node for voter in voters_of(copy.configuration)],
+        "last_term": copy.last.term,
+        "last_index": copy.last.index,
+    }
+    emit_record("table", record)
+    if plan is None:
+        click.echo("\nNothing to do: this copy is the only voter already. Just start it.")
+        return
+    became = "would become" if report is None else "became"
+    click.echo(f"\nThis copy {became} the only voter, with revisions that are {GAP:,} higher.")
+    click.echo("MAY BE LOST: acknowledged writes that only the other voters had.")
+    click.echo("FAILED WRITES MAY APPEAR: all entries of this copy count as committed.")
+    if not in_broker:
+        click.echo("NEVER START THE OTHER MEMBERS' DIRECTORIES AGAIN: they are another store.")
+    elif lost := sorted({*plan.properties.abandoned} - {*here.properties.abandoned}):
+        nodes = ", ".join([str(replica.node) for replica in lost])
+        click.echo(f"ABANDONED, WITH THEIR PARTITIONS: the present directories of brokers {nodes}.")
+        click.echo("  Never start them again. For one that still runs, give its --compare.")
+    else:
+        click.echo("The store's copies on other brokers are overwritten by this one.")
+    if report is None:
+        click.echo(
+            "\nNothing was changed. If a majority of the voters can still be started, do that. "
+            "Else repeat this\nwith --force-unclean-recovery, on one survivor only."
+        )
+    elif in_broker:
+        click.echo(f"\nDone; the report is {data / report}. Start this broker.")
+        click.echo("The store gets the other voters by itself, after `quorate cluster upgrade`.")
+    else:
+        click.echo(f"\nDone. Start this member at {plan.properties.voters[0].address}.")
+        click.echo("Then add others, with empty directories: `quorate meta member add`.")

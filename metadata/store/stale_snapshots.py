@@ -1,0 +1,115 @@
+"""Snapshots of a member without a majority, and of a stopped one: its whole log.
+
+What a member has applied is not enough. It may not have heard of the last commits, and after a
+restart it knows none. So such a snapshot may lack acknowledged writes that never reached the
+member, and may have writes that were never acknowledged.
+
+The parts are STALE, and then frames: the chunks of the log's snapshot, and its entries.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from struct import Struct, error
+from typing import Final
+
+from metadata.store.state.machine import StoreMachine
+from raftlog.disk.segment_log import SegmentLog
+from raftlog.engine import MachineReplica
+from raftlog.errors import CannotSave, CorruptLog, GroupOffline
+from raftlog.types import ZERO_POSITION, EntryKind
+
+STALE: Final = b"\xff\xff\xff\xffstale\n"
+"""No other snapshot begins like this: its first part would have 4 GiB."""
+WARNING: Final = (
+    "the snapshot may be stale: no majority has confirmed it. It may lack the latest acknowledged "
+    "writes, and have some that were never acknowledged"
+)
+MAJORITY_US: Final = 3_000_000
+"""How long a snapshot waits for a majority: an election takes far less."""
+PART_BYTES: Final = 512 * 1024
+_CHUNK, _ENTRY = range(2)
+_FRAME: Final = Struct(">BI")
+
+
+def parts_of_log(log: SegmentLog) -> Iterator[bytes]:
+    """The log up to its present end. Raises CannotSave, also if it is cut between two parts."""
+    start, last = log.snapshot().position, log.last()
+    if not last.index:
+        raise CannotSave("this member has no data")
+
+    def check() -> None:
+        is_cut = log.snapshot().position != start or log.last().index < last.index
+        if is_cut or log.position(last.index) != last:
+            raise CannotSave("this member has heard from a leader meanwhile: save it again")
+
+    def parts() -> Iterator[bytes]:
+        yield STALE
+        cursor, done, index = 0, not start.index, start.index
+        while not done:
+            check()
+            _, chunk, done = log.read_snapshot(cursor, PART_BYTES)
+            cursor += len(chunk)
+            yield _FRAME.pack(_CHUNK, len(chunk)) + chunk
+        while index < last.index:
+            check()
+            entries = log.read(index + 1, last.index + 1, PART_BYTES)
+            index = entries[-1].index
+            payloads = [entry.payload for entry in entries if entry.kind is EntryKind.DATA]
+            if payloads:
+                yield b"".join([_FRAME.pack(_ENTRY, len(each)) + each for each in payloads])
+
+    return _undamaged(parts())
+
+
+def _undamaged(parts: Iterator[bytes]) -> Iterator[bytes]:
+    try:
+        yield from parts
+    except CorruptLog as damage:
+        raise CannotSave(f"this member's files are damaged: {damage}") from damage
+
+
+def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
+    """The same of a running member."""
+    try:
+        _ = replica.group
+    except GroupOffline as offline:
+        raise CannotSave(f"this member has no data that it can use: {offline}") from offline
+    return parts_of_log(replica.log)
+
+
+def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | None]:
+    """None for each step of work, and then the state after the replica's whole log. That is a copy,
+    unless everything is applied. Raises CannotSave."""
+    parts, content = parts_of_replica(replica), bytearray()
+    if replica.applied == replica.log.last().index:
+        assert isinstance(replica.machine, StoreMachine)
+        yield replica.machine
+        return
+    for part in parts:
+        content += part
+        yield None
+    try:
+        machine = replayed(content)
+    except ValueError as failure:
+        raise CannotSave(str(failure)) from failure
+    del content
+    yield machine
+
+
+def replayed(content: bytes | bytearray) -> StoreMachine:
+    """The state after all parts. Raises ValueError."""
+    machine, chunks, entries = StoreMachine(), list[memoryview](), list[memoryview]()
+    view, at = memoryview(content), len(STALE)
+    try:
+        while at < len(view):
+            kind, length = _FRAME.unpack_from(view, at)
+            at += _FRAME.size + length
+            (chunks if kind == _CHUNK else entries).append(view[at - length : at])
+        if chunks:
+            machine.restore(b"".join(chunks))
+        for entry in entries:
+            machine.apply(bytes(entry), ZERO_POSITION)
+    except (error, CorruptLog) as failure:
+        raise ValueError(str(failure)) from failure
+    return machine

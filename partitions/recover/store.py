@@ -1,0 +1,115 @@
+"""The forced recovery of a store, in a broker's directory or in that of a member.
+
+The store gets a new log, which is one snapshot: the survivor's state with raised revisions, as
+after a restore (`metadata.store.snapshots`), and with the survivor as the only voter. Its index is
+above any that the lost members can have reached, so other survivors get it like any snapshot that
+they lack, and need not delete their copies.
+
+Outside a broker, the result is a new store with an id of its own, which refuses all former members.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from random import Random
+from typing import Final
+
+from metadata.quorum.groups import STORE_GROUP, directory_of
+from metadata.store.snapshots import successor
+from metadata.store.stale_snapshots import parts_of_log, replayed
+from metadata.store.state.machine import GROUP, StoreMachine
+from metadata.store.state.members import Listed
+from partitions.recover.copies import WAL_DIRECTORY, Copy, Directory, Opened, opened
+from raftlog.core.membership import encode_configuration
+from raftlog.disk.overlay import OverlayFileSystem
+from raftlog.disk.properties import Properties, read_properties
+from raftlog.disk.segment_log import SegmentLog
+from raftlog.errors import CannotSave, Misconfigured
+from raftlog.seams import FileSystem
+from raftlog.types import (
+    NO_HARD_STATE,
+    ZERO_POSITION,
+    Configuration,
+    HardState,
+    LogPosition,
+    ReplicaId,
+    SnapshotMeta,
+)
+from raftlog.wal.wal import PART_BYTES
+
+INDEXES_PER_TERM: Final = 1 << 24
+"""The new log begins at this multiple of its term: 2**46 above the last recovery."""
+NO_COPY: Final = Copy(
+    STORE_GROUP, None, -1, NO_HARD_STATE, ZERO_POSITION, ZERO_POSITION, Configuration(()), ""
+)
+"""Stands for the copy of a broker that has none."""
+
+
+def copy_of_store(here: Directory) -> Copy:
+    """The directory's copy of a store, or NO_COPY."""
+    return next((copy for copy in here.copies if copy.is_store), NO_COPY)
+
+
+@contextmanager
+def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
+    """The parts of a snapshot of the store in a stopped directory, which is not changed. The caller
+    holds its lock. Raises Misconfigured, CannotSave and CorruptLog."""
+    properties, overlay = read_properties(fs), OverlayFileSystem(fs)
+    if not overlay.exists(WAL_DIRECTORY):
+        raise Misconfigured("it has no store: it was never started")
+    found = opened(overlay, properties, PART_BYTES, (GROUP, STORE_GROUP), Random(0))
+    try:
+        copy = copy_of_store(Directory(properties, tuple(found.copies.values())))
+        if copy.offline:
+            raise Misconfigured(f"its copy of the store is damaged: {copy.offline}")
+        if copy is NO_COPY:
+            raise Misconfigured("it has no copy of a store")
+        yield parts_of_log(_log(found, copy))
+    finally:
+        found.close(clean=False)
+
+
+def recovered_state(found: Opened, copy: Copy, after: Properties) -> bytes:
+    """The snapshot that the store continues with. Raises Misconfigured."""
+    try:
+        parts: Sequence[bytes] = list(parts_of_log(_log(found, copy))) if copy.last.index else []
+        saved = replayed(b"".join(parts)) if parts else StoreMachine()
+    except (CannotSave, ValueError) as error:
+        raise Misconfigured(f"store: this copy cannot be recovered: {error}") from error
+    new = successor(saved)
+    if copy.group == STORE_GROUP:
+        new.level = saved.level  # other brokers may run an earlier release
+    else:
+        me = Listed(*after.replica, after.voters[0].address)
+        new.members.restore([max(saved.members.last, me.node), [me]])
+    return b"".join(new.snapshot())
+
+
+def replace_log(
+    fs: FileSystem, found: Opened, group: int, me: ReplicaId, term: int, state: bytes
+) -> None:
+    """Make `state` the group's whole log. The caller writes the staged records.
+
+    The term is durable first: a log must not have a later one than the hard state.
+    """
+    alone = Configuration((me,))
+    meta = SnapshotMeta(LogPosition(term * INDEXES_PER_TERM, term, 0), alone)
+    log = found.logs.get(group)
+    if isinstance(log, SegmentLog):
+        found.wal.stage_hard_state(group, HardState(term, me))
+        found.write()
+        log.install(meta, state)
+        log.release_job()()
+    else:
+        SegmentLog.create(fs, directory_of(group), meta, state).close()
+        fs.sync_directory("")
+        found.wal.stage_create(group, encode_configuration(alone))
+        found.wal.stage_hard_state(group, HardState(term, me))
+    found.wal.stage_reset(group, meta)
+
+
+def _log(found: Opened, copy: Copy) -> SegmentLog:
+    log = found.logs[copy.group]
+    assert isinstance(log, SegmentLog)
+    return log
