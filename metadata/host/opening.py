@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import trio
 
 from metadata.host.background import background
-from metadata.host.bootstrap import ensure_founded
+from metadata.host.bootstrap import ensure_founded, mark_upgraded
 from metadata.host.client_connections import Connections, guests_of
 from metadata.host.member import LocalStore
 from metadata.host.peers import Peers
@@ -56,6 +56,7 @@ class _Opened:
         properties = self._peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
         self.member.membership.on_present = self._peers.changed
+        self.member.upgrades.on_raised = lambda: mark_upgraded(self._peers.fs)
         mesh = self._host.mesh
         assert mesh is not None
         guests = mesh.guests = guests_of(

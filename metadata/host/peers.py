@@ -35,7 +35,7 @@ class Peers:
         """`address` is where this member was opened."""
         self._address = normal(address)
         self._changed = Wake()
-        self._fs = fs
+        self.fs = fs
         self._host = host
         self._addresses = {v.node_id: v.address for v in host.properties.voters}
         self._set(read_addresses(fs) or self._addresses)
@@ -52,7 +52,7 @@ class Peers:
         kept."""
         later = {node: address for node, address in self._addresses.items() if node > last}
         self._set({member.node: member.address for member in members} | later)
-        update_addresses(self._fs, self._addresses)
+        update_addresses(self.fs, self._addresses)
         self._changed.set()
 
     @property

@@ -150,6 +150,7 @@ class Member:
     def _applied(self) -> None:
         self.watchers.applied()
         self.membership.applied()
+        self.upgrades.applied()
         self._compact()
 
     def _compact(self) -> None:

@@ -87,9 +87,18 @@ class Upgrades:
         self._timer: Timer | None = None
         self._proposed = (0, 0)
         """Term and level of the last proposal."""
+        self._applied = LEVEL_MIN
+        self.on_raised: Callable[[], None] = lambda: None
+        """Called when this member has applied a higher level, also after a restart."""
         rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(Answer(LEVEL_MAX)))
         rpc.serve(RAISE, Int(1), self._serve_raise)
         replica.watch_leadership(lambda state: self._poll())
+
+    def applied(self) -> None:
+        """Entries were applied."""
+        if self._machine.level > self._applied:
+            self._applied = self._machine.level
+            self.on_raised()
 
     def reach(self, level: int, on_done: Callable[[str], None], wanted: Callable[[], bool]) -> None:
         """Call back with "" once this member has applied the level, or with the reason why the

@@ -17,6 +17,9 @@ and, since format.version=3, drawn anew by each formatting (see `raftlog.disk.kn
 
     formatting=<32 hexadecimal digits>
 
+format.version=4 has the same keys. An application sets it once its logs have formats that earlier
+releases would take for damage, so that these refuse the directory and leave it intact.
+
 It is written by formatting, and once more by a forced recovery (`quorate cluster recover`); a
 directory's id is never given to another directory. A start with a file that is missing, of
 another version or of another node is Misconfigured.
@@ -51,6 +54,7 @@ RECOVERED_VERSION: Final = 2
 """The version of a directory with a recovery id or abandoned replicas."""
 FORMATTING_VERSION: Final = 3
 """The version of a directory with a `formatting`, which all new directories have."""
+UPGRADED_VERSION: Final = 4
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
 NODE_ID_MAX: Final = 2**31 - 1
@@ -96,10 +100,14 @@ class Properties(NamedTuple):
     """Replicas whose messages must be refused for ever, sorted."""
     formatting: bytes = b""
     """16 random bytes; empty for a directory of a former release."""
+    upgraded: bool = False
+    """Whether releases that only read versions up to 3 have to refuse the directory."""
 
     @property
     def format_version(self) -> int:
         """The lowest version that supports all fields in use."""
+        if self.upgraded:
+            return UPGRADED_VERSION
         if self.formatting:
             return FORMATTING_VERSION
         return RECOVERED_VERSION if self.recovery or self.abandoned else FORMAT_VERSION
@@ -135,7 +143,7 @@ def encode_properties(properties: Properties) -> bytes:
         values["recovery"] = properties.recovery
         abandoned = [f"{node}:{directory.hex()}" for node, directory in properties.abandoned]
         values["abandoned"] = ",".join(abandoned)
-    if properties.formatting:
+    if properties.format_version >= FORMATTING_VERSION:
         values["formatting"] = properties.formatting.hex()
     lines = [f"{key}={value}\n" for key, value in values.items()]
     return "".join(["# Written by `quorate storage format`. Do not edit.\n", *lines]).encode()
@@ -184,6 +192,7 @@ def decode_properties(data: bytes, where: str = FILE_NAME) -> Properties:
             values.get("recovery", ""),
             tuple(_parse_replica(t) for t in values.get("abandoned", "").split(",") if t),
             bytes.fromhex(values.get("formatting", "")),
+            values["format.version"] == str(UPGRADED_VERSION),
         )
         _check(properties)
     except ValueError as error:
@@ -213,7 +222,7 @@ def _parse_lines(data: bytes, where: str) -> dict[str, str]:
 
 def _keys_of(version: str | None, where: str) -> tuple[str, ...]:
     """The keys of a file of this version; Misconfigured for an unknown version."""
-    if version == str(FORMATTING_VERSION):
+    if version in (str(FORMATTING_VERSION), str(UPGRADED_VERSION)):
         return _ALL_KEYS
     if version == str(RECOVERED_VERSION):
         return (*_KEYS, *_RECOVERY_KEYS)
@@ -221,7 +230,7 @@ def _keys_of(version: str | None, where: str) -> tuple[str, ...]:
         return _KEYS
     raise Misconfigured(
         f"{where}: format.version is {version!r}, this release reads {FORMAT_VERSION} to "
-        f"{FORMATTING_VERSION}: start the release that wrote the directory, or format a new one"
+        f"{UPGRADED_VERSION}: start the release that wrote the directory, or format a new one"
     )
 
 
@@ -256,7 +265,7 @@ def write_properties(fs: FileSystem, properties: Properties) -> None:
 
 
 def replace_properties(fs: FileSystem, properties: Properties) -> None:
-    """Replace the file of a formatted directory, atomically and durably, for a recovery.
+    """Replace the file of a formatted directory, atomically and durably.
 
     ValueError if that would change its directory, node or cluster id.
     """

@@ -104,3 +104,11 @@ async def test_the_last_member_stays(tmp_path: Path, addresses: list[str]) -> No
         assert await store.members() == [alone]
         with pytest.raises(NotAMember):
             await store.remove_member(addresses[1])
+
+
+async def test_a_directory_at_level_2_has_a_version_that_earlier_releases_refuse(tmp_path) -> None:
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    for _ in range(2):
+        async with open_store(tmp_path, address) as store:
+            await store.update_member(address, address)
+        assert "format.version=4" in (tmp_path / "meta.properties").read_text()
