@@ -7,7 +7,6 @@ terminal, otherwise plain aligned columns that are never cut to a width.
 from __future__ import annotations
 
 import errno
-import json
 import os
 import sys
 from collections.abc import Mapping, Sequence
@@ -52,6 +51,8 @@ def output_failed(error: OSError) -> CommandFailed:
 
 def emit_json(document: object) -> None:
     """Print one JSON document on one line per top-level call."""
+    import json
+
     click.echo(json.dumps(document, ensure_ascii=False))
 
 
