@@ -23,6 +23,9 @@ variable is `QUORATE_` and its name in capitals with `_` for `.`: `log.dirs` is 
 In TOML `log.dirs = "/var/lib/quorate"` may also be written as `dirs` in a table `[log]`; a name
 that another name begins with needs quotes (`"max.connections" = 100`). Unknown names are refused.
 
+The file may also be Kafka's `server.properties`. Its settings without effect here are named in a
+warning, and those of security that cannot be honoured are refused; `config lint` shows both.
+
 Durations, sizes and rates take [units](values.md) in the file, the environment, flags and quorate's
 commands: `7d`, `512MiB`, `10MB/s`. They are stored and shown as Kafka's numbers, and other Kafka
 clients must send those.
