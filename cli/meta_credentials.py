@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import click
@@ -15,6 +16,8 @@ SECRET_VARIABLE = "QUORATE_META_SECRET"
 """The secret is not an option, because every user of the machine can read a command's arguments."""
 PEER_SECRET_VARIABLE = "QUORATE_META_PEER_SECRET"
 KEY_PASSWORD_VARIABLE = "QUORATE_META_KEY_PASSWORD"
+USER_VARIABLE = "QUORATE_META_USER"
+PASSWORD_VARIABLE = "QUORATE_META_PASSWORD"
 PEM_FILE = InputFile()
 _FILES = {
     "cacert": "Use TLS, and trust the CAs in this PEM file.",
@@ -35,6 +38,8 @@ class Credentials:
     cacert: str = ""
     cert: str = ""
     key: str = ""
+    user: str = ""
+    password: str = field(default="", repr=False)
     kept: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False, kw_only=True)
     """The profile's values of `VARIABLES`."""
 
@@ -42,7 +47,13 @@ class Credentials:
     def take(cls, given: dict[str, Any], kept: Mapping[str, str]) -> Credentials:
         """Remove the options from a command's arguments."""
         files = [given.pop(f"tls_{x}") or kept.get(f"QUORATE_META_{x.upper()}", "") for x in _FILES]
-        return cls(*map(str, files), kept=kept)
+        made = cls(*map(str, files), kept=kept)
+        user, _, password = (given.pop("login") or made.variable(USER_VARIABLE)).partition(":")
+        if password and not user:
+            raise click.UsageError("--user needs a name before the colon")
+        if user and not password:
+            password = made.variable(PASSWORD_VARIABLE) or _ask_password(user)
+        return replace(made, user=user, password=password)
 
     def variable(self, name: str) -> str:
         """The value in the environment, or else in the profile."""
@@ -59,12 +70,31 @@ class Credentials:
             key_password=self.variable(KEY_PASSWORD_VARIABLE),
         )
         wanted = self.cacert or self.cert or self.key
-        return {"secret": self.variable(SECRET_VARIABLE), "tls": tls if wanted else None}
+        return {
+            "secret": self.variable(SECRET_VARIABLE),
+            "tls": tls if wanted else None,
+            "user": self.user,
+            "password": self.password,
+        }
+
+
+def _ask_password(user: str) -> str:
+    if not sys.stdin.isatty():
+        raise click.UsageError(f"--user needs a password: set {PASSWORD_VARIABLE}")
+    return str(click.prompt(f"Password of {user}", hide_input=True, err=True))
 
 
 def credential_options() -> list[Callable[[Any], Any]]:
     """The options that `Credentials.take` reads."""
-    return [
+    login = click.option(
+        "--user",
+        "login",
+        metavar="NAME[:PASSWORD]",
+        envvar=USER_VARIABLE,
+        help=f"Log in as this user. The password is asked for, or taken from {PASSWORD_VARIABLE}; "
+        "as an argument, everybody on this machine can read it. [env: QUORATE_META_USER]",
+    )
+    files = [
         click.option(
             f"--{name}",
             f"tls_{name}",
@@ -74,3 +104,4 @@ def credential_options() -> list[Callable[[Any], Any]]:
         )
         for name, text in _FILES.items()
     ]
+    return [login, *files]

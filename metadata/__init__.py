@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from metadata.host.snapshots import restore
     from metadata.host.store import Store
     from metadata.store.errors import (
+        AuthRefused,
         Closed,
         Compacted,
         FutureRevision,
@@ -49,10 +50,13 @@ if TYPE_CHECKING:
         LeaseLost,
         LeaseNotFound,
         Locked,
+        LoginFailed,
+        LoginRequired,
         MemberLost,
         NoSpace,
         NotAMember,
         OutcomeUnknown,
+        PermissionDenied,
         Refused,
         Removed,
         StoreError,
@@ -66,6 +70,7 @@ if TYPE_CHECKING:
         KeyValue,
         LeaseStatus,
         MemberStatus,
+        Permission,
         Saved,
         Status,
         TxnResult,
@@ -81,6 +86,7 @@ if TYPE_CHECKING:
     from raftlog.errors import Misconfigured
 
 __all__ = [
+    "AuthRefused",
     "Closed",
     "Compacted",
     "Event",
@@ -97,12 +103,16 @@ __all__ = [
     "LeaseNotFound",
     "LeaseStatus",
     "Locked",
+    "LoginFailed",
+    "LoginRequired",
     "MemberLost",
     "MemberStatus",
     "Misconfigured",
     "NoSpace",
     "NotAMember",
     "OutcomeUnknown",
+    "Permission",
+    "PermissionDenied",
     "Refused",
     "Removed",
     "Saved",

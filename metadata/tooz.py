@@ -6,7 +6,8 @@ The addresses are those of a running store's members; one is enough. `?timeout=1
 of a call in seconds, and also the time after which locks and memberships of a dead process expire;
 `membership_timeout` and `lock_timeout` set these separately. `secret` is that of the members, if
 they have one. `ca_cert`, `cert_cert` and `cert_key` are files for TLS, as in tooz's driver for
-etcd. No heartbeat is needed: the connection keeps its leases alive.
+etcd; `user` and `password` are for a store with authentication. No
+heartbeat is needed: the connection keeps its leases alive.
 
 Shared locks are not supported, nor is `get_member_info`, because the store has no timestamps.
 """
@@ -145,6 +146,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         self._tls = (
             Tls(trusted_ca_file=ca, cert_file=cert, key_file=key) if ca or cert or key else None
         )
+        self._login = {name: str(chosen.get(name, "")) for name in ("user", "password")}
         ttl = max(1, int(self._timeout))
         self._membership_ttl = int(chosen.get("membership_timeout", ttl))
         self._lock_ttl = int(chosen.get("lock_timeout", ttl))
@@ -157,7 +159,11 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     def _start(self) -> None:
         with translated():
             self._store = blocking.connect(
-                *self._addresses, timeout=self._timeout, secret=self._secret, tls=self._tls
+                *self._addresses,
+                timeout=self._timeout,
+                secret=self._secret,
+                tls=self._tls,
+                **self._login,
             )
             try:
                 self._membership = Block(self._store.lease(self._membership_ttl))

@@ -10,6 +10,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
+from metadata.store.auth.changes import User
+from metadata.store.auth.rights import Need
+
 REQUEST_BYTES_MAX: Final = 2 * 1024 * 1024
 """Maximum size of a received message. Writes have a lower limit, with an error of their own."""
 
@@ -23,8 +26,12 @@ class Status(NamedTuple):
 
 OK: Final = Status(0)
 UNKNOWN, INVALID_ARGUMENT, NOT_FOUND = 2, 3, 5
+PERMISSION_DENIED, UNAUTHENTICATED = 7, 16
 RESOURCE_EXHAUSTED, FAILED_PRECONDITION, OUT_OF_RANGE = 8, 9, 11
 UNIMPLEMENTED, INTERNAL, UNAVAILABLE, DATA_LOSS = 12, 13, 14, 15
+
+
+_ROOT: Final = Need.ROOT
 
 
 def _nothing() -> None:
@@ -34,7 +41,18 @@ def _nothing() -> None:
 class Call(ABC):
     """One call of a client. Transports implement `send`, `end` and `queued_bytes`."""
 
-    __slots__ = ("ended", "on_drained", "on_ended", "on_last_request", "requires_leader", "state")
+    __slots__ = (
+        "ended",
+        "on_drained",
+        "on_ended",
+        "on_last_request",
+        "requires_leader",
+        "state",
+        "token",
+        "common_name",
+        "user",
+        "need",
+    )
 
     def __init__(self) -> None:
         self.ended = False
@@ -50,6 +68,13 @@ class Call(ABC):
         """Whether the client wants an error when there is no leader, instead of silence."""
         self.state: Any = None
         """The service's state of a stream, from the first request on."""
+        self.token = b""
+        self.common_name = ""
+        """That of the client's certificate."""
+        self.user: User | None = None
+        """The user of one of these, once it was needed."""
+        self.need = _ROOT
+        """What the method needs of the user."""
 
     @abstractmethod
     def send(self, response: Any) -> None:

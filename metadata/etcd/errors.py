@@ -10,12 +10,15 @@ from metadata.etcd.call import (
     INVALID_ARGUMENT,
     NOT_FOUND,
     OUT_OF_RANGE,
+    PERMISSION_DENIED,
     RESOURCE_EXHAUSTED,
+    UNAUTHENTICATED,
     UNAVAILABLE,
     UNKNOWN,
     Status,
 )
 from metadata.store import errors
+from metadata.store.auth.changes import Reason
 
 EMPTY_KEY: Final = Status(INVALID_ARGUMENT, "etcdserver: key is not provided")
 KEY_NOT_FOUND: Final = Status(INVALID_ARGUMENT, "etcdserver: key not found")
@@ -58,13 +61,47 @@ NOT_LEADER: Final = Status(FAILED_PRECONDITION, "etcdserver: not leader")
 INVALID_ALARM: Final = Status(INVALID_ARGUMENT, "etcdserver: invalid alarm")
 BAD_TRANSFEREE: Final = Status(FAILED_PRECONDITION, "etcdserver: bad leader transferee")
 TIMED_OUT: Final = Status(UNAVAILABLE, "etcdserver: request timed out")
-NO_ROOT_USER: Final = Status(FAILED_PRECONDITION, "etcdserver: root user does not exist")
-AUTH_NOT_ENABLED: Final = Status(FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
+PERMISSION_NOT_GIVEN: Final = Status(INVALID_ARGUMENT, "etcdserver: permission not given")
 SESSION_EXPIRED: Final = Status(UNKNOWN, "mutex: session is expired")
 MISSING_LEADER_KEY: Final = Status(UNKNOWN, '"leader" field must be provided')
 NOT_ELECTED: Final = Status(UNKNOWN, "election: not leader")
 NO_ELECTED_LEADER: Final = Status(UNKNOWN, "election: no leader")
 
+OF_REASONS: Final[dict[int, Status]] = {
+    Reason.NO_USER: Status(INVALID_ARGUMENT, "etcdserver: user name is empty"),
+    Reason.OUTDATED: Status(UNAUTHENTICATED, "etcdserver: invalid auth token"),
+    Reason.DENIED: Status(PERMISSION_DENIED, "etcdserver: permission denied"),
+    Reason.WRONG_PASSWORD: Status(
+        INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"
+    ),
+    Reason.NOT_ENABLED: Status(FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
+    Reason.NO_ROOT_USER: Status(FAILED_PRECONDITION, "etcdserver: root user does not exist"),
+    Reason.NO_ROOT_ROLE: Status(
+        FAILED_PRECONDITION, "etcdserver: root user does not have root role"
+    ),
+    Reason.USER_EXISTS: Status(FAILED_PRECONDITION, "etcdserver: user name already exists"),
+    Reason.USER_NOT_FOUND: Status(FAILED_PRECONDITION, "etcdserver: user name not found"),
+    Reason.ROLE_EXISTS: Status(FAILED_PRECONDITION, "etcdserver: role name already exists"),
+    Reason.ROLE_NOT_FOUND: Status(FAILED_PRECONDITION, "etcdserver: role name not found"),
+    Reason.EMPTY_ROLE: Status(INVALID_ARGUMENT, "etcdserver: role name is empty"),
+    Reason.ROLE_NOT_GRANTED: Status(
+        FAILED_PRECONDITION, "etcdserver: role is not granted to the user"
+    ),
+    Reason.PERMISSION_NOT_GRANTED: Status(
+        FAILED_PRECONDITION, "etcdserver: permission is not granted to the role"
+    ),
+    Reason.INVALID: Status(INVALID_ARGUMENT, "etcdserver: invalid auth management"),
+    Reason.HAS_NO_PASSWORD: Status(
+        UNKNOWN, "auth: authentication failed, password was given for no password user"
+    ),
+    Reason.LONG_PASSWORD: Status(UNKNOWN, "bcrypt: password length exceeds 72 bytes"),
+}
+_OF_AUTH: Final = (
+    errors.LoginRequired,
+    errors.LoginFailed,
+    errors.PermissionDenied,
+    errors.AuthRefused,
+)
 _OF_STORE: Final[dict[type[errors.StoreError], Status]] = {
     errors.Compacted: COMPACTED,
     errors.DuplicateKey: DUPLICATE_KEY,
@@ -81,6 +118,8 @@ _OF_STORE: Final[dict[type[errors.StoreError], Status]] = {
 
 def status_of(error: errors.StoreError) -> Status:
     """The status for an error of the store."""
+    if isinstance(error, _OF_AUTH):
+        return OF_REASONS[error.number]
     if type(error) in _OF_STORE:
         return _OF_STORE[type(error)]
     code = INVALID_ARGUMENT if isinstance(error, errors.Refused) else UNAVAILABLE

@@ -6,6 +6,8 @@ The file is a database of bbolt and its SHA-256. Of its buckets, etcd needs thes
   marked in the key.
 - `lease` has the leases, by id.
 - `meta` has the revision of the last compaction.
+
+`metadata.etcd.users` has those of users and roles.
 """
 
 from __future__ import annotations
@@ -21,6 +23,8 @@ from metadata.etcd.bbolt.pages import Pair
 from metadata.etcd.bbolt.reader import DatabaseReader
 from metadata.etcd.bbolt.writer import Buckets, database
 from metadata.etcd.messages import KeyValue, Lease
+from metadata.etcd.users import auth_buckets, read_auth
+from metadata.store.auth.table import Auth
 from metadata.store.operations import (
     KEY_BYTES_MAX,
     SHOWN_BYTES_MAX,
@@ -50,13 +54,14 @@ _LEASE: Final = Struct(">Q")
 # --- writing
 
 
-def saved(keys: Keyspace) -> Iterator[tuple[int, bytes]]:
+def saved(keys: Keyspace, auth: Auth) -> Iterator[tuple[int, bytes]]:
     """The present state as a file, in parts, each with the number of bytes that follow. A part
     takes a few milliseconds. The keys may change between the parts.
 
     Empty parts come first, while the size is computed. The iteration raises CannotSave.
     """
     leases, compacted = sorted(keys.leases.captured()), keys.compacted
+    users = auth_buckets(auth)
 
     def buckets() -> Buckets:
         place = _REVISION.pack(compacted, _SEPARATOR, 0)
@@ -64,6 +69,7 @@ def saved(keys: Keyspace) -> Iterator[tuple[int, bytes]]:
             KEYS: _versions(keys.captured()),
             LEASES: _leases(leases),
             META: [(name, place) for name in COMPACTED if compacted],
+            **users,
         }
 
     return _with_digest(database(buckets(), buckets()))
@@ -127,6 +133,7 @@ def read(file: bytes) -> StoreMachine:
     for name, value in buckets.bucket(META):
         if name in COMPACTED:
             revision = max(revision, _place(value)[0])
+    read_auth(buckets.bucket, machine.auth)
     machine.keys.restore(revision, revision, rows)
     # If this etcd was restored from a store, clients may still have sessions of that store. The ids
     # of new ones start above the revision, so they are others.

@@ -21,6 +21,7 @@ from metadata.host.client_connections import (
 )
 from metadata.host.protection import Protection
 from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.store.auth.guests import Guest
 from metadata.store.bootstrap import (
     INTRODUCE,
     INTRODUCTION,
@@ -29,7 +30,6 @@ from metadata.store.bootstrap import (
     New,
     decide,
 )
-from metadata.store.service import Guest
 from raftlog.addresses import normal, split
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES

@@ -13,19 +13,22 @@ from typing import Any, Final
 
 import trio
 
+from metadata.host.auth import checked_name, password_bytes
 from metadata.host.background import background
 from metadata.host.calls import Call, Calls
 from metadata.host.client_connections import Connections, dial
 from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import UNSUPPORTED, Answer, Rpc
 from metadata.store import errors
+from metadata.store.auth.client import ClientLogin
+from metadata.store.auth.guests import REFUSED
 from metadata.store.client_session import Session
 from metadata.store.errors import LeaseNotFound, StoreError, Unavailable
 from metadata.store.lessor import GONE
 from metadata.store.operations import Operation, Range
-from metadata.store.service import REFUSED, WAIT_US
+from metadata.store.service import WAIT_US
 from metadata.store.state.machine import Answer as Written
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
@@ -72,7 +75,7 @@ class _Sender:
                 on_answer(answer, again or sent > 1)
             elif reply.error == REFUSED:
                 del self._open[key]
-                on_answer((0, reply.value, None), False)
+                on_answer((0, reply.value, None), sent > 1)
             else:
                 self._store.when_connected(lambda: self._send(key, write, on_answer))
 
@@ -92,7 +95,9 @@ class RemoteStore(Store):
         reactor: TrioReactor,
         timeout_s: float,
         protection: Protection,
+        login: tuple[str, bytes] | None = None,
     ) -> None:
+        self._request = self._send if login is None else ClientLogin(self._send, *login).call
         self._addresses = list(addresses)
         self._timeout_s = timeout_s
         self._reactor = reactor
@@ -164,9 +169,13 @@ class RemoteStore(Store):
         """
         if not len(self._rpc):
             return ""  # no pending requests
-        call = self.question("status", None, once=True)
+        call = Call()
+        self._send("status", None, call)  # which does not wait for a login
         with trio.move_on_after(SILENT_S), suppress(StoreError):
-            status = Status(*await self.answer(call))
+            answer = await self.answer(call)
+            if answer.error is not None:
+                return "" if answer.error == REFUSED else "does not respond any more"
+            status = Status(*answer.value)
             if status.leader is None and len(self._addresses) > 1 and not self._saving:
                 return "knows no leader: is a majority of the members running?"
             return ""
@@ -189,11 +198,15 @@ class RemoteStore(Store):
     def call(self, operation: str, arguments: Any, on_answer: Callable[[Answer], None]) -> bool:
         """Send a request to the member; False without a connection, which `on_answer` gets as an
         error."""
-        if not self.connection:
+        connected = bool(self.connection)
+        self._request(operation, arguments, on_answer)
+        return connected
+
+    def _send(self, operation: str, arguments: Any, on_answer: Callable[[Answer], None]) -> None:
+        if self.connection:
+            self._rpc.call(self.connection, operation, arguments, on_answer, REPLY_US)
+        else:
             on_answer(Answer(error="UNREACHABLE", message=self.problem))
-            return False
-        self._rpc.call(self.connection, operation, arguments, on_answer, REPLY_US)
-        return True
 
     async def ask(self, operation: str, arguments: Any) -> Any:
         """Send an idempotent request, with retries until there is an answer."""
@@ -209,6 +222,8 @@ class RemoteStore(Store):
                 call(answer.value)
             elif answer.error == REFUSED:
                 call(error=errors.decode(answer.value))
+            elif answer.error == UNSUPPORTED:
+                call(error=errors.InvalidRequest(f"{answer.message}: upgrade the member"))
             elif once:
                 call(error=Unavailable(answer.message))
             elif not call.ended:
@@ -252,7 +267,7 @@ class RemoteStore(Store):
         return revision, [rows, more, count]
 
     def _submit(self, operation: Operation, call: Call) -> None:
-        self._session.write(operation, call)
+        self._session.write(operation, call, None)
 
     def _give_up(self, call: Call) -> bool:
         return self._session.give_up(call)
@@ -271,6 +286,9 @@ class RemoteStore(Store):
                 yield part
         finally:
             self._saving -= stale
+
+    async def _describe(self, what: int, name: str) -> Any:
+        return await self.ask("describe_auth", [what, name])
 
     async def _leases(self, after: int) -> list[list[int]]:
         found: list[list[int]] = await self.ask("leases", after)
@@ -345,17 +363,31 @@ class _Watch:
 
 @asynccontextmanager
 async def connect(
-    *addresses: str, timeout: float = TIMEOUT_S, secret: str = "", tls: Tls | None = None
+    *addresses: str,
+    timeout: float = TIMEOUT_S,
+    secret: str = "",
+    tls: Tls | None = None,
+    user: str = "",
+    password: str = "",
 ) -> AsyncIterator[RemoteStore]:
     """Connect to a running store. The addresses of some members are enough.
 
     `secret` is that of the members, if they have one. With `tls`, their certificates must have the
     host names in `addresses`. Raises Misconfigured if a file of `tls` cannot be used.
+
+    `user` and `password` are sent when a member asks for them. If they are wrong, calls raise
+    LoginFailed.
     """
     if not addresses:
         raise TypeError("give the address of a member: connect('host:port', ...)")
     reactor, protection = TrioReactor(), Protection.of_client(secret, tls)
-    store = RemoteStore([split(address) for address in addresses], reactor, timeout, protection)
+    if bool(user) != bool(password):
+        raise TypeError("give both user and password; a certificate needs neither")
+    protection.logs_in = bool(user)
+    login = (checked_name(user), password_bytes(password)) if user else None
+    store = RemoteStore(
+        [split(address) for address in addresses], reactor, timeout, protection, login
+    )
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(reactor.run)

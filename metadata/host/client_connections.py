@@ -16,10 +16,12 @@ from typing import Any, Final, NoReturn
 import cbor2
 import trio
 
+from metadata.host.auth import hash_in_threads
 from metadata.host.protection import Protection
 from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Answer, Rpc
+from metadata.store.auth.guests import Guest
 from metadata.store.member import Member
-from metadata.store.service import Guest, StoreService
+from metadata.store.service import StoreService
 from raftlog import system
 from raftlog.addresses import join, split
 from raftlog.cbor_schema import ANYTHING, Kind
@@ -109,7 +111,9 @@ async def dial(
 
 async def _greet(sock: socket.socket, protection: Protection) -> dict[str, Any]:
     secret = protection.peer_secret.encode()
-    hello = encode_hello(nonce=draw_nonce(secret), member=protection.is_member)
+    hello = encode_hello(
+        nonce=draw_nonce(secret), member=protection.is_member, login=protection.logs_in
+    )
     sock.sendall(hello)
     heard = await read_hello_frame(sock)
     fields = decode_hello(heard, secret)
@@ -271,7 +275,7 @@ class Guests:
 
     async def _admit(self, sock: socket.socket, hello: bytes) -> Guest:
         protection = self.connections.protection
-        secret = protection.peer_secret if _says_member(hello) else protection.secret
+        secret = protection.peer_secret if _says(hello, "member") else protection.secret
         mine = encode_hello(cluster=self._cluster_id, nonce=draw_nonce(secret.encode()))
         try:
             decode_hello(hello, secret.encode())
@@ -281,12 +285,13 @@ class Guests:
         if len(self.connections) >= guests_max():
             raise PeerFault(f"{guests_max()} clients are already connected")
         sock.sendall(await demand_proof(sock, secret.encode(), hello, mine))
-        return Guest(protection.admits_member(sock, secret), protection.user(sock))
+        user = "" if _says(hello, "login") else protection.user(sock)
+        return Guest(protection.admits_member(sock, secret), user)
 
 
-def _says_member(hello: bytes) -> bool:
+def _says(hello: bytes, field: str) -> bool:
     with suppress(PeerFault):
-        return _fields(hello).get("member") is True
+        return _fields(hello).get(field) is True
     return False
 
 
@@ -306,6 +311,7 @@ def guests_of(
     """Create the server for clients of `member`, with all its operations."""
     connections = Connections(run_pass, protection)
     rpc = connections.rpc = Rpc(member.reactor, ReplicaId(0, b""), connections.send)
+    hash_in_threads(member)
     service = StoreService(member.reactor, rpc, member, cluster_id)
     return Guests(connections, cluster_id, service.disconnected, complaints, service.connected)
 

@@ -17,6 +17,7 @@ from metadata.etcd.grpc.connection import GrpcConnection
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.pages import pages_of
 from metadata.etcd.services.table import methods_of
+from metadata.host.auth import hash_in_threads
 from metadata.host.client_connections import (
     ALL_PENDING_BYTES_MAX,
     GUESTS_MAX,
@@ -26,7 +27,7 @@ from metadata.host.client_connections import (
     peer_of,
     serve_connections,
 )
-from metadata.host.protection import Protection, etcd_context
+from metadata.host.protection import Protection, common_name, etcd_context
 from metadata.store.member import Member
 from metadata.store.tls import Tls
 from raftlog import system
@@ -56,6 +57,8 @@ IDLE_S: Final = 30
 
 class Connection(Protocol):
     """A transport's side of a connection."""
+
+    common_name: str
 
     @property
     def queued_bytes(self) -> int:
@@ -137,6 +140,7 @@ async def serve_etcd(
 ) -> NoReturn:
     """Serve the API of one member until cancelled."""
     url = url_of(listener, member, "http" if tls is None else "https")
+    hash_in_threads(member)
     port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls)
     with listener:
         await port.serve(listener, min(connections_max, guests_max()))
@@ -225,6 +229,7 @@ class _Client:
     def __init__(self, sock: socket.socket, port: EtcdPort) -> None:
         self.stream = Stream(sock, max_pending_bytes=PENDING_BYTES_MAX, on_sent=self._sent)
         self._port = port
+        self._common_name = common_name(sock)
         self._connection: Connection | None = None
         self._unsent = 0
         self._finishing = False
@@ -245,6 +250,7 @@ class _Client:
             if len(view) < len(HTTP2):
                 return 0, len(HTTP2)
             self._connection = self._port.connection(self, bytes(view[: len(HTTP2)]))
+            self._connection.common_name = self._common_name
         return (len(view), 0) if self._finishing else self._connection.receive(view)
 
     def write(self, buffers: list[Buffer]) -> None:

@@ -12,6 +12,7 @@ from metadata.host.calls import Call, Calls
 from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
+from metadata.store.auth.changes import MEMBER
 from metadata.store.errors import LeaseNotFound, Unavailable
 from metadata.store.lessor import GONE
 from metadata.store.member import Member
@@ -111,6 +112,10 @@ class LocalStore(Store):
                 await trio.lowlevel.checkpoint()
         except CannotSave as error:
             raise Unavailable(str(error)) from error
+
+    async def _describe(self, what: int, name: str) -> Any:
+        await self._current()
+        return self.member.machine.rights.describe(MEMBER, what, name)
 
     async def _leases(self, after: int) -> list[list[int]]:
         call = Call()

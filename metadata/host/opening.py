@@ -18,13 +18,20 @@ from metadata.rpc import Rpc
 from metadata.store.member import Member, StoreLimits, member_of
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
 from metadata.store.tls import Tls
-from raftlog.addresses import split
+from raftlog.addresses import is_loopback, split
 from raftlog.disk.fs import OsFileSystem
 from raftlog.engine import Engine, MachineReplica
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, RaftHost
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 TIMEOUT_S = 10.0
+OPEN_PORT = (
+    "whoever reaches the port of the members can act as one. Give the members TLS, or a secret "
+    "that clients lack (peer_secret, QUORATE_META_PEER_SECRET)"
+)
 
 
 class _Opened:
@@ -37,7 +44,10 @@ class _Opened:
         limits: StoreLimits,
         protection: Protection,
         objects: Objects | None,
+        is_local: bool,
     ) -> None:
+        """`is_local`: the port is on loopback."""
+        self._is_open = not (is_local or protection.keeps_clients_out)
         self._host = host
         self._peers = peers
         self._protection = protection
@@ -63,6 +73,14 @@ class _Opened:
             self.member, properties.cluster_id, mesh.run_pass, Complaints(reactor), self._protection
         )
         self.connections = guests.connections
+        if self._is_open:
+            self.member.open_port = OPEN_PORT
+            self.member.machine.auth.on_changed.append(self._warn_if_enabled)
+
+    def _warn_if_enabled(self) -> None:
+        if self._is_open and self.member.machine.auth.enabled:
+            self._is_open = False
+            log.error("authentication is enabled, but can be bypassed", reason=OPEN_PORT)
 
 
 @asynccontextmanager
@@ -101,10 +119,16 @@ async def open_store(
     protection = Protection.of_member(secret, peer_secret, tls)
     await ensure_founded(directory, address, peers, protection, where)
     host = RaftHost(
-        directory, listen=where, secret=protection.peer_secret, sync=sync, tls=tls and protection
+        directory,
+        listen=where,
+        secret=protection.peer_secret,
+        sync=sync,
+        tls=protection if tls else None,
     )
     others = Peers(OsFileSystem(directory), host, address)
-    opened = _Opened(host, others, limits or StoreLimits(), protection, objects)
+    opened = _Opened(
+        host, others, limits or StoreLimits(), protection, objects, is_loopback(where[0])
+    )
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(host.run)

@@ -36,6 +36,8 @@ class Protection:
         self.secret = self.peer_secret = secret
         self.is_member = False
         """Whether this side dials as a member."""
+        self.logs_in = False
+        """Whether this client has a password, which counts instead of its certificate's name."""
         self.accepting: TlsContext | None = None
         self.dialling: TlsContext | None = None
         self.required = True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import os
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import trio
 
+from metadata.host.auth import AuthMethods
 from metadata.host.calls import Call, Calls
 from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
@@ -56,7 +57,7 @@ from raftlog.addresses import normal
 VOTE_CHECK_S: Final = 0.05
 
 
-class Store(ABC):
+class Store(AuthMethods):
     """A replicated, linearizable key-value store.
 
     Every call has a time-out, after which it raises Unavailable (nothing was changed) or

@@ -10,9 +10,17 @@ from random import Random
 from typing import Any, Final, Protocol
 
 from metadata.store import errors
-from metadata.store.errors import OutcomeUnknown, SessionExpired, StoreError
+from metadata.store.auth.changes import MEMBER, Actor
+from metadata.store.errors import (
+    LoginFailed,
+    LoginRequired,
+    OutcomeUnknown,
+    SessionExpired,
+    StoreError,
+)
 from metadata.store.operations import OpenSession, Operation
-from metadata.store.state.machine import Answer, encode_write
+from metadata.store.state.machine import Answer, encode_write, with_actor
+from metadata.store.state.sessions import RANDOM_IDS
 
 UNDER_WAY_BYTES_MAX: Final = 16 * 1024 * 1024
 """Maximum size of unanswered writes; further ones are queued. These fit in a connection's
@@ -50,24 +58,29 @@ class Session:
         """Writes without an answer: session, number and size."""
         self._bytes = 0
         """Total size of `_sent`."""
-        self._queued: dict[OnResult, Operation] = {}
+        self._queued: dict[OnResult, tuple[Operation, Actor]] = {}
         """Writes that wait for the session to open, or for answers to others."""
+        self._refused_before: dict[OnResult, tuple[Operation, Actor]] = {}
+        """Writes of an expired session, which come before those."""
 
-    def write(self, operation: Operation, on_result: OnResult) -> None:
-        """Apply the operation exactly once; `on_result` is called once, unless it is given up."""
-        self._queued[on_result] = operation
+    def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
+        """Apply the operation exactly once; `on_result` is called once, unless it is given up.
+
+        Only members name an `actor`. For a client it is None: its member knows who it is.
+        """
+        self._queued[on_result] = (operation, actor)
         self._send()
 
     def _send(self) -> None:
         """Send queued writes, within the limit."""
-        while self._queued and self._bytes < UNDER_WAY_BYTES_MAX:
+        while (queue := self._refused_before or self._queued) and self._bytes < UNDER_WAY_BYTES_MAX:
             if not self._id:
                 self._open()
                 return
-            on_result = next(iter(self._queued))
-            self._submit(self._queued.pop(on_result), on_result)
+            on_result = next(iter(queue))
+            self._submit(queue.pop(on_result), on_result)
 
-    def _submit(self, operation: Operation, on_result: OnResult) -> None:
+    def _submit(self, asked: tuple[Operation, Actor], on_result: OnResult) -> None:
         self._last = number = self._last + 1
         unanswered, session = self._unanswered, self._id
         unanswered[number] = None
@@ -79,10 +92,13 @@ class Session:
             if error is None:
                 on_result((revision, value), None)
             else:
-                self._refused(errors.decode(error), again, session, operation, on_result)
+                self._refused(errors.decode(error), again, session, asked, on_result)
             self._send()
 
+        operation, actor = asked
         write = encode_write(session, number, next(iter(unanswered)), operation)
+        if actor is not None and session >= RANDOM_IDS:  # else the store is at feature level 1
+            write = with_actor(write, actor)
         self._sent[on_result] = (session, number, len(write))
         self._bytes += len(write)
         self._sender.submit((session, number), write, answered)
@@ -92,22 +108,30 @@ class Session:
         refusal: StoreError,
         again: bool,
         session: int,
-        operation: Operation,
+        asked: tuple[Operation, Actor],
         on_result: OnResult,
     ) -> None:
-        if type(refusal) is not SessionExpired:
-            on_result(None, refusal)
-        elif again:
-            on_result(None, OutcomeUnknown(f"{refusal}; the write may have been applied before"))
-        else:
+        if type(refusal) is SessionExpired and (refusal.never_applied or not again):
             if self._id == session:
                 self._id = 0
-            self.write(operation, on_result)
+            self._refused_before[on_result] = asked
+        elif again and isinstance(refusal, SessionExpired | LoginRequired | LoginFailed):
+            on_result(None, OutcomeUnknown(f"{refusal}; the write may have been applied before"))
+        else:
+            on_result(None, refusal)
+
+    def _refuse_queued(self, error: Any) -> None:
+        """The session could not be opened."""
+        refused = [*self._refused_before, *self._queued]
+        self._refused_before, self._queued = {}, {}
+        for on_result in refused:
+            on_result(None, errors.decode(error))
 
     def give_up(self, on_result: OnResult) -> bool:
         """Stop waiting for a write. Returns True if it may have been applied, or may still be."""
         if on_result not in self._sent:
             self._queued.pop(on_result, None)
+            self._refused_before.pop(on_result, None)
             return False
         session, number, size = self._sent.pop(on_result)
         self._bytes -= size
@@ -125,6 +149,9 @@ class Session:
 
         def opened(answer: Answer, again: bool) -> None:
             self._opening = False
+            if answer[1] is not None:
+                self._refuse_queued(answer[1])
+                return
             self._id, self._last, self._unanswered = answer[2], 0, {}
             self._send()
 

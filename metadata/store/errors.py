@@ -109,6 +109,27 @@ class NotAMember(Refused):
 class SessionExpired(Refused):
     """The session of this write has expired: the write was not applied now."""
 
+    @property
+    def never_applied(self) -> bool:
+        """Whether it is certain that no earlier attempt was applied, either."""
+        return bool(self.number)
+
+
+class LoginRequired(Refused):
+    """Authentication is enabled, and the client has no user, or its login has ended."""
+
+
+class LoginFailed(Refused):
+    """The user or the password is wrong."""
+
+
+class PermissionDenied(Refused):
+    """The user's roles do not allow the request."""
+
+
+class AuthRefused(Refused):
+    """A change of users or roles is impossible: the user exists already, for example."""
+
 
 KINDS: dict[str, type[Refused]] = {kind.__name__: kind for kind in Refused.__subclasses__()}
 

@@ -10,6 +10,8 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from metadata.rpc import Rpc
+from metadata.store.auth.changes import ENABLE, MEMBER, Actor, ChangeAuth
+from metadata.store.auth.logins import Logins
 from metadata.store.client_session import OnResult, Session
 from metadata.store.errors import InvalidRequest, NoSpace, TooLarge
 from metadata.store.lessor import Lessor
@@ -47,6 +49,8 @@ NEARLY_FULL: Final = 0.9
 length..."""
 HISTORY_MIN: Final = 100
 """...but never the last revisions: watchers may be slightly behind."""
+SAVE_USERS_US: Final = 1_000_000
+"""A snapshot is taken so long after a change of users or roles."""
 
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum size of keys and values in the answer to a client's write."""
@@ -98,20 +102,27 @@ class Member:
         self.membership = Membership(
             reactor, replica, self.machine, self.writes, me, founders, hears, fixed=bool(fixed)
         )
+        self.logins = Logins(reactor, self.machine.auth)
+        self.open_port = ""
+        """Why clients could act as members, if they could."""
         self.pending = PendingRequests(reactor)
         self._compacting = 0
         """The revision that this leader has proposed to compact to."""
+        self._users_changed = self._saves_users = False
         replica.on_applied = self._applied
+        self.machine.auth.on_changed.append(self._save_users_soon)
 
-    def write(self, operation: Operation, on_result: OnResult) -> None:
+    def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
         """Apply the operation exactly once. Raises Refused."""
         self.check(operation)
-        self.session.write(operation, on_result)
+        self.session.write(operation, on_result, actor)
 
     def check(self, operation: Operation) -> None:
         """Raises NoSpace above the quota, and InvalidRequest for changes of fixed members."""
         if self._fixed and type(operation) in (AddMember, RemoveMember, UpdateMember):
             raise InvalidRequest(self._fixed)
+        if type(operation) is ChangeAuth and operation.action == ENABLE and self.open_port:
+            raise InvalidRequest(f"authentication would protect nothing: {self.open_port}")
         if self.machine.keys.bytes_used > self.limits.quota_bytes and _grows(operation):
             raise NoSpace(
                 f"the store holds {self.machine.keys.bytes_used} bytes, its quota is "
@@ -152,6 +163,24 @@ class Member:
         self.membership.applied()
         self.upgrades.applied()
         self._compact()
+
+    def _save_users_soon(self) -> None:
+        """A restarted member has the users of its snapshot until it hears from a leader."""
+        if self.machine.auth.changes:
+            self._users_changed = True
+            if not self._saves_users:
+                self._saves_users = True
+                self._save_users_later(0)
+
+    def _save_users_later(self, index: int) -> None:
+        def save() -> None:
+            wanted = self.replica.applied if self._users_changed else index
+            self._users_changed = False
+            self._saves_users = not self.replica.hasten_snapshot(wanted)
+            if self._saves_users:
+                self._save_users_later(wanted)
+
+        self.reactor.call_at(self.reactor.now_us() + SAVE_USERS_US, save)
 
     def _compact(self) -> None:
         """As the leader: compact the history if it is too long, or if memory is short."""

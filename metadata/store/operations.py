@@ -15,6 +15,8 @@ from itertools import chain, pairwise
 from typing import Any, Final, NamedTuple
 
 from metadata.rpc import TEXT
+from metadata.store.auth import changes
+from metadata.store.auth.changes import NAME, AddToken, ChangeAuth, PasswordHash
 from metadata.store.errors import DuplicateKey, InvalidRequest, TooLarge, TooManyOperations
 from metadata.store.state.rows import FIELDS, KEY, LEASE, VALUE
 from raftlog.addresses import normal
@@ -196,6 +198,8 @@ Operation = (
     | RemoveMember
     | Call
     | UpdateMember
+    | ChangeAuth
+    | AddToken
 )
 KINDS: Final[tuple[type[Any], ...]] = (
     Range,
@@ -213,11 +217,13 @@ KINDS: Final[tuple[type[Any], ...]] = (
     RemoveMember,
     Call,
     UpdateMember,
+    ChangeAuth,
+    AddToken,
 )
 """The order is the format: new kinds come last."""
 _NUMBERS: Final = {kind: number for number, kind in enumerate(KINDS)}
 WITHIN_TXN: Final = (Range, Put, Delete, Txn)
-INTERNAL: Final = (Expire, FoundMembers, JoinMember, Call)
+INTERNAL: Final = (Expire, FoundMembers, JoinMember, AddToken, Call)
 """Operations between members; clients may not send them."""
 
 
@@ -440,5 +446,11 @@ _SHAPES: Final = {
         _fields(RemoveMember, _NUMBER, BOOL),
         _fields(UpdateMember, _NUMBER, _Address()),
         _fields(Call, Items(_CALL, _MANY)),
+        _fields(
+            ChangeAuth,
+            *(Int(changes.ENABLE, changes.REVOKE_PERMISSION), NAME, NAME, PasswordHash()),
+            *(Bytes(KEY_BYTES_MAX), _END, Int(changes.READ, changes.READ_WRITE)),
+        ),
+        _fields(AddToken, Id(32), NAME, _NUMBER, Int()),
     )
 }

@@ -13,6 +13,7 @@
 - `status`: how many fields the client knows, null for those of level 1 -> these of a `Status`.
 - `snapshot`: whether it may be stale -> null.
 - `snapshot_part`: null -> bytes, empty after the last.
+- `login`: [user, password] -> null. `describe_auth`: [what, name] -> as `Rights.describe`.
 
 `changes` is a long poll: it waits for changes, for up to POLL_US. So nothing is queued for slow
 clients. The first revision in the answer is that up to which the client has seen all changes.
@@ -22,12 +23,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.store import errors
+from metadata.store.auth.changes import NAME
+from metadata.store.auth.guests import UNAVAILABLE, Guest, GuestUsers, refusal
+from metadata.store.auth.passwords import PASSWORD_BYTES_MAX
+from metadata.store.auth.rights import GRANTS_OF_ROLE, Need
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Introduction, New
-from metadata.store.errors import InvalidRequest, Refused, StoreError, Unavailable
+from metadata.store.errors import InvalidRequest, LoginRequired, Refused, StoreError, Unavailable
 from metadata.store.lessor import LEASE_ID
 from metadata.store.member import ANSWER_BYTES_MAX, Member
 from metadata.store.operations import (
@@ -40,7 +45,7 @@ from metadata.store.operations import (
 )
 from metadata.store.snapshots import Snapshots
 from metadata.store.stale_snapshots import parts_of_replica
-from metadata.store.state.machine import checked_write
+from metadata.store.state.machine import checked_write, with_actor
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.transactions import read
 from metadata.store.watchers import Changes, Watcher
@@ -56,33 +61,26 @@ WAIT_US: Final = 30_000_000
 WATCHES_MAX: Final = 10_000
 ROWS_MAX: Final = 10_000
 STATUS_FIELDS_MIN: Final = 9
-REFUSED: Final = "REFUSED"
-UNAVAILABLE: Final = "UNAVAILABLE"
+NEEDS: Final = {
+    **dict.fromkeys((INTRODUCE, IS_NEEDED, "login", "unwatch"), Need.NOTHING),
+    **dict.fromkeys(("members", "status", "write", "read", "watch", "changes"), Need.LOGIN),
+    **dict.fromkeys(("keep_alive", "leases", "describe_auth"), Need.LOGIN),
+}
+"""What operations need while authentication is enabled. All others need the role root."""
 
 _NUMBER: Final = Int(0)
 _READ: Final = tuple_of(range=Items(ANYTHING, high=20), max_age_ms=Maybe(_NUMBER))
+_DESCRIBE: Final = tuple_of(what=Int(0, GRANTS_OF_ROLE), name=NAME)
 _WATCH: Final = tuple_of(
     number=_NUMBER, key=Bytes(KEY_BYTES_MAX), end=Maybe(Bytes(KEY_BYTES_MAX)), after=_NUMBER
 )
 
 
-class Guest(NamedTuple):
-    """What the handshake of a connection has shown about the other side."""
-
-    is_member: bool = True
-    user: str = ""
-    """The common name in its certificate."""
-
-    def check_member(self) -> None:
-        """Raises PeerFault if a client has sent a request of members."""
-        if not self.is_member:
-            raise PeerFault("a client has sent a request that only members may send")
-
-
 class _Watch:
     """A client's watcher, with its pending poll for changes, if any."""
 
-    def __init__(self) -> None:
+    def __init__(self, client: int) -> None:
+        self.client = client
         self.watcher: Watcher
         self.has_news = False
         self.parts: list[list[Any]] = []
@@ -98,6 +96,8 @@ class StoreService:
         self._reactor = reactor
         self._cluster_id = cluster_id
         self._member = member
+        self._auth, self._rights = member.machine.auth, member.machine.rights
+        self._users = GuestUsers(member)
         self._guests: dict[int, Guest] = {}
         self._watches: dict[tuple[int, int], _Watch] = {}
         self._snapshots = Snapshots(reactor, member.machine)
@@ -115,16 +115,21 @@ class StoreService:
             ("status", ANYTHING, self._status),
             ("snapshot", ANYTHING, self._snapshot),
             ("snapshot_part", ANYTHING, self._snapshot_part),
+            ("login", ANYTHING, self._login),
+            ("describe_auth", _DESCRIBE, self._describe_auth),
         ):
-            rpc.serve(operation, arguments, serve)
+            need = NEEDS.get(operation, Need.ROOT)
+            rpc.serve(operation, arguments, self._users.guarded(serve, need))
 
     def connected(self, client: int, guest: Guest) -> None:
         """A connection has begun."""
         self._guests[client] = guest
+        self._users.connected(client, guest)
 
     def disconnected(self, client: int) -> None:
         """Drop the pending requests and watches of a client."""
         self._guests.pop(client, None)
+        self._users.disconnected(client)
         self._member.pending.disconnected(client)
         for key in [key for key in self._watches if key[0] == client]:
             self._member.watchers.remove(self._watches.pop(key).watcher)
@@ -147,8 +152,15 @@ class StoreService:
             _refuse(error, on_answer)
             return
 
+        if self._auth.enabled:
+            write = with_actor(write, self._users.of(sender.node))
+
         def answered(answer: Any, again: bool) -> None:
-            if self._member.pending.end(number):
+            if not self._member.pending.end(number):
+                return
+            if answer[1] and answer[1][0] == LoginRequired.__name__ and not again:
+                _refuse(errors.decode(answer[1]), on_answer)  # the client logs in, and repeats it
+            else:
                 on_answer(Answer([list(answer), again]))
 
         forget = self._member.writes.forget
@@ -180,27 +192,41 @@ class StoreService:
             return
         assert type(wanted) is Range
         if self._member.reads.need_not_ask(arguments[1]):
-            self._answer_read(wanted, on_answer)
+            self._answer_read(sender, wanted, on_answer)
         else:
-            self._confirmed(sender, on_answer, lambda: self._answer_read(wanted, on_answer))
+            self._confirmed(
+                sender, on_answer, lambda: self._answer_read(sender, wanted, on_answer), Need.LOGIN
+            )
 
-    def _confirmed(self, sender: ReplicaId, on_answer: OnAnswer, then: Callable[[], None]) -> None:
-        """Call `then` once this member has applied all writes acknowledged before."""
+    def _confirmed(
+        self,
+        sender: ReplicaId,
+        on_answer: OnAnswer,
+        then: Callable[[], None],
+        need: Need = Need.ROOT,
+    ) -> None:
+        """Call `then` once this member has applied all writes acknowledged before, if the client
+        has what it `need`s by then."""
         if self._refuses(on_answer):
             return
 
         def current() -> None:
             self._member.pending.end(number)
-            then()
+            if not self._auth.enabled or self._users.allows(
+                sender.node, on_answer, self._rights.check, need
+            ):
+                then()
 
         reads = self._member.reads
         number = self._wait(sender.node, lambda: reads.forget(current), on_answer)
         reads.confirm(current)
 
-    def _answer_read(self, wanted: Range, on_answer: OnAnswer) -> None:
+    def _answer_read(self, sender: ReplicaId, wanted: Range, on_answer: OnAnswer) -> None:
         keys = self._member.machine.keys
         limit = min(wanted.limit or ROWS_MAX, ROWS_MAX)
         try:
+            if self._auth.enabled:
+                self._rights.check_read(self._users.of(sender.node), wanted.key, wanted.end)
             if wanted.revision:
                 keys.check(wanted.revision)
             rows, more, count = read(keys, wanted._replace(limit=limit))
@@ -231,7 +257,7 @@ class StoreService:
         if self._member.membership.needs(newcomer.directory):
             answer()  # its vote may be needed before anything can be confirmed
         else:
-            self._confirmed(sender, on_answer, look)
+            self._confirmed(sender, on_answer, look, Need.NOTHING)
 
     def _join(self, sender: ReplicaId, newcomer: New, on_answer: OnAnswer) -> None:
         def joined(result: Any = None, error: StoreError | None = None) -> None:
@@ -245,7 +271,9 @@ class StoreService:
     def _is_needed(self, sender: ReplicaId, directory: bytes, on_answer: OnAnswer) -> None:
         self._guests[sender.node].check_member()
         needs = self._member.membership.needs
-        self._confirmed(sender, on_answer, lambda: on_answer(Answer(needs(directory))))
+        self._confirmed(
+            sender, on_answer, lambda: on_answer(Answer(needs(directory))), Need.NOTHING
+        )
 
     def _members(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         on_answer(Answer(list(map(list, self._member.membership.status()))))
@@ -255,10 +283,12 @@ class StoreService:
     def _watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         number, key, end, after = arguments
         self._end_watch(sender, number)  # a client without an answer in time retries
+        if not self._users.allows(sender.node, on_answer, self._rights.check_read, key, end):
+            return
         if len(self._watches) >= WATCHES_MAX:
             on_answer(Answer(error=UNAVAILABLE, message="too many watches on this member"))
             return
-        watch = self._watches[sender.node, number] = _Watch()
+        watch = self._watches[sender.node, number] = _Watch(sender.node)
 
         def wake() -> None:
             watch.has_news = True
@@ -285,6 +315,11 @@ class StoreService:
             return
         if watch.timer is not None:
             watch.timer.cancel()
+        watcher, check = watch.watcher, self._rights.check_read
+        if self._auth.enabled and not self._users.allows(
+            watch.client, on_answer, check, watcher.key, watcher.end
+        ):
+            return
         if not watch.parts:
             watch.has_news = False
             try:
@@ -307,10 +342,45 @@ class StoreService:
     # --- leases
 
     def _keep_alive(self, sender: ReplicaId, lease: int, on_answer: OnAnswer) -> None:
-        self._member.lessor.keep_alive(lease, lambda left: on_answer(_left(left)))
+        leases = self._member.machine.keys.leases
+        if self._users.allows(sender.node, on_answer, self._rights.check_renewal, lease, leases):
+            self._member.lessor.keep_alive(lease, lambda left: on_answer(_left(left)))
 
     def _leases(self, sender: ReplicaId, after: int, on_answer: OnAnswer) -> None:
-        self._member.lessor.leases(after, lambda found: on_answer(_left(found)))
+        def listed(found: list[list[int]] | None) -> None:
+            ids, leases = (each[0] for each in found or ()), self._member.machine.keys.leases
+            if self._users.allows(sender.node, on_answer, self._rights.check_listing, ids, leases):
+                on_answer(_left(found))
+
+        self._member.lessor.leases(after, listed)
+
+    # --- users
+
+    def _login(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        """Without a leader, the passwords that this member knows have to do."""
+        match arguments:  # it has no schema, whose errors would be logged
+            case [str(name), bytes(password)] if len(name) <= NAME.high:
+                login = partial(
+                    self._users.login, sender.node, name, password[:PASSWORD_BYTES_MAX], on_answer
+                )
+            case _:
+                _refuse(InvalidRequest("a login is a name and a password"), on_answer)
+                return
+        if self._member.replica.state.leader is None:
+            login()
+        else:
+            self._confirmed(sender, on_answer, login, Need.NOTHING)
+
+    def _describe_auth(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        def current() -> None:
+            try:
+                found = self._rights.describe(self._users.of(sender.node), *arguments)
+            except Refused as error:
+                _refuse(error, on_answer)
+            else:
+                on_answer(Answer(found))
+
+        self._confirmed(sender, on_answer, current, Need.LOGIN)
 
     # --- the store as a whole
 
@@ -347,7 +417,7 @@ def _left(left: Any) -> Answer:
 
 
 def _refuse(error: Refused, on_answer: OnAnswer) -> None:
-    on_answer(Answer(errors.encode(error), REFUSED, str(error)))
+    on_answer(refusal(error))
 
 
 def _fitting(rows: list[Row]) -> list[Row]:

@@ -63,7 +63,7 @@ def read(file: bytes) -> StoreMachine:
 
 
 def successor(saved: StoreMachine) -> StoreMachine:
-    """The initial state of a new store with the keys and leases of a saved one."""
+    """The initial state of a new store with the keys, leases, users and roles of a saved one."""
     new = StoreMachine()
     new.level = LEVEL_MAX
     for lease, ttl in saved.keys.leases.captured():
@@ -71,6 +71,7 @@ def successor(saved: StoreMachine) -> StoreMachine:
     revision = saved.keys.revision + GAP
     rows = sorted(saved.keys.rows(b"\0", b""), key=itemgetter(MODIFIED))
     new.keys.restore(revision, revision, rows)
+    new.auth.restore(saved.auth.captured(tokens=False))
     (last_session, _), _ = saved.sessions.captured()
     new.sessions.restore([last_session + GAP, []], [])
     return new

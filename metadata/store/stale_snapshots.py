@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from struct import Struct, error
 from typing import Final
 
-from metadata.store.state.machine import StoreMachine
+from metadata.store.state.machine import StoreMachine, changes_auth
 from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine import MachineReplica
 from raftlog.errors import CannotSave, CorruptLog, GroupOffline
-from raftlog.types import ZERO_POSITION, EntryKind
+from raftlog.types import ZERO_POSITION, Entry, EntryKind
 
 STALE: Final = b"\xff\xff\xff\xffstale\n"
 """No other snapshot begins like this: its first part would have 4 GiB."""
@@ -32,8 +32,11 @@ _CHUNK, _ENTRY = range(2)
 _FRAME: Final = Struct(">BI")
 
 
-def parts_of_log(log: SegmentLog) -> Iterator[bytes]:
-    """The log up to its present end. Raises CannotSave, also if it is cut between two parts."""
+def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]:
+    """The log up to its present end. Raises CannotSave, also if it is cut between two parts.
+
+    `checked`: the caller's rights are those after this entry, and no later one may change rights.
+    """
     start, last = log.snapshot().position, log.last()
     if not last.index:
         raise CannotSave("this member has no data")
@@ -55,11 +58,21 @@ def parts_of_log(log: SegmentLog) -> Iterator[bytes]:
             check()
             entries = log.read(index + 1, last.index + 1, PART_BYTES)
             index = entries[-1].index
+            if checked is not None:
+                _refuse_other_rights([entry for entry in entries if entry.index > checked])
             payloads = [entry.payload for entry in entries if entry.kind is EntryKind.DATA]
             if payloads:
                 yield b"".join([_FRAME.pack(_ENTRY, len(each)) + each for each in payloads])
 
     return _undamaged(parts())
+
+
+def _refuse_other_rights(entries: list[Entry]) -> None:
+    if any(each.kind is EntryKind.DATA and changes_auth(each.payload) for each in entries):
+        raise CannotSave(
+            "this member's log has changes of users that it cannot apply without a majority: stop "
+            "it, and save the snapshot from its directory"
+        )
 
 
 def _undamaged(parts: Iterator[bytes]) -> Iterator[bytes]:
@@ -75,7 +88,7 @@ def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
         _ = replica.group
     except GroupOffline as offline:
         raise CannotSave(f"this member has no data that it can use: {offline}") from offline
-    return parts_of_log(replica.log)
+    return parts_of_log(replica.log, replica.applied)
 
 
 def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | None]:

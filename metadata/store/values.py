@@ -39,6 +39,16 @@ class KeyValue(NamedTuple):
     """Id of the key's lease; 0: none."""
 
 
+class Permission(NamedTuple):
+    """A role's right on a range of keys."""
+
+    access: str
+    """One of read, write and readwrite."""
+    key: bytes
+    end: bytes | None
+    """None: only that key; b"": all keys from that one on."""
+
+
 class MemberStatus(NamedTuple):
     """A member, as the answering member sees it."""
 

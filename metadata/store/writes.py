@@ -14,6 +14,7 @@ from metadata.rpc import Answer as Reply
 from metadata.rpc import OnAnswer as OnReply
 from metadata.rpc import Rpc
 from metadata.store import errors
+from metadata.store.auth.changes import ACTOR_BYTES_MAX
 from metadata.store.errors import InvalidRequest, Refused
 from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.store.state.feature_levels import LEVEL_MAX
@@ -32,7 +33,7 @@ from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
 
 WRITE: Final = "store_write"
-_WRITES: Final = Items(Bytes(REQUEST_BYTES_MAX), high=100_000)
+_WRITES: Final = Items(Bytes(REQUEST_BYTES_MAX + ACTOR_BYTES_MAX), high=100_000)
 BATCH_BYTES_MAX: Final = 1024 * 1024
 """Maximum size of writes in one entry; a larger write has a separate entry."""
 RETRY_US: Final = 20_000
@@ -212,7 +213,7 @@ class Writes:
         """Propose writes that another member forwarded; that member finds the answers itself."""
         try:
             for write in writes:
-                checked_write(write)
+                checked_write(write, forwarded=True)
         except Refused as error:
             raise PeerFault(f"{WRITE}: {error}") from error
         timer: Timer | None = None

@@ -97,6 +97,17 @@ class Snapshots:
         if due and self._pending is None:
             self._take(index)
 
+    def hasten(self, wanted: int, index: int) -> bool:
+        """Take the next step to a log that starts at `wanted` or later, although no snapshot is
+        due; `index` is as in `update`. True when there is none left."""
+        if not self._engine.runs(self._group):
+            return True
+        if self._written is not None:
+            self._cut(self._written)
+        if self._pending is None and self._last < wanted:
+            self._take(index)
+        return self._pending is None and self._written is None
+
     def _is_due(self, index: int) -> bool:
         return index - self._last >= self._max_entries or self._unsaved_bytes >= self._max_bytes
 

@@ -202,6 +202,11 @@ class MachineReplica(AppliedLog, Generic[R]):
         if self._group is not None:
             self._group.abandon()
 
+    def hasten_snapshot(self, index: int) -> bool:
+        """Work towards a snapshot with this applied entry, which a restart then finds even without
+        a majority. Call it again later, until it returns True."""
+        return self._snapshots.hasten(min(index, self.applied), self.applied)
+
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
         """Part of the newest snapshot, for a follower."""
         return self._snapshots.read(cursor, max_bytes)

@@ -4,13 +4,15 @@
 client that programs use (`metadata.connect`).
 
 `connecting` has what they share: a connection, and errors as exit codes. `keys` has get, put, del,
-range and compact, `holding` has lock and elect; the other modules are named after their command.
+range and compact, `holding` has lock and elect, `auth` also user and role; the other modules are
+named after their command.
 """
 
 from __future__ import annotations
 
 import click
 
+from cli.commands.meta.auth import auth, role, user
 from cli.commands.meta.holding import elect, lock
 from cli.commands.meta.keys import compact, delete, get, put, range_
 from cli.commands.meta.lease import lease
@@ -37,7 +39,7 @@ def meta() -> None:
 
 
 for command in (
-    *(serve, status, member, snapshot, recover),
+    *(serve, status, member, snapshot, recover, auth, user, role),
     *(get, put, delete, range_, watch, txn, lease, lock, elect, compact),
 ):
     meta.add_command(command)

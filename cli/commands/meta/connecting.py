@@ -69,8 +69,16 @@ async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) ->
 
 def failure(error: StoreError) -> CommandFailed:
     """The error as a message and an exit code."""
-    from metadata.store.errors import InvalidRequest, OutcomeUnknown, TooLarge, Unavailable
+    from metadata.store.errors import (
+        InvalidRequest,
+        LoginRequired,
+        OutcomeUnknown,
+        TooLarge,
+        Unavailable,
+    )
 
+    if isinstance(error, LoginRequired):
+        return CommandFailed(f"{error}: give --user")
     code = ExitCode.FAILED
     if isinstance(error, Unavailable | OutcomeUnknown):
         code = ExitCode.TIMED_OUT

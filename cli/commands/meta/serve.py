@@ -173,5 +173,8 @@ async def _run(
                     and not is_loopback(etcd.host)
                     and not (tls.etcd and tls.etcd.client_cert_auth)
                 ):
-                    note(f"quorate: everybody who reaches {etcd} can read and write all keys")
+                    note(
+                        f"quorate: everybody who reaches {etcd} can read and write all keys, "
+                        "unless authentication is enabled"
+                    )
                 await trio.sleep_forever()

@@ -39,6 +39,7 @@ AHEAD_BYTES_MAX: Final = 512 * 1024
 """Maximum size of the requests that a client sends before it has the response to the last one."""
 EVENTS_AT_ONCE_MAX: Final = 250
 """Maximum number of parts of requests, such as chunks, that are handled in one round."""
+_TOKENS: Final = (b"authorization", b"grpc-metadata-token")
 _ERROR_CHARACTERS_MAX: Final = 200
 
 
@@ -60,6 +61,9 @@ def routes_of(methods: Iterable[Method]) -> dict[str, Method]:
 
 class GatewayConnection:
     """The state of a connection, without its socket: see `metadata.host.etcd.Connection`."""
+
+    common_name = ""
+    """That of the client's certificate."""
 
     def __init__(
         self,
@@ -162,13 +166,15 @@ class GatewayConnection:
             content_type, status, body = page()
             self._responses.whole(status, content_type, body)
         elif method is not None and verb == b"POST":
-            self._start(method)
+            self._start(method, request)
         else:
             self._responses.plain(404 if page is None and method is None else 405)
 
-    def _start(self, method: Method) -> None:
+    def _start(self, method: Method, head: Request) -> None:
         """Start the call of a method."""
         self._call = call = GatewayCall(self._responses, method.many_responses)
+        token = next((value for name, value in head.headers if name in _TOKENS), b"")
+        call.token, call.common_name = token.removeprefix(b"Bearer "), self.common_name
         body = b"".join(self._body)
         self._body.clear()
         if self._body_bytes > BODY_BYTES_MAX:

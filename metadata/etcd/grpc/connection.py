@@ -56,6 +56,9 @@ _SETTINGS: Final = frames.settings(
 class GrpcConnection:
     """The state of a connection, without its socket: see `metadata.host.etcd.Connection`."""
 
+    common_name = ""
+    """That of the client's certificate."""
+
     def __init__(
         self,
         methods: Mapping[str, Method],
@@ -235,6 +238,7 @@ class GrpcConnection:
             calls.abort(stream, ErrorCode.REFUSED_STREAM)
         else:
             call = calls.open[stream] = GrpcCall(calls, stream, head.method, head.requires_leader)
+            call.token, call.common_name = head.token, self.common_name
             if last:
                 call.receive(b"", last)
 

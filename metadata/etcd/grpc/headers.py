@@ -53,6 +53,7 @@ class Head(NamedTuple):
     refusal: bytes = b""
     """The header block of the answer if the call is refused; then there is no method."""
     requires_leader: bool = False
+    token: bytes = b""
 
 
 def _encode(fields: Iterable[tuple[str, str]]) -> bytes:
@@ -189,7 +190,8 @@ def _head(fields: dict[bytes, bytes], methods: Mapping[str, Method]) -> Head:
     method = methods.get(path)
     if method is None:
         return Head(None, only_trailers(_unknown(path, methods)))
-    return Head(method, requires_leader=fields.get(b"hasleader") == b"true")
+    token = (fields.get(b"token") or fields.get(b"authorization", b"")).removeprefix(b"Bearer ")
+    return Head(method, requires_leader=fields.get(b"hasleader") == b"true", token=token)
 
 
 def _text(value: bytes) -> str:

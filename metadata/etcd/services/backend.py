@@ -10,6 +10,8 @@ from metadata.etcd.alarms import Alarms
 from metadata.etcd.call import Call, Serve, Status
 from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import ResponseHeader
+from metadata.store.auth.changes import Actor, User
+from metadata.store.auth.rights import Need
 from metadata.store.errors import Refused, StoreError
 from metadata.store.member import Member
 from metadata.store.operations import Operation
@@ -50,6 +52,7 @@ class Backend:
 
     def __init__(self, member: Member, cluster_id: str) -> None:
         self.member = member
+        self.auth, self.rights = member.machine.auth, member.machine.rights
         digest = sha256(cluster_id.encode()).digest()
         self.cluster_id = int.from_bytes(digest[:8], "big") >> 1  # members send each other ids
         self.member_id = self.id_of(member.me.node)
@@ -88,6 +91,17 @@ class Backend:
 
         `size` is that of the request. Raises Refused and Rejected.
         """
+        self.write_as(self.actor(call) if self.auth.enabled else None, call, operation, then, size)
+
+    def write_as(
+        self,
+        actor: Actor,
+        call: Call,
+        operation: Operation,
+        then: Callable[[int, Any], None],
+        size: int = 0,
+    ) -> None:
+        """As `write`, with the rights of this actor."""
         pending, session = self.member.pending, self.member.session
 
         def done(result: Any, error: StoreError | None) -> None:
@@ -99,24 +113,62 @@ class Backend:
                 guarded(lambda *_: then(*result))(call, None)
 
         self._refuse_if_full()
-        self.member.write(operation, done)
+        self.member.write(operation, done, actor)
         number = pending.add(
             call, REQUEST_US, lambda: session.give_up(done), lambda: call.end(TIMED_OUT), size
         )
 
     def confirmed(self, call: Call, serve: Serve, request: Any) -> None:
-        """Serve the request once this member has applied all writes acknowledged before."""
+        """Serve the request once this member has applied all writes acknowledged before, if the
+        client still has what the method needs."""
+
+        def current() -> None:
+            if self.auth.enabled:
+                self.admit(call)
+            serve(call, request)
+
+        self.when_current(call, current)
+
+    def when_current(self, call: Call, then: Callable[[], None]) -> None:
+        """Call `then` once this member has applied all writes acknowledged before. An error ends
+        the call."""
         pending, reads = self.member.pending, self.member.reads
 
         def current() -> None:
             if pending.end(number) and not call.ended:
-                guarded(serve)(call, request)
+                try:
+                    then()
+                except Rejected as rejected:
+                    call.end(rejected.status)
+                except Refused as error:
+                    call.end(status_of(error))
 
         self._refuse_if_full()
         reads.confirm(current)
         number = pending.add(
             call, REQUEST_US, lambda: reads.forget(current), lambda: call.end(TIMED_OUT)
         )
+
+    # --- rights: these raise Refused
+
+    def actor(self, call: Call) -> User | None:
+        """The user of a call: that of its token, or else of its certificate."""
+        if call.user is None and self.auth.enabled:
+            token = call.token
+            call.user = (
+                self.member.logins.user_of(token) if token else User.certified(call.common_name)
+            )
+        return call.user
+
+    def admit(self, call: Call) -> None:
+        """Check that the client has what the method needs."""
+        if call.need is not Need.NOTHING:
+            self.rights.check(self.actor(call), call.need)
+
+    def check_read(self, call: Call, key: bytes, end: bytes | None) -> None:
+        """Check that the client may read a range now."""
+        if self.auth.enabled:
+            self.rights.check_read(self.actor(call), key, end)
 
     def refuse_if_alarmed(self) -> None:
         """Raises Rejected for a write while there are alarms."""

@@ -13,7 +13,7 @@ from metadata.etcd.messages import (
 )
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.long_reads import LongRead, is_long
-from metadata.etcd.services.requests import delete_of, put_of, range_of, txn_of
+from metadata.etcd.services.requests import delete_of, end_of, put_of, range_of, txn_of
 from metadata.etcd.services.responses import key_value, key_values, range_response, txn_response
 from metadata.store.operations import Compact, writes
 from metadata.store.state.machine import refuse_invalid
@@ -36,6 +36,8 @@ class KeyService:
 
     def _range(self, call: Call, request: Any) -> None:
         keys = self._backend.keys
+        if self._backend.auth.enabled and request.key:
+            self._backend.check_read(call, request.key, end_of(request.range_end))
         if len(request.ListFields()) == 1 + request.serializable and request.key:
             # Most reads only have a key: this takes half the time of the rest.
             row = keys.get(request.key)
@@ -84,6 +86,8 @@ class KeyService:
         self._backend.member.check_answer(operation)
 
         def read_only(call: Call, request: Any) -> None:
+            backend = self._backend
+            backend.rights.check_operation(backend.actor(call), operation, backend.keys.leases)
             answer = perform(self._backend.keys, operation)
             call.reply(txn_response(request, answer, self._backend.header()))
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from functools import partial
 from typing import Any, Final
 
 from metadata.etcd.call import Call
@@ -14,7 +16,7 @@ from metadata.etcd.messages import (
     LeaseStatus,
     LeaseTimeToLiveResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected
+from metadata.etcd.services.backend import Backend, Rejected, guarded
 from metadata.store.lessor import GONE
 from metadata.store.operations import TTL_SECONDS_MAX, Grant, Revoke
 
@@ -65,6 +67,8 @@ class LeaseService:
 
     def keep_alive(self, call: Call, request: Any) -> None:
         """Renew a lease."""
+        backend = self._backend
+        backend.rights.check_renewal(backend.actor(call), request.ID, backend.keys.leases)
         if call.state is None:
             call.state = _KeepAlives(call, self._backend)
         call.state.renew(request.ID)
@@ -76,7 +80,8 @@ class LeaseService:
     def _time_to_live(self, call: Call, request: Any) -> None:
         lease = max(0, request.ID)
 
-        def told(left_ms: int | None) -> None:
+        def told(call: Call, left_ms: int | None) -> None:
+            self._check_listing(call, [lease] if request.keys else [])
             if left_ms is None:
                 call.end(NO_LEADER)
                 return
@@ -93,13 +98,18 @@ class LeaseService:
                 )
             )
 
-        self._backend.member.lessor.left(lease, told)
+        self._backend.member.lessor.left(lease, partial(guarded(told), call))
+
+    def _check_listing(self, call: Call, listed: Iterable[int]) -> None:
+        backend = self._backend
+        backend.rights.check_listing(backend.actor(call), listed, backend.keys.leases)
 
     def list(self, call: Call, request: Any) -> None:
         """List the ids of all leases."""
         self._backend.confirmed(call, self._list, request)
 
     def _list(self, call: Call, request: Any) -> None:
+        self._check_listing(call, self._backend.keys.leases)
         leases = [LeaseStatus(ID=lease) for lease in self._backend.keys.leases]
         call.reply(LeaseLeasesResponse(header=self._backend.header(), leases=leases))
 

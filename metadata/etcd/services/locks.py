@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from metadata.etcd.call import Call
@@ -15,7 +16,7 @@ from metadata.etcd.messages import (
     ResignResponse,
     UnlockResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected
+from metadata.etcd.services.backend import Backend, Rejected, guarded
 from metadata.etcd.services.responses import key_value
 from metadata.etcd.services.waiting import Waiting, next_change
 from metadata.store.locks import oldest
@@ -101,13 +102,15 @@ class ElectionService:
         self._backend.confirmed(call, self._leader, request)
 
     def _leader(self, call: Call, request: Any) -> None:
-        row = self._find(request.name)
+        row = self._find(call, request.name)
         if row is None:
             raise Rejected(NO_ELECTED_LEADER)
         call.reply(self._response(row))
 
-    def _find(self, name: bytes) -> Row | None:
-        found: list[Row] = read(self._backend.keys, oldest(name))[0]
+    def _find(self, call: Call, name: bytes) -> Row | None:
+        wanted = oldest(name)
+        self._backend.check_read(call, wanted.key, wanted.end)
+        found: list[Row] = read(self._backend.keys, wanted)[0]
         return found[0] if found else None
 
     def _response(self, row: Row) -> Any:
@@ -121,7 +124,7 @@ class ElectionService:
         if call.ended:
             return
         prefix = request.name + b"/"
-        row = self._find(request.name)
+        row = self._find(call, request.name)
         if row is not None and row[MODIFIED] != told:
             told = row[MODIFIED]
             call.send(self._response(row))
@@ -130,6 +133,6 @@ class ElectionService:
             if call.queued_bytes:
                 call.on_drained = look
             else:
-                self._observe(call, request, told)
+                guarded(partial(self._observe, told=told))(call, request)
 
         call.on_ended = next_change(self._backend, prefix, prefix_end(prefix), look)

@@ -29,8 +29,9 @@ from metadata.etcd.messages import (
     SnapshotResponse,
     StatusResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected
+from metadata.etcd.services.backend import Backend, Rejected, guarded
 from metadata.etcd.snapshots import saved
+from metadata.store.auth.rights import Need
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
 from metadata.store.stale_snapshots import MAJORITY_US, WARNING, complete_state
 from metadata.store.state.rows import MODIFIED, Row
@@ -88,6 +89,8 @@ class MaintenanceService:
             alarms = [AlarmMember(memberID=member, alarm=kind) for member, kind in found]
             call.reply(AlarmResponse(header=self._backend.header(), alarms=alarms))
 
+        if request.action:
+            self._backend.rights.check(self._backend.actor(call), Need.ROOT)
         known = 0 <= request.action <= DEACTIVATE and 0 <= request.alarm <= CORRUPT_ALARM
         if not known or request.memberID > ID_MAX:
             raise Rejected(INVALID_ALARM)
@@ -167,7 +170,7 @@ class MaintenanceService:
 
         def current() -> None:
             if member.pending.end(number):
-                self._snapshot(call, lambda: saved(self._backend.keys))
+                self._snapshot(call, lambda: saved(self._backend.keys, self._backend.auth))
 
         def late() -> None:
             self._snapshot(call, lambda: _saved_stale(member.replica))
@@ -178,6 +181,7 @@ class MaintenanceService:
         number = member.pending.add(call, MAJORITY_US, lambda: member.reads.forget(current), late)
 
     def _snapshot(self, call: Call, parts: Callable[[], Iterator[tuple[int, bytes]]]) -> None:
+        guarded(lambda *_: self._backend.admit(call))(call, None)  # this member may have caught up
         if call.ended:
             return
         if self._snapshots >= OPEN_MAX:
@@ -194,7 +198,7 @@ def _saved_stale(replica: MachineReplica[None]) -> Iterator[tuple[int, bytes]]:
     """The protocol cannot say that a snapshot may be stale: the member's log does."""
     log.warning(WARNING)
     for machine in complete_state(replica):
-        yield from [(0, b"")] if machine is None else saved(machine.keys)
+        yield from [(0, b"")] if machine is None else saved(machine.keys, machine.auth)
 
 
 class _Snapshot:

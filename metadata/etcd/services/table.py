@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
 
 from metadata.etcd import messages
-from metadata.etcd.call import Call, Method, Serve
+from metadata.etcd.call import Method, Serve
 from metadata.etcd.client_urls import ClientUrls
-from metadata.etcd.errors import AUTH_NOT_ENABLED, NO_ROOT_USER
-from metadata.etcd.messages import AuthStatusResponse
+from metadata.etcd.services.admission import Admission
+from metadata.etcd.services.auth import AuthService
 from metadata.etcd.services.backend import Backend, guarded
 from metadata.etcd.services.cluster import ClusterService
 from metadata.etcd.services.keys import KeyService
@@ -18,27 +17,10 @@ from metadata.etcd.services.locks import ElectionService, LockService
 from metadata.etcd.services.maintenance import MaintenanceService
 from metadata.etcd.services.watches import WatchService
 
-_AUTH: Final = {
-    "AuthDisable": "disable",
-    "Authenticate": "authenticate",
-    "UserAdd": "user/add",
-    "UserGet": "user/get",
-    "UserDelete": "user/delete",
-    "UserChangePassword": "user/changepw",
-    "UserGrantRole": "user/grant",
-    "UserRevokeRole": "user/revoke",
-    "RoleAdd": "role/add",
-    "RoleGet": "role/get",
-    "RoleDelete": "role/delete",
-    "RoleGrantPermission": "role/grant",
-    "RoleRevokePermission": "role/revoke",
-}
-"""Methods of the service `Auth` that are always refused, with their routes."""
-
 
 def methods_of(backend: Backend, urls: ClientUrls) -> list[Method]:
     """The methods as served by one member."""
-    return [
+    methods = [
         *_key_methods(backend),
         *_lease_methods(backend),
         *_lock_methods(backend),
@@ -46,6 +28,7 @@ def methods_of(backend: Backend, urls: ClientUrls) -> list[Method]:
         *_maintenance_methods(backend),
         *_auth_methods(backend),
     ]
+    return list(map(Admission(backend).checked, methods))
 
 
 def _service(name: str, route: str) -> Callable[..., Method]:
@@ -135,25 +118,27 @@ def _maintenance_methods(backend: Backend) -> list[Method]:
 
 
 def _auth_methods(backend: Backend) -> list[Method]:
-    """Their requests have other fields, which are ignored like all unknown ones."""
-    auth = _service("etcdserverpb.Auth", "auth/")
-
-    def status(call: Call, request: Any) -> None:
-        call.reply(AuthStatusResponse(header=backend.header(), authRevision=1))
-
-    def nothing(call: Call, request: Any) -> None:
-        call.reply(AuthStatusResponse(header=backend.header()))
-
-    def enable(call: Call, request: Any) -> None:
-        call.end(NO_ROOT_USER)
-
-    def refuse(call: Call, request: Any) -> None:
-        call.end(AUTH_NOT_ENABLED)
-
+    auth, method = AuthService(backend), _service("etcdserverpb.Auth", "auth/")
+    rows = (
+        ("AuthEnable", "enable", auth.enable),
+        ("AuthDisable", "disable", auth.disable),
+        ("AuthStatus", "status", auth.status),
+        ("Authenticate", "authenticate", auth.authenticate),
+        ("UserAdd", "user/add", auth.add_user),
+        ("UserGet", "user/get", auth.get_user),
+        ("UserList", "user/list", auth.list_users),
+        ("UserDelete", "user/delete", auth.delete_user),
+        ("UserChangePassword", "user/changepw", auth.change_password),
+        ("UserGrantRole", "user/grant", auth.grant_role),
+        ("UserRevokeRole", "user/revoke", auth.revoke_role),
+        ("RoleAdd", "role/add", auth.add_role),
+        ("RoleGet", "role/get", auth.get_role),
+        ("RoleList", "role/list", auth.list_roles),
+        ("RoleDelete", "role/delete", auth.delete_role),
+        ("RoleGrantPermission", "role/grant", auth.grant_permission),
+        ("RoleRevokePermission", "role/revoke", auth.revoke_permission),
+    )
     return [
-        auth("AuthStatus", "status", "AuthStatusRequest", status),
-        auth("AuthEnable", "enable", "AuthStatusRequest", enable),
-        auth("UserList", "user/list", "AuthStatusRequest", nothing),
-        auth("RoleList", "role/list", "AuthStatusRequest", nothing),
-        *[auth(rpc, path, "AuthStatusRequest", refuse) for rpc, path in _AUTH.items()],
+        method(rpc, path, f"Auth{rpc.removeprefix('Auth')}Request", serve)
+        for rpc, path, serve in rows
     ]

@@ -9,11 +9,12 @@ from collections.abc import Callable
 from typing import Final
 
 from metadata.etcd.call import Call
-from metadata.etcd.errors import SESSION_EXPIRED
+from metadata.etcd.errors import SESSION_EXPIRED, status_of
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.leases import LEASE_MAX, new_id
+from metadata.store.errors import Refused
 from metadata.store.locks import before, key_of
-from metadata.store.operations import EQUAL, Compare, Delete, Grant, Put, Txn
+from metadata.store.operations import EQUAL, Compare, Delete, Grant, Put, Txn, prefix_end
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.rows import CREATED, KEY, Row
 from metadata.store.state.transactions import read
@@ -63,6 +64,7 @@ class Waiting:
     def begin(self, lease: int, value: bytes = b"") -> None:
         """Create the key, with a new lease if the client has none. Raises Refused and Rejected."""
         refuse_invalid(Put(key_of(self._name, lease or LEASE_MAX), value))
+        self._check_rights()
         if lease:
             self._enter(lease, value)
             return
@@ -70,6 +72,11 @@ class Waiting:
         self._backend.write(
             self._call, Grant(lease, TTL_SECONDS), lambda *granted: self._enter(lease, value)
         )
+
+    def _check_rights(self) -> None:
+        """Who waits reads the keys of the others. Raises Refused."""
+        prefix = self._name + b"/"
+        self._backend.check_read(self._call, prefix, prefix_end(prefix))
 
     def _enter(self, lease: int, value: bytes) -> None:
         """A client that repeats its request keeps its place: the key exists already."""
@@ -89,6 +96,11 @@ class Waiting:
     def _look(self) -> None:
         """Wait for the next older key, or end the wait if there is none."""
         if self._call.ended:
+            return
+        try:
+            self._check_rights()
+        except Refused as error:
+            self._call.end(status_of(error))
             return
         older = read(self._backend.keys, before(self._name, self.created))[0]
         if older:

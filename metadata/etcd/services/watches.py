@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from metadata.etcd.call import Call
-from metadata.etcd.errors import COMPACTED, NO_LEADER
+from metadata.etcd.call import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED, Call
+from metadata.etcd.errors import COMPACTED, NO_LEADER, status_of
 from metadata.etcd.messages import Event, KeyValue, WatchResponse
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.requests import end_of
 from metadata.etcd.services.responses import key_value
-from metadata.store.errors import Compacted
+from metadata.store.errors import Compacted, Refused
 from metadata.store.service import WATCHES_MAX
 from metadata.store.state.keyspace import Change
 from metadata.store.state.rows import KEY, MODIFIED, VERSION
@@ -27,6 +27,11 @@ LEADERLESS_US: Final = 3_000_000
 """Streams that require a leader end when there is none for this long."""
 NO_WATCH: Final = -1
 """The watch id of responses that are not about one watch."""
+_CODES: Final = {
+    INVALID_ARGUMENT: "InvalidArgument",
+    PERMISSION_DENIED: "PermissionDenied",
+    UNAUTHENTICATED: "Unauthenticated",
+}
 _PUT, _DELETE = range(2)
 
 
@@ -139,12 +144,23 @@ class WatchStream:
     def _problem(self, request: Any, key: bytes, end: bytes | None) -> str:
         if request.start_revision < 0:
             return COMPACTED.text
+        if refusal := self._refusal(key, end):
+            return refusal
         if end and key >= end:
             return "mvcc: watcher range is empty"
         if request.watch_id in self._watches and request.watch_id:
             return "mvcc: duplicate watch ID provided on the WatchStream"
         if len(self._member.watchers) >= WATCHES_MAX:
             return "etcdserver: too many watches on this member"
+        return ""
+
+    def _refusal(self, key: bytes, end: bytes | None) -> str:
+        """Why the client may not read this range now, in the words that etcd's clients know."""
+        try:
+            self._backend.check_read(self._call, key, end)
+        except Refused as error:
+            code, text = status_of(error)
+            return f"rpc error: code = {_CODES[code]} desc = {text}"
         return ""
 
     def _new_id(self) -> int:
@@ -185,6 +201,12 @@ class WatchStream:
             self._respond(NO_WATCH)
 
     def _send_changes(self, watch: _Watch) -> None:
+        if self._backend.auth.enabled and (
+            why := self._refusal(watch.watcher.key, watch.watcher.end)
+        ):
+            self._forget(watch)
+            self._respond(watch.id, canceled=True, cancel_reason=why)
+            return
         try:
             found = watch.watcher.take()
         except Compacted as error:

@@ -3,19 +3,34 @@
 An entry of the log is a byte with the feature level and a CBOR list of writes, `[session, number,
 arrived, operation]`; one entry has all writes that a leader got in one pass of its loop. An answer
 is `[revision, error or None, value]`: plain data, because the session stores it.
+
+A write may have a fifth field, its actor: a user, or the mark of a member. Members add it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain
 from struct import Struct
 from typing import Any, Final, Protocol, TypeVar
 
 import cbor2
 
 from metadata.store import errors
+from metadata.store.auth.changes import (
+    ACTOR_BYTES_MAX,
+    MEMBER,
+    USER,
+    Actor,
+    AddToken,
+    ChangeAuth,
+    User,
+)
+from metadata.store.auth.rights import Need, Rights
+from metadata.store.auth.table import Auth, row_bytes
 from metadata.store.errors import InvalidRequest, LeaseExists, LeaseNotFound, Refused, TooLarge
 from metadata.store.operations import (
+    KINDS,
     NESTED_MAX,
     REQUEST_BYTES_MAX,
     AddMember,
@@ -40,11 +55,11 @@ from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_le
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.members import Members
 from metadata.store.state.rows import KEY, VALUE, Row
-from metadata.store.state.sessions import Sessions, size
+from metadata.store.state.sessions import RANDOM_IDS, Sessions, size
 from metadata.store.state.transactions import perform
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
 from raftlog.errors import CorruptLog
-from raftlog.types import LogPosition
+from raftlog.types import Buffer, LogPosition
 from raftlog.untrusted_cbor import InvalidCbor, decode_plain
 
 GROUP: Final = 1
@@ -59,9 +74,11 @@ WRITE_HEAD_BYTES_MAX: Final = 32
 """Maximum overhead of a write beside its operation."""
 WRITE_ITEMS_MAX: Final = 100_000
 WRITE_DEPTH_MAX: Final = 4 * NESTED_MAX
-_LEASES, _ANSWERS, _ROWS, _OBJECTS = range(4)
+_LEASES, _ANSWERS, _ROWS, _OBJECTS, _AUTH = range(5)
 _LENGTH = Struct(">I")
 _ENTRY_HEAD = Struct(">BBI")
+_FOUR, _FIVE = b"\x84", b"\x85"
+"""CBOR's heads of lists of that length."""
 _ARRAY: Final = 0x9A
 """CBOR's head of a list whose length follows in four bytes."""
 
@@ -78,6 +95,13 @@ def encode_write(session: int, number: int, arrived: int, operation: Operation) 
     `arrived` is the lowest number of the session whose answer has not arrived yet.
     """
     return cbor2.dumps((session, number, arrived, encode(operation)))
+
+
+def with_actor(write: bytes, actor: Actor) -> bytes:
+    """A valid write with its actor."""
+    if not write.startswith(_FOUR):
+        write = cbor2.dumps(cbor2.loads(write))
+    return b"".join((_FIVE, memoryview(write)[1:], cbor2.dumps(actor)))
 
 
 def refuse_if_large(size: int) -> None:
@@ -101,16 +125,19 @@ def _as_lists(value: Any) -> Any:
     return [_as_lists(each) for each in value] if isinstance(value, list | tuple) else value
 
 
-def checked_write(write: Any) -> tuple[tuple[int, int], Operation]:
-    """Session and number, and the operation. Raises Refused unless `encode_write` makes such."""
+def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, int], Operation]:
+    """Session and number, and the operation. Raises Refused unless `encode_write` makes such. Only
+    a write that a member has `forwarded` may have an actor."""
     if type(write) is not bytes:
         raise InvalidRequest("a write is bytes")
-    refuse_if_large(len(write))
+    refuse_if_large(len(write) - forwarded * ACTOR_BYTES_MAX)
     try:
         fields = decode_plain(write, items_max=WRITE_ITEMS_MAX, depth_max=WRITE_DEPTH_MAX)
     except InvalidCbor as error:
         raise InvalidRequest(f"a write is {error}") from error
     try:
+        if forwarded and write.startswith(_FIVE) and (actor := fields.pop()) is not MEMBER:
+            USER.unpack(actor)
         session, number, _, operation = _WRITE.unpack(fields)
     except SchemaError as error:
         raise InvalidRequest(f"a write's {error}") from error
@@ -125,6 +152,11 @@ def level_of_write(write: bytes) -> int:
 def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
     """The payload of an entry with these writes, which raises the store to that feature level."""
     return b"".join([_ENTRY_HEAD.pack(level, _ARRAY, len(writes)), *writes])
+
+
+def changes_auth(entry: Buffer) -> bool:
+    """Whether the payload of an entry has a change of users or roles."""
+    return any(KINDS[write[3][0]] is ChangeAuth for write in cbor2.loads(entry[1:]))
 
 
 class Objects(Protocol):
@@ -151,6 +183,8 @@ class StoreMachine:
         self.keys = Keyspace()
         self.sessions = Sessions()
         self.members = Members()
+        self.auth = Auth()
+        self.rights = Rights(self.auth)
         self.on_answer: OnAnswer = lambda session, number, answer: None
         """Called after every applied write."""
         self.on_lease: Callable[[int, bool], None] = lambda lease, granted: None
@@ -163,21 +197,50 @@ class StoreMachine:
             if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
                 raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
             self.level = max(self.level, command[0])
-        for session, number, arrived, fields in cbor2.loads(command[1:]):
-            answer = self._write(session, number, arrived, decode(fields))
+        for session, number, arrived, fields, *actor in cbor2.loads(command[1:]):
+            if self.auth.enabled:
+                answer = self._write_as(_actor(actor), session, number, arrived, decode(fields))
+            else:
+                answer = self._write(session, number, arrived, decode(fields))
             self.on_answer(session, number, answer)
 
-    def _write(self, session: int, number: int, arrived: int, operation: Operation) -> Answer:
+    def _write(
+        self, session: int, number: int, arrived: int, operation: Operation, actor: Actor = None
+    ) -> Answer:
         if not session:
-            return self._answer(operation)
+            return self._answer(operation, number, actor)
         try:
-            return self.sessions.once(session, number, arrived, lambda: self._answer(operation))
+            if session < RANDOM_IDS and self.level > LEVEL_MIN:
+                return self.sessions.retired(session, number)
+            return self.sessions.once(
+                session, number, arrived, lambda: self._answer(operation, number, actor)
+            )
         except Refused as error:
             return (self.keys.revision, errors.encode(error), None)
 
-    def _answer(self, operation: Operation) -> Answer:
+    def _write_as(
+        self, actor: Actor, session: int, number: int, arrived: int, operation: Operation
+    ) -> Answer:
+        """A write while authentication is enabled. Without a session, clients can only open one."""
+        if not session and actor is None:
+            actor = MEMBER
         try:
-            value = self._carry_out(operation)
+            self.rights.check(actor, Need.LOGIN)
+            if session and isinstance(actor, User) and not actor.relayed:
+                self.sessions.check_owner(session, actor.name)
+        except Refused as error:
+            return (self.keys.revision, errors.encode(error), None)
+        return self._write(session, number, arrived, operation, actor)
+
+    def _answer(self, operation: Operation, number: int, actor: Actor) -> Answer:
+        try:
+            if actor is not None:
+                self.rights.check_operation(actor, operation, self.keys.leases)
+            if type(operation) is OpenSession:
+                owner = actor.name if isinstance(actor, User) else ""
+                value = self.sessions.open(number if self.level > LEVEL_MIN else None, owner)
+            else:
+                value = self._carry_out(operation)
         except Refused as error:
             return (self.keys.revision, errors.encode(error), None)
         return (self.keys.revision, None, value)
@@ -195,8 +258,10 @@ class StoreMachine:
         if type(operation) is Expire:
             leases = dict.fromkeys(operation.leases)
             return self._end([lease for lease in leases if lease in keys.leases])
-        if type(operation) is OpenSession:
-            return self.sessions.open()
+        if type(operation) is ChangeAuth:
+            return self.auth.change(operation)
+        if type(operation) is AddToken:
+            return self.auth.add_token(operation)
         if type(operation) is Call:
             return self._objects().call(*operation)
         if isinstance(
@@ -241,7 +306,7 @@ class StoreMachine:
             self.keys.commit()
             self.on_lease(lease, False)
 
-    # --- snapshots: a header and slices of four tables, as CBOR, each behind its length
+    # --- snapshots: a header and slices of five tables, as CBOR, each behind its length
 
     def snapshot(self) -> Iterator[bytes]:
         """The current state, in parts; `apply` may be called between them."""
@@ -250,7 +315,8 @@ class StoreMachine:
         members = self.members.captured()
         header = [self.level, keys.revision, keys.compacted, sessions, members]
         objects = self.objects.captured() if self.objects is not None else []
-        return _parts(header, keys.leases.captured(), answers, objects, keys.captured())
+        parts = _parts(header, keys.leases.captured(), answers, objects, keys.captured())
+        return chain(parts, _slices(_AUTH, self.auth.captured(), row_bytes))
 
     def restore(self, snapshot: bytes) -> None:
         """Replace the state by a snapshot; ValueError when it is invalid."""
@@ -259,7 +325,7 @@ class StoreMachine:
         if level not in range(LEVEL_MIN, LEVEL_MAX + 1):
             raise ValueError(unknown_level("the snapshot", level))
         revision, compacted, sessions, members = header
-        keys, answers, objects = Keyspace(), list[Any](), list[Any]()
+        keys, answers, objects, auth = Keyspace(), list[Any](), list[Any](), list[Any]()
 
         def rows() -> Iterator[Row]:
             for table, items in parts:
@@ -269,6 +335,8 @@ class StoreMachine:
                     answers.extend(items)
                 elif table == _OBJECTS:
                     objects.extend(items)
+                elif table == _AUTH:
+                    auth.extend(items)
                 else:
                     for lease, ttl in items:
                         keys.leases.grant(lease, ttl)
@@ -278,8 +346,16 @@ class StoreMachine:
             self._objects().restore(objects)
         self.sessions.restore(sessions, answers)
         self.members.restore(members)
+        self.auth.restore(auth)
         self.keys, self.level = keys, level
         self.on_restored()
+
+
+def _actor(given: list[Any]) -> Actor:
+    """From the fields of a write after its operation."""
+    if not given:
+        return None
+    return MEMBER if given[0] is MEMBER else User(*given[0])
 
 
 def _parts(

@@ -4,15 +4,21 @@ A client opens a session and numbers its writes from 1. Answers are kept until a
 session acknowledges them. When there are too many sessions, or their answers need too much memory,
 the least recently used ones expire. Retries in an expired session are refused, because it is
 unknown whether the write was applied.
+
+From feature level 2 on, only its client knows the id of a session: it is a hash of a number that
+the client has drawn. The counted ids of level 1 then take no new writes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from hashlib import sha256
 from typing import Any, Final
 
 from metadata.store.errors import InvalidRequest, SessionExpired
 
+RANDOM_IDS: Final = 1 << 62
+"""Random ids are at least this, and below twice as much."""
 SESSIONS_MAX: Final = 10_000
 KEPT_BYTES_MAX: Final = 64 * 1024 * 1024
 ANSWER_BYTES_MAX: Final = 256 * 1024
@@ -27,27 +33,50 @@ Answer = Sequence[Any]
 class Sessions:
     """The table of sessions, as part of the replicated state."""
 
-    __slots__ = ("_last", "_open", "bytes_kept")
+    __slots__ = ("_last", "_open", "_owners", "bytes_kept")
 
     def __init__(self) -> None:
         self._last = 0
-        """The last assigned id."""
+        """The number of sessions so far."""
         self._open: dict[int, tuple[int, dict[int, Answer]]] = {}
         """Sessions by id, the least recently used first: the lowest unacknowledged number, and the
         answers from there on."""
+        self._owners: dict[int, str] = {}
+        """The users of the sessions that have one."""
         self.bytes_kept = 0
         """Memory of all answers."""
 
     def __len__(self) -> int:
         return len(self._open)
 
-    def open(self) -> int:
-        """Open a session and return its id. The least recently used one may expire."""
+    def open(self, drawn: int | None = None, owner: str = "") -> int:
+        """Open a session and return its id, which is random with `drawn`. The least recently used
+        one may expire."""
         if len(self._open) >= SESSIONS_MAX:
             self._end(next(iter(self._open)))
         self._last += 1
-        self._open[self._last] = (1, {})
-        return self._last
+        session = self._last if drawn is None else _random_id(drawn, self._last)
+        if session in self._open:
+            return self.open(drawn, owner)
+        self._open[session] = (1, {})
+        if owner:
+            self._owners[session] = owner
+        return session
+
+    def check_owner(self, session: int, user: str) -> None:
+        """Raises SessionExpired unless this user has opened the session."""
+        if self._owners.get(session) != user:
+            raise SessionExpired(f"user {user!r} has no such session")
+
+    def retired(self, session: int, number: int) -> Answer:
+        """The answer to a write that was applied before its session was retired. Raises
+        SessionExpired for all others."""
+        known, answers = self._open.get(session, (number + 1, {}))
+        if number not in answers:
+            raise SessionExpired(
+                f"session {session} is of a former feature level", int(number >= known)
+            )
+        return answers[number]
 
     def once(self, session: int, number: int, arrived: int, apply: Callable[[], Answer]) -> Answer:
         """The result of `apply`, which is only called for the first attempt of a write. Answers
@@ -87,6 +116,7 @@ class Sessions:
 
     def _end(self, session: int) -> None:
         _, answers = self._open.pop(session)
+        self._owners.pop(session, None)
         self.bytes_kept -= sum(map(size, answers.values()))
 
     def answer(self, session: int, number: int) -> Answer | None:
@@ -98,7 +128,11 @@ class Sessions:
     def captured(self) -> tuple[list[Any], list[tuple[int, int, Answer]]]:
         """For a snapshot: the last id and all sessions; and all answers, with session and
         number."""
-        sessions = [(session, known) for session, (known, _) in self._open.items()]
+        owners = self._owners
+        sessions = [
+            (session, known, owners[session]) if session in owners else (session, known)
+            for session, (known, _) in self._open.items()
+        ]
         answers = [
             (session, number, answer)
             for session, (_, answers) in self._open.items()
@@ -109,11 +143,17 @@ class Sessions:
     def restore(self, sessions: Sequence[Any], answers: Iterable[Sequence[Any]]) -> None:
         """Restore the table from a snapshot."""
         self._last, known = sessions
-        self._open = {session: (arrived, {}) for session, arrived in known}
+        self._open = {session: (arrived, {}) for session, arrived, *_ in known}
+        self._owners = {session: owner[0] for session, _, *owner in known if owner}
         self.bytes_kept = 0
         for session, number, answer in answers:
             self._open[session][1][number] = answer
             self.bytes_kept += size(answer)
+
+
+def _random_id(drawn: int, count: int) -> int:
+    """With the count, a repeated request never opens a session again that has expired."""
+    return RANDOM_IDS + int.from_bytes(sha256(b"%d %d" % (drawn, count)).digest()) % RANDOM_IDS
 
 
 def size(answer: Answer) -> int:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import socket
 import ssl
 from collections.abc import Sequence
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from metadata.input.certificates import read_pem
 from metadata.settings import BrokerSettings
@@ -112,13 +112,14 @@ def _options(settings: BrokerSettings, listener: str) -> TlsOptions:
     if key := text("ssl.keystore.key"):
         own = Pem("ssl.keystore.key", text=f"{key}\n{text('ssl.keystore.certificate.chain')}")
     trusted = "ssl.truststore.location"
+    versions: Any = settings.of_listener(listener, "ssl.enabled.protocols")
     return TlsOptions(
         listener,
         (own,),
         Pem(trusted, text(trusted), text("ssl.truststore.certificates")),
         read_pem,
         text("ssl.key.password"),
-        versions=settings.of_listener(listener, "ssl.enabled.protocols"),
+        versions=versions,
         cipher_suites=cipher_suites(text("ssl.cipher.suites")),
     )
 

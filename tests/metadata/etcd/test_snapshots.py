@@ -14,6 +14,7 @@ from metadata.etcd.bbolt import writer
 from metadata.etcd.bbolt.pages import BRANCH, BRANCH_PAGE, HEAD
 from metadata.etcd.snapshots import DIGEST_BYTES, read, saved
 from metadata.host.snapshots import restore
+from metadata.store.auth.table import Auth
 from metadata.store.snapshots import successor
 from metadata.store.state.keyspace import Keyspace
 from raftlog.errors import CannotSave, Misconfigured
@@ -34,7 +35,7 @@ def filled(keys: Keyspace, revisions: int) -> Keyspace:
 
 
 def file_of(keys: Keyspace) -> bytes:
-    return b"".join([part for _, part in saved(keys)])
+    return b"".join([part for _, part in saved(keys, Auth())])
 
 
 def with_digest(database: bytes) -> bytes:
@@ -61,7 +62,7 @@ def test_a_compacted_store_without_keys_keeps_its_revision() -> None:
 
 def test_the_file_has_the_state_of_its_beginning_and_the_announced_size() -> None:
     keys = filled(Keyspace(), 200)
-    before, parts = file_of(keys), saved(keys)
+    before, parts = file_of(keys), saved(keys, Auth())
     file = b""
     for number, (left, part) in enumerate(parts):
         file += part

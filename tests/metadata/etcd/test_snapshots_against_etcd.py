@@ -60,7 +60,7 @@ def test_an_etcd_continues_from_a_snapshot_of_a_store(tmp_path: Path) -> None:
     ours, histories, file = Ours(1), Histories(Random(seed)), tmp_path / "store.db"
     for operation in (*writes(Random(seed)), *histories.history(LENGTH)):
         ours.ask(dated(operation, ours.keys.revision))
-    file.write_bytes(b"".join([part for _, part in saved(ours.keys)]))
+    file.write_bytes(b"".join([part for _, part in saved(ours.keys, ours.auth)]))
     status = json.loads(run("etcdutl", "snapshot", "status", file, "-w", "json"))
     assert status["revision"] == ours.keys.revision
     assert status["totalSize"] == file.stat().st_size - 32

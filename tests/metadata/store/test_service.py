@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from metadata.rpc import Answer, Rpc
+from metadata.store.auth.guests import UNAVAILABLE, Guest
 from metadata.store.errors import InvalidRequest, TooLarge
 from metadata.store.operations import NESTED_MAX, Delete, OpenSession, Operation, Put, Range, Txn
 from metadata.store.pending import WAITING_BYTES_MAX
-from metadata.store.service import ROWS_MAX, UNAVAILABLE, Guest, StoreService
+from metadata.store.service import ROWS_MAX, StoreService
 from metadata.store.state.machine import encode_write
 from metadata.store.state.rows import KEY
 from raftlog.types import Buffer, ReplicaId

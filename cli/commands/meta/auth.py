@@ -1,0 +1,225 @@
+"""`quorate meta auth`, `user` and `role`: who may use a store, and which keys."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.commands.meta.connecting import ask
+from cli.commands.meta.keys import encoded, shown
+from cli.records.rendering import json_value
+from cli.shared_options import Members, members_options, output_option
+from cli.terminal.output import emit_record, emit_rows
+from cli.terminal.passwords import read_password
+
+if TYPE_CHECKING:
+    from metadata import Permission, Store
+    from metadata.host.auth import Access
+
+ROOT = "root"
+
+
+def _command(group: click.Group, name: str, example: str) -> Callable[[Any], click.Command]:
+    """Add a command that connects to the store."""
+
+    def add(function: Any) -> click.Command:
+        epilog = f"Example: quorate meta {group.name} {name} {example}".rstrip()
+        return group.command(name, epilog=epilog)(output_option(members_options(function)))
+
+    return add
+
+
+@click.group()
+def auth() -> None:
+    """Turn authentication on or off. With it, clients need --user or a certificate."""
+
+
+@_command(auth, "enable", "")
+def enable(output: str, members: Members) -> None:
+    """Require a user from now on. The user root has to exist; it gets the role root."""
+
+    async def work(store: Store) -> None:
+        if ROOT in await store.users():
+            await store.grant_role(ROOT, ROOT)
+        await store.enable_auth()
+
+    ask(members, work)
+    emit_record(output, {"enabled": True})
+
+
+@_command(auth, "disable", "--user root")
+def disable(output: str, members: Members) -> None:
+    """Let every client do everything again. Users and roles are kept."""
+    ask(members, lambda store: store.disable_auth())
+    emit_record(output, {"enabled": False})
+
+
+@_command(auth, "status", "--user root")
+def status(output: str, members: Members) -> None:
+    """Show whether authentication is enabled."""
+    emit_record(output, {"enabled": ask(members, lambda store: store.auth_enabled())})
+
+
+# --- users
+
+
+@click.group()
+def user() -> None:
+    """Manage the users of a store, their passwords and their roles."""
+
+
+@_command(user, "add", "alice")
+@click.argument("name")
+@click.option("--no-password", is_flag=True, help="The user only logs in with a certificate.")
+def add_user(name: str, no_password: bool, output: str, members: Members) -> None:
+    """Add a user. Its password is asked for, or read from standard input."""
+    password = None if no_password else read_password(f"New password of {name}")
+    ask(members, lambda store: store.add_user(name, password))
+    emit_record(output, {"added": name})
+
+
+@_command(user, "delete", "alice")
+@click.argument("name")
+def delete_user(name: str, output: str, members: Members) -> None:
+    """Delete a user, which ends its logins."""
+    ask(members, lambda store: store.remove_user(name))
+    emit_record(output, {"deleted": name})
+
+
+@_command(user, "passwd", "alice")
+@click.argument("name")
+def passwd(name: str, output: str, members: Members) -> None:
+    """Change a user's password, which ends the logins with the former one."""
+    password = read_password(f"New password of {name}")
+    ask(members, lambda store: store.set_password(name, password))
+    emit_record(output, {"changed": name})
+
+
+@_command(user, "grant-role", "alice jobs")
+@click.argument("name")
+@click.argument("role")
+def grant_role(name: str, role: str, output: str, members: Members) -> None:
+    """Give a user the rights of a role."""
+    ask(members, lambda store: store.grant_role(name, role))
+    emit_record(output, {"user": name, "granted": role})
+
+
+@_command(user, "revoke-role", "alice jobs")
+@click.argument("name")
+@click.argument("role")
+def revoke_role(name: str, role: str, output: str, members: Members) -> None:
+    """Take a role from a user."""
+    ask(members, lambda store: store.revoke_role(name, role))
+    emit_record(output, {"user": name, "revoked": role})
+
+
+@_command(user, "get", "alice")
+@click.argument("name")
+def get_user(name: str, output: str, members: Members) -> None:
+    """List the roles of a user."""
+    _emit_names(output, "role", ask(members, lambda store: store.roles(name)))
+
+
+@_command(user, "list", "")
+def list_users(output: str, members: Members) -> None:
+    """List the users."""
+    _emit_names(output, "user", ask(members, lambda store: store.users()))
+
+
+def _emit_names(output: str, kind: str, names: list[str]) -> None:
+    texts = [shown(name.encode()) for name in names] if output == "table" else names
+    emit_rows(output, [{kind: text} for text in texts], {kind: kind.upper()})
+
+
+# --- roles
+
+
+@click.group()
+def role() -> None:
+    """Manage roles, which may read or write ranges of keys. The role root may do everything."""
+
+
+@_command(role, "add", "jobs")
+@click.argument("name")
+def add_role(name: str, output: str, members: Members) -> None:
+    """Add a role without permissions."""
+    ask(members, lambda store: store.add_role(name))
+    emit_record(output, {"added": name})
+
+
+@_command(role, "delete", "jobs")
+@click.argument("name")
+def delete_role(name: str, output: str, members: Members) -> None:
+    """Delete a role, also from its users."""
+    ask(members, lambda store: store.remove_role(name))
+    emit_record(output, {"deleted": name})
+
+
+def _range_options(command: Any) -> Any:
+    prefix = click.option("--prefix", help="All keys with this prefix, instead of KEY.")
+    from_key = click.option("--from-key", is_flag=True, help="All keys from KEY on.")
+    key, end = click.argument("key", required=False), click.argument("end", required=False)
+    return key(end(prefix(from_key(command))))
+
+
+def _range(key: str | None, end: str | None, prefix: str | None, from_key: bool) -> dict[str, Any]:
+    """The arguments of the store's methods."""
+    if prefix is not None and key is None and not from_key:
+        return {"prefix": encoded(prefix)}
+    if prefix is not None or key is None or end == "" or (from_key and end is not None):
+        raise click.UsageError("give one of: KEY, KEY END, KEY --from-key, --prefix PREFIX")
+    if from_key or end is not None:
+        return {"start": encoded(key), "end": encoded(end)}
+    return {"key": encoded(key)}
+
+
+@_command(role, "grant-permission", "jobs readwrite --prefix jobs/")
+@click.argument("name")
+@click.argument("access", type=click.Choice(["read", "write", "readwrite"]))
+@_range_options
+def grant_permission(
+    name: str, access: Access, output: str, members: Members, **given: Any
+) -> None:
+    """Let a role use KEY, the keys from KEY to before END, or those with a prefix."""
+    where = _range(**given)
+    ask(members, lambda store: store.grant_permission(name, access, **where))
+    emit_record(output, {"role": name, "granted": access})
+
+
+@_command(role, "revoke-permission", "jobs --prefix jobs/")
+@click.argument("name")
+@_range_options
+def revoke_permission(name: str, output: str, members: Members, **given: Any) -> None:
+    """Take from a role the permission that was granted for exactly these keys."""
+    where = _range(**given)
+    ask(members, lambda store: store.revoke_permission(name, **where))
+    emit_record(output, {"changed": name})
+
+
+@_command(role, "get", "jobs")
+@click.argument("name")
+def get_role(name: str, output: str, members: Members) -> None:
+    """List the permissions of a role. In JSON, the end is null for one key, and "" for none."""
+    found = ask(members, lambda store: store.permissions(name))
+    rows = [_row(each, output) for each in found]
+    emit_rows(output, rows, {"access": "ACCESS", "key": "KEY", "end": "END"})
+
+
+def _row(permission: Permission, output: str) -> dict[str, Any]:
+    access, key, end = permission
+    if output == "table":
+        last = None if end is None else shown(end) or "(no end)"
+        return {"access": access, "key": shown(key), "end": last}
+    return {
+        "access": access,
+        "key": json_value(key),
+        "end": None if end is None else json_value(end),
+    }
+
+
+@_command(role, "list", "")
+def list_roles(output: str, members: Members) -> None:
+    """List the roles."""
+    _emit_names(output, "role", ask(members, lambda store: store.roles()))

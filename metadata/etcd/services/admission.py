@@ -1,0 +1,113 @@
+"""What each method needs of its caller while authentication is enabled.
+
+Rights on keys are checked later: by the services when they read, and when writes are applied.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from metadata.etcd.call import REQUEST_BYTES_MAX, Call, Method, Serve
+from metadata.etcd.errors import TOO_MANY_REQUESTS
+from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.store.auth.rights import Need
+from metadata.store.errors import LoginRequired
+
+NEEDS: Final = {
+    "etcdserverpb.KV": dict.fromkeys(("Range", "Put", "DeleteRange", "Txn"), Need.LOGIN),
+    "etcdserverpb.Cluster": {"MemberList": Need.LOGIN},
+    "etcdserverpb.Maintenance": dict.fromkeys(("Status", "Alarm"), Need.LOGIN),
+    "etcdserverpb.Auth": {
+        "Authenticate": Need.NOTHING,
+        "UserGet": Need.LOGIN,
+        "RoleGet": Need.LOGIN,
+    },
+}
+"""Methods that are not listed here, and whose service is not listed below, need the role root."""
+OF_SERVICES: Final = {
+    "etcdserverpb.Watch": Need.NOTHING,  # it refuses single watches instead
+    "grpc.health.v1.Health": Need.NOTHING,
+    "etcdserverpb.Lease": Need.LOGIN,
+    "v3lockpb.Lock": Need.LOGIN,
+    "v3electionpb.Election": Need.LOGIN,
+}
+_OVERHEAD_BYTES: Final = 1024
+
+
+def need_of(path: str) -> Need:
+    """What the method with this path in gRPC needs."""
+    _, service, name = path.split("/")
+    return NEEDS.get(service, {}).get(name, OF_SERVICES.get(service, Need.ROOT))
+
+
+class Admission:
+    """The check before every request to one member."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._logins = backend.member.logins
+
+    def checked(self, method: Method) -> Method:
+        """The method, for those who have what it needs."""
+        auth, need, serve = self._backend.auth, need_of(method.path), method.serve
+        admit = guarded(lambda call, request: self._admit(call, request, serve))
+
+        def check(call: Call, request: Any) -> None:
+            call.need = need
+            if auth.enabled or call.token:
+                admit(call, request)
+            else:
+                serve(call, request)
+
+        return method._replace(serve=check)
+
+    def _admit(self, call: Call, request: Any, serve: Serve) -> None:
+        if type(call.state) is _Held:
+            call.state.add(request)
+        elif call.state is None and self._logins.is_ahead(call.token):
+            held = _Held(call, lambda each: self._serve(call, each, serve))
+            held.add(request)
+            self._backend.when_current(call, held.release)
+        else:
+            self._serve(call, request, serve)
+
+    def _serve(self, call: Call, request: Any, serve: Serve) -> None:
+        if call.user is not None and call.token:
+            with suppress(LoginRequired):  # a stream keeps its token in use, and outlives it
+                self._logins.user_of(call.token)
+        self._backend.admit(call)
+        serve(call, request)
+
+
+class _Held:
+    """The requests of a call whose token is from a member that is ahead of this one."""
+
+    def __init__(self, call: Call, serve: Callable[[Any], None]) -> None:
+        self._call = call
+        self._serve = guarded(lambda call, request: serve(request))
+        self._requests: list[Any] = []
+        self._bytes = 0
+        self._last = False
+        call.state, call.on_last_request = self, self._end
+
+    def add(self, request: Any) -> None:
+        """Raises Rejected."""
+        if self._bytes > REQUEST_BYTES_MAX:
+            raise Rejected(TOO_MANY_REQUESTS)
+        self._bytes += request.ByteSize() + _OVERHEAD_BYTES
+        self._requests.append(request)
+
+    def _end(self) -> None:
+        self._last = True
+
+    def release(self) -> None:
+        """Serve them, in order."""
+        call = self._call
+        call.state, call.on_last_request = None, lambda: None
+        for request in self._requests:
+            if not call.ended:
+                self._serve(call, request)
+        if self._last and not call.ended:
+            call.on_last_request()

@@ -1,0 +1,176 @@
+"""The methods of `Store` for users and roles, and the threads that check passwords."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Literal
+
+import trio
+
+from metadata.store.auth import changes, passwords, rights
+from metadata.store.auth.changes import ACCESSES, ChangeAuth
+from metadata.store.errors import InvalidRequest
+from metadata.store.member import Member
+from metadata.store.operations import Operation
+from metadata.store.values import Key, Permission, span
+
+Access = Literal["read", "write", "readwrite"]
+
+
+class AuthMethods(ABC):
+    """Users, roles and rights, as in etcd. While authentication is enabled, clients need the role
+    `root` for these. Errors are PermissionDenied, and AuthRefused for impossible changes."""
+
+    async def enable_auth(self) -> None:
+        """From now on, clients need a user. The user `root` has to exist, with the role `root`."""
+        await self._write(ChangeAuth(changes.ENABLE))
+
+    async def disable_auth(self) -> None:
+        """Let every client do everything again. Users and roles are kept."""
+        await self._write(ChangeAuth(changes.DISABLE))
+
+    async def auth_enabled(self) -> bool:
+        """Whether clients need a user."""
+        return bool((await self._describe(rights.STATUS, ""))[0])
+
+    # --- users
+
+    async def add_user(self, name: str, password: str | None) -> None:
+        """Add a user without roles. With None for the password, only a certificate logs it in."""
+        hashed = None if password is None else await _hashed(password)
+        await self._write(ChangeAuth(changes.ADD_USER, checked_name(name), password=hashed))
+
+    async def remove_user(self, name: str) -> None:
+        """Remove a user, which ends its logins."""
+        await self._write(ChangeAuth(changes.REMOVE_USER, checked_name(name)))
+
+    async def set_password(self, name: str, password: str) -> None:
+        """Change a user's password, which ends the logins with the former one."""
+        hashed = await _hashed(password)
+        change = ChangeAuth(changes.SET_PASSWORD, checked_name(name), password=hashed)
+        if (await self._write(change))[1] is False:
+            raise InvalidRequest(f"user {name!r} was added without a password, and cannot get one")
+
+    async def grant_role(self, user: str, role: str) -> None:
+        """Give a user the rights of a role."""
+        await self._write(ChangeAuth(changes.GRANT_ROLE, checked_name(user), checked_name(role)))
+
+    async def revoke_role(self, user: str, role: str) -> None:
+        """Take a role from a user."""
+        await self._write(ChangeAuth(changes.REVOKE_ROLE, checked_name(user), checked_name(role)))
+
+    async def users(self) -> list[str]:
+        """The names of all users, sorted."""
+        return list(await self._describe(rights.USERS, ""))
+
+    # --- roles
+
+    async def add_role(self, name: str) -> None:
+        """Add a role without permissions."""
+        await self._write(ChangeAuth(changes.ADD_ROLE, role=checked_name(name)))
+
+    async def remove_role(self, name: str) -> None:
+        """Remove a role, also from its users."""
+        await self._write(ChangeAuth(changes.REMOVE_ROLE, role=checked_name(name)))
+
+    async def roles(self, user: str | None = None) -> list[str]:
+        """The names of all roles, or of those of a user, sorted. Users may ask for their own."""
+        if user is None:
+            return list(await self._describe(rights.ROLES, ""))
+        return list(await self._describe(rights.ROLES_OF_USER, checked_name(user)))
+
+    async def grant_permission(
+        self,
+        role: str,
+        access: Access,
+        key: Key | None = None,
+        *,
+        prefix: Key | None = None,
+        start: Key | None = None,
+        end: Key | None = None,
+    ) -> None:
+        """Let a role read or write a key, all with a prefix, or those from `start` to before `end`.
+        This replaces its permission for the same range."""
+        if access not in ACCESSES:
+            raise ValueError(f"access is one of {', '.join(ACCESSES)}, not {access!r}")
+        change = _of_range(changes.GRANT_PERMISSION, role, key, prefix, start, end)
+        await self._write(change._replace(access=ACCESSES.index(access)))
+
+    async def revoke_permission(
+        self,
+        role: str,
+        key: Key | None = None,
+        *,
+        prefix: Key | None = None,
+        start: Key | None = None,
+        end: Key | None = None,
+    ) -> None:
+        """Take from a role the permission that was granted for exactly this range."""
+        await self._write(_of_range(changes.REVOKE_PERMISSION, role, key, prefix, start, end))
+
+    async def permissions(self, role: str) -> list[Permission]:
+        """The permissions of a role, by their first key. Users may ask for those of their own."""
+        found = await self._describe(rights.GRANTS_OF_ROLE, checked_name(role))
+        return [Permission(ACCESSES[access], key, end) for key, end, access in found]
+
+    @abstractmethod
+    async def _write(self, operation: Operation) -> tuple[int, Any]:
+        """Apply a write; returns the revision, and the operation's answer."""
+
+    @abstractmethod
+    async def _describe(self, what: int, name: str) -> Any:
+        """The current result of `Rights.describe`."""
+
+
+def checked_name(name: str) -> str:
+    """The name of a user or role. Raises InvalidRequest."""
+    try:
+        name.encode()
+    except UnicodeEncodeError:
+        raise InvalidRequest(f"the name {name!r} is not text in UTF-8") from None
+    if len(name) > changes.NAME_CHARACTERS_MAX:
+        raise InvalidRequest(f"a name has at most {changes.NAME_CHARACTERS_MAX} characters")
+    return name
+
+
+def password_bytes(password: str) -> bytes:
+    """Bytes that the environment could not decode stay as they were."""
+    return password.encode(errors="surrogateescape")
+
+
+def _of_range(action: int, role: str, *where: Key | None) -> ChangeAuth:
+    if all(each is None for each in where):
+        raise TypeError('give the keys: a key, a prefix ("" for all), or start and end')
+    key, end = span(*where)
+    return ChangeAuth(action, role=checked_name(role), key=key, end=end)
+
+
+async def _hashed(password: str) -> bytes:
+    """The caller computes the hash: a new password is never sent."""
+    if not password:
+        raise InvalidRequest("a password must not be empty")
+    given = password_bytes(password)
+    passwords.check_length(given)
+    return await trio.to_thread.run_sync(passwords.hash_password, given, abandon_on_cancel=True)
+
+
+def hash_in_threads(member: Member) -> None:
+    """Let the member compute hashes in threads that the disk does not need."""
+    loop = trio.lowlevel.current_trio_token()
+
+    def run(job: Callable[[], object], done: Callable[[BaseException | None], None]) -> None:
+        def deliver(result: Any) -> None:
+            finish = partial(done, getattr(result, "error", None))
+            try:
+                loop.run_sync_soon(member.reactor.call_soon, finish)
+            except trio.RunFinishedError:
+                return
+
+        try:
+            trio.lowlevel.start_thread_soon(job, deliver, "passwords")
+        except RuntimeError as error:  # no further thread is allowed
+            member.reactor.call_soon(partial(done, error))
+
+    member.logins.hashing.run = run

@@ -1,0 +1,101 @@
+"""The users of a member's connections in the store's own protocol.
+
+A connection has the user of its certificate, or of its last login. Clients log in when a request is
+refused with LoginRequired, and then send it again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+from metadata.rpc import Answer, Handler, OnAnswer
+from metadata.store import errors
+from metadata.store.auth.changes import User
+from metadata.store.auth.rights import Need
+from metadata.store.errors import Refused, StoreError
+from metadata.store.member import Member
+from raftlog.errors import PeerFault
+from raftlog.types import ReplicaId
+
+REFUSED: Final = "REFUSED"
+UNAVAILABLE: Final = "UNAVAILABLE"
+
+
+class Guest(NamedTuple):
+    """What the handshake of a connection has shown about the other side."""
+
+    is_member: bool = True
+    user: str = ""
+    """The common name in its certificate."""
+
+    def check_member(self) -> None:
+        """Raises PeerFault if a client has sent a request of members."""
+        if not self.is_member:
+            raise PeerFault("a client has sent a request that only members may send")
+
+
+def refusal(error: StoreError) -> Answer:
+    """The answer to a request that has failed."""
+    if isinstance(error, Refused):
+        return Answer(errors.encode(error), REFUSED, str(error))
+    return Answer(error=UNAVAILABLE, message=str(error))
+
+
+class GuestUsers:
+    """The users by the number of their connection."""
+
+    def __init__(self, member: Member) -> None:
+        self._member = member
+        self._auth, self._rights = member.machine.auth, member.machine.rights
+        self._users: dict[int, User | None] = {}
+
+    def connected(self, client: int, guest: Guest) -> None:
+        """A connection has begun."""
+        self._users[client] = User.certified(guest.user, relayed=False)
+
+    def disconnected(self, client: int) -> None:
+        """A connection has ended."""
+        self._users.pop(client, None)
+
+    def of(self, client: int) -> User | None:
+        """The user of a connection, if it has one."""
+        return self._users.get(client)
+
+    def guarded(self, serve: Handler, need: Need) -> Handler:
+        """The handler, for those who have what it needs."""
+        auth = self._auth
+
+        def guard(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+            if not auth.enabled or self.allows(sender.node, on_answer, self._rights.check, need):
+                serve(sender, arguments, on_answer)
+
+        return guard
+
+    def allows(
+        self, client: int, on_answer: OnAnswer, check: Callable[..., None], *arguments: Any
+    ) -> bool:
+        """Whether the client passes a check of `Rights`. If not, the request is answered."""
+        try:
+            check(self._users.get(client), *arguments)
+        except Refused as error:
+            on_answer(refusal(error))
+            return False
+        return True
+
+    def login(self, client: int, name: str, password: bytes, on_answer: OnAnswer) -> None:
+        """Check a name and a password."""
+
+        def checked(result: User | StoreError) -> None:
+            if isinstance(result, StoreError):
+                on_answer(refusal(result))
+            elif client in self._users:
+                self._users[client] = result._replace(relayed=False)
+                on_answer(Answer())
+
+        try:
+            self._member.logins.check_password(
+                name, password, lambda: client in self._users, checked
+            )
+        except StoreError as error:
+            on_answer(refusal(error))

@@ -1,0 +1,100 @@
+"""One member's checks of passwords and tokens.
+
+A token is random text, a dot, and the number of changes that a member needs to know it. Only its
+hash is replicated, so that logs and snapshots have nothing to log in with.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Final
+
+from metadata.store.auth.changes import AddToken, Reason, User
+from metadata.store.auth.passwords import PASSWORD_BYTES_MAX, Hashing, is_right
+from metadata.store.auth.table import TOKENS_MAX, Auth
+from metadata.store.errors import LoginFailed, LoginRequired, StoreError, Unavailable
+from raftlog.logs import get_logger
+from raftlog.seams import Reactor
+
+log = get_logger()
+
+IDLE_MS: Final = 300_000
+"""A member refuses a token that is so old, unless it was used there since; etcd's default."""
+TOKEN_BYTES: Final = 24
+LOG_US: Final = 10_000_000
+"""Failed logins are logged at most at this interval."""
+_DIGITS_MAX: Final = 19
+
+
+class Logins:
+    """The logins at one member."""
+
+    def __init__(self, reactor: Reactor, auth: Auth) -> None:
+        self._reactor = reactor
+        self._auth = auth
+        self.hashing = Hashing(reactor)
+        self._used_us: dict[bytes, int] = {}
+        """When tokens were last used here."""
+        self._failures = 0
+        self._log_us = 0
+
+    def check_password(
+        self,
+        name: str,
+        password: bytes,
+        wanted: Callable[[], bool],
+        done: Callable[[User | StoreError], None],
+    ) -> None:
+        """Call `done` with the user or an error, unless it is not `wanted` any more. Raises
+        StoreError."""
+        self._auth.check_enabled()
+        account = self._auth.users.get(name)
+        if account is not None and account.password is None:
+            raise LoginFailed(f"user {name!r} has no password", Reason.HAS_NO_PASSWORD)
+        known = "" if account is None else name  # an unknown name may be a misplaced password
+        hashed, generation = (account.password or b"", account.generation) if account else (b"", 0)
+        password = password[:PASSWORD_BYTES_MAX]
+
+        def checked(right: bool | None) -> None:
+            if right:
+                done(User(known, generation))
+            elif right is None:
+                done(Unavailable("the password could not be checked: there is no thread for it"))
+            else:
+                self._failed(known)
+                done(LoginFailed("the user or the password is wrong", Reason.WRONG_PASSWORD))
+
+        self.hashing.add(known, lambda: is_right(password, hashed), wanted, checked)
+
+    def _failed(self, user: str) -> None:
+        self._failures += 1
+        if self._reactor.now_us() >= self._log_us:
+            self._log_us = self._reactor.now_us() + LOG_US
+            log.warning("a login has failed", user=user or None, failures=self._failures)
+
+    # --- tokens
+
+    def draw_token(self, user: User) -> tuple[str, AddToken]:
+        """The text of a new token up to its number, and the write whose answer is that number."""
+        text = self._reactor.random.randbytes(TOKEN_BYTES).hex()
+        digest = sha256(text.encode()).digest()
+        return f"{text}.", AddToken(digest, user.name, user.generation, self._reactor.wall_ms())
+
+    def is_ahead(self, token: bytes) -> bool:
+        """Whether the token is newer than this member's state."""
+        number = token.partition(b".")[2]
+        return number.isdigit() and int(number[:_DIGITS_MAX]) > self._auth.changes
+
+    def user_of(self, token: bytes) -> User:
+        """Raises LoginRequired for a token that is unknown or has expired."""
+        digest = sha256(token.partition(b".")[0]).digest()
+        found, now_us = self._auth.tokens.get(digest), self._reactor.now_us()
+        used_us = self._used_us.pop(digest, None)
+        in_use = used_us is not None and now_us - used_us < IDLE_MS * 1000
+        if found is None or not (in_use or self._reactor.wall_ms() - found.issued_ms < IDLE_MS):
+            raise LoginRequired("the token is unknown, or has expired", Reason.OUTDATED)
+        if len(self._used_us) >= TOKENS_MAX:
+            del self._used_us[next(iter(self._used_us))]
+        self._used_us[digest] = now_us
+        return User(found.user, found.generation)

@@ -1,0 +1,189 @@
+"""What a user may do. All checks raise Refused, and pass while authentication is not enabled."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from enum import Enum, auto
+from typing import Any, Final
+
+from metadata.store.auth.changes import (
+    ACCESSES,
+    MEMBER,
+    READ,
+    READ_WRITE,
+    ROOT,
+    WRITE,
+    Actor,
+    Reason,
+    User,
+)
+from metadata.store.auth.ranges import Ranges
+from metadata.store.auth.table import Auth
+from metadata.store.errors import LoginRequired, PermissionDenied
+from metadata.store.operations import (
+    Compare,
+    Delete,
+    Grant,
+    OpenSession,
+    Operation,
+    Put,
+    Range,
+    Revoke,
+    Txn,
+    shown,
+)
+from metadata.store.state.leases import LeaseTable
+
+KEPT_MAX: Final = 1_000
+"""Results are kept for so many sets of roles, and so many leases."""
+STATUS, USERS, ROLES, ROLES_OF_USER, GRANTS_OF_ROLE = range(5)
+"""What `Rights.describe` tells."""
+
+
+class Need(Enum):
+    """What a request needs, beside the rights on its keys."""
+
+    NOTHING = auto()
+    LOGIN = auto()
+    ROOT = auto()
+
+
+class Rights:
+    """The checks against one table."""
+
+    def __init__(self, auth: Auth) -> None:
+        self._auth = auth
+        self._ranges: dict[tuple[tuple[str, ...], int], Ranges] = {}
+        """By roles and access."""
+        self._writers: dict[int, str] = {}
+        """For some leases, a user who may write all their keys."""
+        auth.on_changed += (self._ranges.clear, self._writers.clear)
+
+    def check(self, actor: Actor, need: Need) -> None:
+        """Check what does not depend on keys."""
+        user = None if need is Need.NOTHING else self._limited(actor)
+        if user is not None and need is Need.ROOT:
+            known = user.name in self._auth.users
+            reason = Reason.DENIED if known else Reason.USER_NOT_FOUND
+            raise PermissionDenied(f"this needs the role root, which {user.name!r} lacks", reason)
+
+    def _limited(self, actor: Actor) -> User | None:
+        """The user, unless everything is allowed. Raises LoginRequired."""
+        if not self._auth.enabled or actor is MEMBER:
+            return None
+        if not isinstance(actor, User):
+            raise LoginRequired("this store needs a user and a password", Reason.NO_USER)
+        account = self._auth.users.get(actor.name)
+        if actor.generation and (account is None or account.generation != actor.generation):
+            text = f"user {actor.name!r} was removed, or has another password now"
+            raise LoginRequired(text, Reason.OUTDATED)
+        return None if account is not None and ROOT in account.roles else actor
+
+    # --- keys
+
+    def check_read(self, actor: Actor, key: bytes, end: bytes | None) -> None:
+        """Check a read or a watch."""
+        if user := self._limited(actor):
+            self._check_range(user, READ, key, end)
+
+    def check_operation(self, actor: Actor, operation: Operation, leases: LeaseTable) -> None:
+        """Check an operation, with both branches of transactions. While authentication is enabled,
+        every write has to pass here before it is applied."""
+        user = self._limited(actor)
+        if user is None:
+            for part in _parts(operation) if self._writers else ():
+                if type(part) is Put:
+                    self._writers.pop(part.lease, None)
+            return
+        for part in _parts(operation):
+            if type(part) is Range or type(part) is Compare:
+                self._check_range(user, READ, part.key, part.end)
+            elif type(part) is Put or type(part) is Delete:
+                self._check_change(user, part, leases)
+            elif type(part) is Revoke:
+                self._check_lease(user, part.lease, leases)
+            elif type(part) is not Grant and type(part) is not OpenSession:
+                self.check(user, Need.ROOT)
+
+    def _check_change(self, user: User, change: Put | Delete, leases: LeaseTable) -> None:
+        end = change.end if isinstance(change, Delete) else None
+        self._check_range(user, WRITE, change.key, end)
+        if change.previous:
+            self._check_range(user, READ, change.key, end)
+        if isinstance(change, Put) and change.lease:
+            self._check_lease(user, change.lease, leases)
+
+    def _check_range(self, user: User, access: int, key: bytes, end: bytes | None) -> None:
+        if not self._allowed(user, access).covers(key, end):
+            what = "key" if end is None else "all keys of the range from"
+            text = f"user {user.name!r} may not {ACCESSES[access]} {what} {shown(key)}"
+            raise PermissionDenied(text, Reason.DENIED)
+
+    def _allowed(self, user: User, access: int) -> Ranges:
+        account = self._auth.users.get(user.name)
+        roles = () if account is None else account.roles
+        found = self._ranges.get((roles, access))
+        if found is None:
+            grants = [each for role in roles for each in self._auth.roles.get(role, ())]
+            found = Ranges([each[:2] for each in grants if each.access in (access, READ_WRITE)])
+            _keep(self._ranges, (roles, access), found)
+        return found
+
+    # --- leases
+
+    def check_renewal(self, actor: Actor, lease: int, leases: LeaseTable) -> None:
+        """Check a keep-alive."""
+        if user := self._limited(actor):
+            self._check_lease(user, lease, leases)
+
+    def check_listing(self, actor: Actor, listed: Iterable[int], leases: LeaseTable) -> None:
+        """Check a list of leases, or of their keys: the user has to be able to read all these."""
+        if user := self._limited(actor):
+            for lease in listed:
+                self._check_keys(user, READ, lease, leases)
+
+    def _check_lease(self, user: User, lease: int, leases: LeaseTable) -> None:
+        """Who uses a lease can end it, and so delete its keys."""
+        if self._writers.get(lease) != user.name:
+            self._check_keys(user, WRITE, lease, leases)
+            _keep(self._writers, lease, user.name)
+
+    def _check_keys(self, user: User, access: int, lease: int, leases: LeaseTable) -> None:
+        if not all(map(self._allowed(user, access).covers, leases.keys(lease))):
+            text = f"a lease has keys that user {user.name!r} may not {ACCESSES[access]}"
+            raise PermissionDenied(text, Reason.DENIED)
+
+    # --- users and roles
+
+    def describe(self, actor: Actor, what: int, name: str) -> Any:
+        """A part of the table as plain data. Without the role root, users see only themselves and
+        their own roles."""
+        auth, user = self._auth, self._limited(actor)
+        if user is not None:
+            roles = auth.users[user.name].roles if user.name in auth.users else ()
+            own = {ROLES_OF_USER: (user.name,), GRANTS_OF_ROLE: roles}
+            if name not in own.get(what, ()):
+                self.check(user, Need.ROOT)
+        if what == STATUS:
+            return auth.enabled, auth.revision
+        if what in (USERS, ROLES):
+            return sorted(auth.users if what == USERS else auth.roles)
+        if what == ROLES_OF_USER:
+            return auth.account(name).roles
+        grants = auth.grants(name)
+        return [(b"", b"", READ_WRITE)] if name == ROOT else grants
+
+
+def _parts(operation: Operation) -> Iterator[Operation | Compare]:
+    if type(operation) is not Txn:
+        yield operation
+        return
+    yield from operation.conditions
+    for each in (*operation.then, *operation.otherwise):
+        yield from _parts(each)
+
+
+def _keep(kept: dict[Any, Any], key: Any, value: Any) -> None:
+    if len(kept) >= KEPT_MAX:
+        kept.clear()
+    kept[key] = value

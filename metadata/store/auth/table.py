@@ -1,0 +1,269 @@
+"""Users, roles and tokens, as part of the replicated state."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final, NamedTuple
+
+from metadata.store.auth import changes
+from metadata.store.auth.changes import ROOT, AddToken, ChangeAuth, Reason
+from metadata.store.errors import AuthRefused, LoginFailed, TooLarge
+
+BYTES_MAX: Final = 4 * 1024 * 1024
+"""Maximum size of all users and roles, with ITEM_BYTES for each name and permission."""
+ITEM_BYTES: Final = 64
+TOKENS_MAX: Final = 20_000
+"""Above it the oldest token ends, and its client logs in again."""
+_HEAD, _USER, _ROLE, _TOKEN = range(4)
+
+
+class Account(NamedTuple):
+    """A user in the table."""
+
+    password: bytes | None
+    """As in `ChangeAuth`."""
+    generation: int
+    """Changes with the password, which ends the logins with the former one."""
+    roles: tuple[str, ...] = ()
+    """Sorted."""
+
+
+class Grant(NamedTuple):
+    """A role's permission for a range."""
+
+    key: bytes
+    end: bytes | None
+    access: int
+
+
+class Token(NamedTuple):
+    """A login through etcd's API."""
+
+    user: str
+    generation: int
+    issued_ms: int
+
+
+class Auth:
+    """The table. Its values are replaced, never changed."""
+
+    def __init__(self) -> None:
+        self.on_changed: list[Callable[[], None]] = []
+        """Called after each change of users or roles."""
+        self._clear()
+
+    def _clear(self) -> None:
+        self.enabled = False
+        self.revision = 1
+        """etcd's revision of users and roles."""
+        self.changes = 0
+        """The number of all changes, also of tokens."""
+        self.users: dict[str, Account] = {}
+        self.roles: dict[str, tuple[Grant, ...]] = {}
+        self.tokens: dict[bytes, Token] = {}
+        """By their SHA-256, the oldest first."""
+        self._bytes = 0
+
+    def account(self, name: str) -> Account:
+        """Raises AuthRefused if there is no such user."""
+        if name not in self.users:
+            raise AuthRefused(f"there is no user {name!r}", Reason.USER_NOT_FOUND)
+        return self.users[name]
+
+    def grants(self, role: str) -> tuple[Grant, ...]:
+        """Raises AuthRefused if there is no such role."""
+        if role not in self.roles:
+            raise AuthRefused(f"there is no role {role!r}", Reason.ROLE_NOT_FOUND)
+        return self.roles[role]
+
+    def add_token(self, token: AddToken) -> int:
+        """Raises Refused if the password has changed since it was checked."""
+        self.check_enabled()
+        account = self.users.get(token.user)
+        if account is None or account.generation != token.generation:
+            raise LoginFailed("the password was changed during the login", Reason.WRONG_PASSWORD)
+        if len(self.tokens) >= TOKENS_MAX:
+            del self.tokens[next(iter(self.tokens))]
+        self.tokens[token.digest] = Token(*token[1:])
+        self.changes += 1
+        return self.changes
+
+    def check_enabled(self) -> None:
+        """Raises AuthRefused unless authentication is enabled."""
+        if not self.enabled:
+            raise AuthRefused("authentication is not enabled", Reason.NOT_ENABLED)
+
+    # --- changes: each returns False if etcd's revision stays
+
+    def change(self, change: ChangeAuth) -> bool:
+        """Apply a change. Raises Refused before it changes anything. False if the user of a new
+        password cannot have one."""
+        if _ACTIONS[change.action](self, change) is not False:
+            self.revision += 1
+        self.changes += 1
+        self._changed()
+        return change.action != changes.SET_PASSWORD or self.users[change.user].password is not None
+
+    def _changed(self) -> None:
+        for callback in self.on_changed:
+            callback()
+
+    def _enable(self, change: ChangeAuth) -> bool:
+        if ROOT not in self.users:
+            raise AuthRefused("add the user root first", Reason.NO_ROOT_USER)
+        if ROOT not in self.users[ROOT].roles:
+            raise AuthRefused("grant the role root to the user root first", Reason.NO_ROOT_ROLE)
+        self.enabled = True
+        return False
+
+    def _disable(self, change: ChangeAuth) -> bool:
+        was, self.enabled, self.tokens = self.enabled, False, {}
+        return was
+
+    def _add_user(self, change: ChangeAuth) -> None:
+        if not change.user:
+            raise AuthRefused("a user needs a name", Reason.NO_USER)
+        if change.user in self.users:
+            raise AuthRefused(f"there is a user {change.user!r} already", Reason.USER_EXISTS)
+        self.set_user(change.user, Account(change.password, self.changes + 1))
+
+    def _remove_user(self, change: ChangeAuth) -> None:
+        self._keep_root(change.user == ROOT)
+        self._bytes -= _user_bytes(change.user, self.account(change.user))
+        del self.users[change.user]
+
+    def _set_password(self, change: ChangeAuth) -> None:
+        """A user without a password stays without one, as in etcd."""
+        account = self.account(change.user)
+        password = None if account.password is None else change.password or b""
+        self.set_user(change.user, Account(password, self.changes + 1, account.roles))
+
+    def _grant_role(self, change: ChangeAuth) -> bool:
+        account = self.account(change.user)
+        if change.role != ROOT:
+            self.grants(change.role)
+        self.set_user(
+            change.user, account._replace(roles=tuple(sorted({*account.roles, change.role})))
+        )
+        return change.role not in account.roles
+
+    def _revoke_role(self, change: ChangeAuth) -> None:
+        self._keep_root(change.user == change.role == ROOT)
+        if change.role not in self.account(change.user).roles:
+            text = f"user {change.user!r} does not have the role {change.role!r}"
+            raise AuthRefused(text, Reason.ROLE_NOT_GRANTED)
+        self._take_role(change.user, change.role)
+
+    def _take_role(self, user: str, role: str) -> None:
+        account = self.users[user]
+        self.set_user(user, account._replace(roles=tuple([r for r in account.roles if r != role])))
+
+    def _add_role(self, change: ChangeAuth) -> None:
+        if not change.role:
+            raise AuthRefused("a role needs a name", Reason.EMPTY_ROLE)
+        if change.role in self.roles:
+            raise AuthRefused(f"there is a role {change.role!r} already", Reason.ROLE_EXISTS)
+        self.set_role(change.role, ())
+
+    def _remove_role(self, change: ChangeAuth) -> None:
+        self._keep_root(change.role == ROOT)
+        self._bytes -= _role_bytes(change.role, self.grants(change.role))
+        del self.roles[change.role]
+        for name in [name for name, account in self.users.items() if change.role in account.roles]:
+            self._take_role(name, change.role)
+
+    def _grant_permission(self, change: ChangeAuth) -> None:
+        if not change.key or (change.end and change.end <= change.key):
+            raise AuthRefused("the range of a permission has no keys", Reason.INVALID)
+        grants = {each[:2]: each for each in self.grants(change.role)}
+        grants[change.key, change.end] = Grant(change.key, change.end, change.access)
+        self.set_role(change.role, tuple(sorted(grants.values(), key=lambda each: each.key)))
+
+    def _revoke_permission(self, change: ChangeAuth) -> None:
+        grants = self.grants(change.role)
+        others = tuple([each for each in grants if each[:2] != (change.key, change.end)])
+        if len(others) == len(grants):
+            text = f"role {change.role!r} has no permission for exactly this range"
+            raise AuthRefused(text, Reason.PERMISSION_NOT_GRANTED)
+        self.set_role(change.role, others)
+
+    def _keep_root(self, affected: bool) -> None:
+        if affected and self.enabled:
+            text = "while authentication is enabled, the user root and its role root have to stay"
+            raise AuthRefused(text, Reason.INVALID)
+
+    def set_user(self, name: str, account: Account) -> None:
+        """Add or replace a user. Raises TooLarge."""
+        old = self.users.get(name)
+        self._grow(_user_bytes(name, account) - (0 if old is None else _user_bytes(name, old)))
+        self.users[name] = account
+
+    def set_role(self, name: str, grants: tuple[Grant, ...]) -> None:
+        """Add or replace a role. Raises TooLarge."""
+        old = self.roles.get(name)
+        self._grow(_role_bytes(name, grants) - (0 if old is None else _role_bytes(name, old)))
+        self.roles[name] = grants
+
+    def _grow(self, size: int) -> None:
+        if self._bytes + size > BYTES_MAX:
+            raise TooLarge(f"users and roles may have {BYTES_MAX} bytes together", BYTES_MAX)
+        self._bytes += size
+
+    # --- as a whole
+
+    def captured(self, *, tokens: bool = True) -> list[Sequence[Any]]:
+        """The rows of a snapshot; none if nothing was ever changed."""
+        if not self.changes:
+            return []
+        return [
+            (_HEAD, self.enabled, self.revision, self.changes),
+            *[(_USER, *pair) for pair in self.users.items()],
+            *[(_ROLE, *pair) for pair in self.roles.items()],
+            *[(_TOKEN, *pair) for pair in self.tokens.items() if tokens],
+        ]
+
+    def restore(self, rows: Iterable[Sequence[Any]]) -> None:
+        """Replace the table by `captured` rows."""
+        self._clear()
+        for kind, *fields in rows:
+            if kind == _HEAD:
+                self.enabled, self.revision, self.changes = fields
+            elif kind == _USER:
+                name, (password, generation, roles) = fields
+                self.set_user(name, Account(password, generation, tuple(roles)))
+            elif kind == _ROLE:
+                self.set_role(fields[0], tuple([Grant(*each) for each in fields[1]]))
+            else:
+                self.tokens[fields[0]] = Token(*fields[1])
+        self._changed()
+
+
+def row_bytes(row: Sequence[Any]) -> int:
+    """The approximate size of a `captured` row."""
+    if row[0] == _USER:
+        return _user_bytes(*row[1:])
+    return _role_bytes(*row[1:]) if row[0] == _ROLE else ITEM_BYTES
+
+
+def _user_bytes(name: str, account: Account) -> int:
+    return ITEM_BYTES + sum([ITEM_BYTES + len(each.encode()) for each in (name, *account.roles)])
+
+
+def _role_bytes(name: str, grants: tuple[Grant, ...]) -> int:
+    keys = sum([ITEM_BYTES + len(each.key) + len(each.end or b"") for each in grants])
+    return ITEM_BYTES + len(name.encode()) + keys
+
+
+_ACTIONS: Final[dict[int, Callable[[Auth, ChangeAuth], bool | None]]] = {
+    changes.ENABLE: Auth._enable,
+    changes.DISABLE: Auth._disable,
+    changes.ADD_USER: Auth._add_user,
+    changes.REMOVE_USER: Auth._remove_user,
+    changes.SET_PASSWORD: Auth._set_password,
+    changes.GRANT_ROLE: Auth._grant_role,
+    changes.REVOKE_ROLE: Auth._revoke_role,
+    changes.ADD_ROLE: Auth._add_role,
+    changes.REMOVE_ROLE: Auth._remove_role,
+    changes.GRANT_PERMISSION: Auth._grant_permission,
+    changes.REVOKE_PERMISSION: Auth._revoke_permission,
+}

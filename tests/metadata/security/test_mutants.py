@@ -1,0 +1,85 @@
+"""The tests of authentication notice when one of its rules is left out."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.watches import WatchStream
+from metadata.store.auth.rights import Rights
+from metadata.store.state.machine import StoreMachine
+from metadata.store.state.sessions import Sessions
+from tests.metadata.security import test_rights as rights
+from tests.metadata.security import test_services as services
+
+_limited, _open = Rights._limited, Sessions.open
+
+
+def without_generation(self: Rights, actor: Any) -> Any:
+    return _limited(self, actor._replace(generation=0) if isinstance(actor, tuple) else actor)
+
+
+def checked_before_the_wait(self: Backend, call: Any, serve: Any, request: Any) -> None:
+    self.when_current(call, lambda: serve(call, request))
+
+
+def anonymous_as_member(self: StoreMachine, actor: Any, *write: Any) -> Any:
+    return self._write(*write, actor)  # type: ignore[call-arg]
+
+
+BEHIND = services.test_a_member_that_is_behind_does_not_answer_without_authentication
+MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
+    "a write is only checked by the member that got it": (
+        StoreMachine,
+        "_write_as",
+        anonymous_as_member,
+        BEHIND,
+    ),
+    "rights are checked before a member is current": (
+        Backend,
+        "confirmed",
+        checked_before_the_wait,
+        BEHIND,
+    ),
+    "a watch keeps its rights": (
+        WatchStream,
+        "_refusal",
+        lambda *_: "",
+        services.test_watches_and_waits_end_with_the_rights,
+    ),
+    "a login outlives its password": (
+        Rights,
+        "_limited",
+        without_generation,
+        rights.test_a_login_ends_with_its_password_or_its_user,
+    ),
+    "a lease is anybody's": (
+        Rights,
+        "_check_lease",
+        lambda *_: None,
+        rights.test_a_lease_is_used_only_by_who_may_write_its_keys,
+    ),
+    "a session is anybody's": (
+        Sessions,
+        "check_owner",
+        lambda *_: None,
+        rights.test_a_session_belongs_to_its_user,
+    ),
+    "ids of sessions are counted": (
+        Sessions,
+        "open",
+        lambda self, *_: _open(self, 0),
+        rights.test_the_id_of_a_session_depends_on_what_its_client_has_drawn,
+    ),
+}
+
+
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_mutant_is_noticed(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    *change, test = MUTANTS[name]
+    monkeypatch.setattr(*change)
+    with pytest.raises((AssertionError, pytest.fail.Exception)):
+        test()
