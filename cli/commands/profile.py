@@ -15,7 +15,7 @@ from cli.input.client_files import ADDRESSES, is_path, read_client_file
 from cli.input.destination import META_VARIABLE, PROFILE_VARIABLE, merged, typed_settings
 from cli.input.paths import InputFile
 from cli.input.profiles import Profile
-from cli.meta_credentials import SECRET_VARIABLE
+from cli.meta_credentials import PASSWORD_VARIABLE, SECRET_VARIABLE, USER_VARIABLE
 from cli.shared_options import (
     Command,
     Setting,
@@ -79,6 +79,11 @@ def content_options(command: Command) -> Command:
             "Unless settings say otherwise, this means SASL_SSL and SCRAM-SHA-256.",
         ),
         click.option("--meta", metavar="HOST:PORT,...", help="Addresses for `quorate meta`."),
+        click.option(
+            "--meta-user",
+            help="Log in to the store as this user. The password is asked for, or read from "
+            "standard input.",
+        ),
         click.option(
             "--meta-secret",
             is_flag=True,
@@ -206,6 +211,9 @@ def _changed(former: Profile, given: dict[str, Any]) -> Profile:
         settings |= {"sasl.username": given["user"], "sasl.password": read_password("Password")}
     if given["meta_secret"]:
         meta[SECRET_VARIABLE] = read_password("Secret of the store")
+    if given["meta_user"] is not None:
+        meta[USER_VARIABLE] = given["meta_user"]
+        meta[PASSWORD_VARIABLE] = read_password("Password for the store")
     with_contents(settings)
     return Profile(former.name, settings, meta)
 

@@ -106,7 +106,10 @@ class Snapshots:
             self._cut(self._written)
         if self._pending is None and self._last < wanted:
             self._take(index)
-        return self._pending is None and self._written is None
+        if self._pending is not None:
+            return False
+        self._engine.checkpoint(self._group)  # without any, a restart begins an empty log
+        return True
 
     def _is_due(self, index: int) -> bool:
         return index - self._last >= self._max_entries or self._unsaved_bytes >= self._max_bytes
