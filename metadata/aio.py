@@ -40,11 +40,18 @@ def connect(*addresses: str, **options: Any) -> AbstractAsyncContextManager[Stor
 
 @asynccontextmanager
 async def _opened(opener: Opener) -> AsyncIterator[Store]:
-    thread = await asyncio.to_thread(StoreThread, opener)
+    thread = StoreThread(opener)
     try:
+        with thread.opening():
+            await asyncio.wrap_future(thread.opened)
         yield Store(thread)
     finally:
-        await asyncio.to_thread(thread.close)
+        thread.stop()
+        try:
+            if not thread.forked:
+                await asyncio.wrap_future(thread.ended)
+        finally:
+            thread.close()  # this only waits if the task was cancelled once more
 
 
 def _call(

@@ -12,11 +12,13 @@ thread may call.
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from concurrent.futures import wait
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from functools import wraps
 from types import TracebackType
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from metadata.host import client, opening
 from metadata.host import store as on_trio
@@ -27,13 +29,22 @@ from metadata.store.values import Event, Key
 
 P = ParamSpec("P")
 T = TypeVar("T")
+CANCEL_CHECK_S: Final = 0.1
 
 
 def open(  # as `metadata.open`
-    directory: str | os.PathLike[str], address: str, peers: Sequence[str] = (), **options: Any
+    directory: str | os.PathLike[str],
+    address: str,
+    peers: Sequence[str] = (),
+    *,
+    cancel: threading.Event | None = None,
+    **options: Any,
 ) -> Store:
-    """Be a member of a store until it is closed; see `metadata.open`."""
-    return Store(lambda: opening.open_store(directory, address, peers, **options))
+    """Be a member of a store until it is closed; see `metadata.open`.
+
+    The wait for the other members ends with Closed when another thread sets `cancel`.
+    """
+    return Store(lambda: opening.open_store(directory, address, peers, **options), cancel)
 
 
 def connect(*addresses: str, **options: Any) -> Store:
@@ -52,6 +63,7 @@ class Held(Generic[T]):
 
     def __init__(self) -> None:
         self._lost = False
+        self._failure: Exception | None = None
 
     @property
     def is_held(self) -> bool:
@@ -71,11 +83,14 @@ class Held(Generic[T]):
 
     def check(self) -> None:
         """Raise LeaseLost once others may hold it."""
+        if self._failure is not None:
+            raise LeaseLost(f"others may hold the lock now: {self._failure}") from self._failure
         if not self.is_held:
             raise LeaseLost("the lease was not kept alive in time: others may hold the lock now")
 
-    def lose(self) -> None:
-        """Mark it as lost: others may hold it."""
+    def lose(self, failure: Exception | None = None) -> None:
+        """Mark it as lost: others may hold it. `failure` is what has ended the store, if any."""
+        self._failure = failure
         self._lost = True
 
 
@@ -110,7 +125,7 @@ def _block(
     def block(self: Store, /, *arguments: P.args, **options: P.kwargs) -> Iterator[Held[T]]:
         held = Held[T]()
         wanted = method(self.thread.store, *arguments, **options)
-        holding = HeldBlock(self.thread, wanted, held.lose)
+        holding = HeldBlock(self.thread, wanted, lambda: held.lose(self.thread.failure))
         with _left(holding):
             held.it = holding.entered.result()
             yield held
@@ -121,8 +136,17 @@ def _block(
 class Store:
     """A replicated key-value store. Close it, or use it in a `with`."""
 
-    def __init__(self, opener: Opener) -> None:
-        self.thread = StoreThread(opener)
+    def __init__(self, opener: Opener, cancel: threading.Event | None = None) -> None:
+        self.thread = thread = StoreThread(opener)
+        try:
+            with thread.opening():
+                while not wait([thread.opened], CANCEL_CHECK_S).done:
+                    if cancel is not None and cancel.is_set():
+                        thread.stop()
+                thread.opened.result()
+        except BaseException:
+            thread.close()
+            raise
 
     def close(self) -> None:
         """Stop the member, or close the connection, gracefully."""
@@ -179,20 +203,27 @@ class Store:
     elect = _block(on_trio.Store.elect)
 
     @contextmanager
-    def watch(self, key: Key | None = None, **wanted: Any) -> Iterator[Events]:
+    def watch(
+        self, key: Key | None = None, *, timeout: float | None = None, **wanted: Any
+    ) -> Iterator[Events]:
         """Watch as `metadata.Store.watch` does. Leaving the block raises Closed in pending
-        iterations."""
+        iterations.
+
+        An iteration raises TimeoutError after `timeout` seconds without an event. The watch goes
+        on, and loses nothing.
+        """
         following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
         with _left(following.holding):
             following.holding.entered.result()
-            yield Events(following)
+            yield Events(following, timeout)
 
 
 class Events:
     """An iterator of changes, for one thread at a time. Created by `Store.watch`."""
 
-    def __init__(self, following: EventReader) -> None:
+    def __init__(self, following: EventReader, timeout: float | None = None) -> None:
         self._following = following
+        self._timeout = timeout
 
     @property
     def revision(self) -> int:
@@ -203,6 +234,9 @@ class Events:
         return self
 
     def __next__(self) -> Event:
-        event = self._following.ask().result()
+        asked = self._following.ask()
+        if self._timeout is not None and not wait([asked], self._timeout).done:
+            raise TimeoutError(f"no event within {self._timeout:g} s")
+        event = asked.result()
         self._following.taken()
         return event

@@ -4,7 +4,8 @@
 after `bootstrap`; `peers` has the addresses of the others. `client` connects to members in other
 processes (`client_connections` is the server side). `leases` and `locks` only use the interface;
 `snapshots` saves and restores files. `calls` makes callbacks awaitable, `background` runs tasks
-beside a block.
+beside a block. `threads` runs a store for programs without trio, which `signals` lets end while it
+opens.
 """
 
 from __future__ import annotations

@@ -11,11 +11,15 @@ from metadata.store.errors import Closed
 
 
 class _Background:
-    def __init__(self, begin: Callable[[trio.Nursery], Awaitable[None]]) -> None:
+    def __init__(
+        self, begin: Callable[[trio.Nursery], Awaitable[None]], on_failure: Callable[[Closed], None]
+    ) -> None:
         self._begin = begin
+        self._on_failure = on_failure
         self.begun = trio.Event()
         self.ended = trio.Event()
         self.failure: Exception | None = None
+        """Of `begin` as it was raised; of a task after that, as Closed."""
         self.nursery: trio.Nursery
         self.scope = trio.CancelScope()
         """Cancels the tasks. It exists before their nursery, because the block may be cancelled
@@ -31,10 +35,18 @@ class _Background:
                     await trio.sleep_forever()
         except Exception as error:
             self.failure = _only(error)
+            if self.begun.is_set():
+                self.failure = closed_by(self.failure)
+                self.block.cancel()  # first: calls of the block are cancelled, and do not fail
+                self._on_failure(self.failure)
         finally:
             self.begun.set()
             self.ended.set()
             self.block.cancel()
+
+    def failed(self) -> Exception | None:
+        """The error for the block, if the tasks have ended before it."""
+        return (self.failure or Closed("the store has ended")) if self.ended.is_set() else None
 
     async def end(self) -> None:
         self.scope.cancel()
@@ -45,13 +57,14 @@ class _Background:
 @asynccontextmanager
 async def background(
     begin: Callable[[trio.Nursery], Awaitable[None]],
+    on_failure: Callable[[Closed], None] = lambda error: None,
 ) -> AsyncIterator[trio.Nursery]:
     """Run the block once `begin` has started its tasks; end them with it.
 
     Exceptions of `begin` are raised unchanged. When a task fails later, the block is cancelled, and
-    Closed is raised from that failure, unless it is a Closed itself.
+    Closed is raised from that failure, unless it is a Closed itself. `on_failure` gets it at once.
     """
-    tasks = _Background(begin)
+    tasks = _Background(begin, on_failure)
     trio.lowlevel.spawn_system_task(tasks.run)
     try:
         await tasks.begun.wait()
@@ -60,12 +73,27 @@ async def background(
         with tasks.block:
             yield tasks.nursery
     finally:
-        failed = tasks.ended.is_set()
+        failure = tasks.failed()
         await tasks.end()
-    if failed and isinstance(tasks.failure, Closed):
-        raise tasks.failure
-    if failed:
-        raise Closed(f"the store has ended: {tasks.failure}") from tasks.failure
+    if failure is not None:
+        raise failure
+
+
+def closed_by(failure: BaseException) -> Closed:
+    """The error for the calls of a store that `failure` has ended."""
+    if isinstance(failure, Closed):
+        return failure
+    closed = Closed(f"the store has ended: {_text(failure)}")
+    closed.__cause__ = failure
+    return closed
+
+
+def _text(failure: BaseException) -> str:
+    if isinstance(failure, BaseExceptionGroup):
+        return "; ".join(map(_text, failure.exceptions))
+    cause = failure.__cause__
+    text = str(failure) or type(failure).__name__
+    return text if cause is None or str(cause) in text else f"{text}: {_text(cause)}"
 
 
 def _only(error: Exception) -> Exception:

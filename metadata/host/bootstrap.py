@@ -45,6 +45,7 @@ from raftlog.disk.properties import (
 )
 from raftlog.disk.properties import FILE_NAME as PROPERTIES
 from raftlog.errors import Misconfigured
+from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 from raftlog.host.peer_listener import bind
 from raftlog.host.reactor import TrioReactor
@@ -81,7 +82,7 @@ async def ensure_founded(
         return
     if fs.exists("wal"):
         raise Misconfigured(f"{directory} has lost its {PROPERTIES}: restore it from a copy")
-    with DirectoryLock(fs.root):
+    with keep_from_children(DirectoryLock(fs.root)):
         addresses = sorted({normal(address), *map(normal, peers)}, key=split)
         me = New(normal(address), _directory_id(fs, addresses), tuple(addresses))
         store = await _NewMember(me, protection, listen).meet()

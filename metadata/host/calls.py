@@ -7,6 +7,7 @@ from typing import Any
 import trio
 from trio.lowlevel import Abort, Task, checkpoint, current_task, reschedule
 
+from metadata.store.errors import Closed
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 
@@ -37,7 +38,7 @@ class Calls:
         self._timeout_us = timeout_us
         self._timeouts = Timeouts(reactor)
         self._open: dict[Call, None] = {}
-        self._error: Exception | None = None
+        self._error: Closed | None = None
         """The error of all further calls, once the store is closed."""
 
     async def wait(self, call: Call) -> bool:
@@ -47,8 +48,7 @@ class Calls:
             if call.error is not None:
                 raise call.error
             return True
-        if self._error is not None:
-            raise self._error.with_traceback(None)
+        self.check_open()
         self._open[call] = None
         due_us = self._reactor.now_us() + self._timeout_us
         timeout = self._timeouts.add(due_us, lambda: _resume(call))
@@ -68,11 +68,16 @@ class Calls:
             raise call.error
         return call.told
 
-    def end(self, error: Exception) -> None:
-        """End all pending and further calls with this error."""
-        self._error = error
+    def check_open(self) -> None:
+        """Raise what has ended the store, if it has ended."""
+        if self._error is not None:
+            raise self._error.with_traceback(None)
+
+    def end(self, error: Closed) -> None:
+        """End all pending and further calls with this error, unless an earlier one has."""
+        self._error = self._error or error
         for call in list(self._open):
-            call(error=error)
+            call(error=self._error)
 
 
 def _resume(call: Call) -> None:

@@ -394,7 +394,7 @@ async def connect(
         nursery.start_soon(store.run, nursery)
         nursery.start_soon(protection.follow_files)
 
-    async with background(begin):
+    async with background(begin, store.fail):
         try:
             yield store
         finally:

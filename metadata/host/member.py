@@ -49,7 +49,7 @@ class LocalStore(Store):
         self._calls = Calls(reactor, int(timeout_s * 1e6))
 
     async def members(self) -> list[MemberStatus]:
-        await trio.lowlevel.checkpoint()
+        await self._checkpoint()
         return self.member.membership.status()
 
     async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
@@ -65,7 +65,7 @@ class LocalStore(Store):
 
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
         if self.member.reads.need_not_ask(max_age_ms):
-            await trio.lowlevel.checkpoint()
+            await self._checkpoint()
         else:
             await self._current()
         keys = self.member.machine.keys
@@ -73,7 +73,13 @@ class LocalStore(Store):
             keys.check(wanted.revision)
         return keys.revision, read(keys, wanted)
 
+    async def _checkpoint(self) -> None:
+        """Before an answer from this member's own state, which is stale once it has ended."""
+        await trio.lowlevel.checkpoint()
+        self._calls.check_open()
+
     async def _current(self) -> None:
+        self._calls.check_open()
         call = Call()
         self.member.reads.confirm(call)
         told = False
@@ -99,7 +105,7 @@ class LocalStore(Store):
         return f"no response within {self._timeout_s:g} s: {what}; {why}"
 
     async def status(self) -> Status:
-        await trio.lowlevel.checkpoint()
+        await self._checkpoint()
         return self.member.status()
 
     async def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:

@@ -21,8 +21,9 @@ from metadata.store.tls import Tls
 from raftlog.addresses import is_loopback, split
 from raftlog.disk.fs import OsFileSystem
 from raftlog.engine import Engine, MachineReplica
-from raftlog.errors import Misconfigured
+from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.host import Complaints, RaftHost
+from raftlog.host.reactor import Wake
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -82,6 +83,15 @@ class _Opened:
             self._is_open = False
             log.error("authentication is enabled, but can be bypassed", reason=OPEN_PORT)
 
+    async def until_offline(self) -> None:
+        """Raises CorruptLog when the member's files are found to be damaged."""
+        woken = Wake()
+        self._replica.watch_leadership(lambda state: woken.set())
+        while not self._replica.offline_reason:
+            await woken.wait()
+        await trio.lowlevel.checkpoint()  # a host that ends has a reason of its own
+        raise CorruptLog(self._replica.offline_reason)
+
 
 @asynccontextmanager
 async def open_store(
@@ -132,10 +142,12 @@ async def open_store(
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(host.run)
+        nursery.start_soon(opened.until_offline)
         nursery.start_soon(protection.follow_files)
         nursery.start_soon(others.until_removed, opened.member, opened.connections)
 
-    async with background(begin) as nursery:
+    store: LocalStore | None = None
+    async with background(begin, lambda error: store.fail(error) if store else None) as nursery:
         store = LocalStore(opened.member, opened.member.reactor, nursery, timeout, host, protection)
         try:
             await others.check_address(peers, opened.connections, store._write)

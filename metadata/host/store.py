@@ -53,6 +53,9 @@ from metadata.store.values import (
     span,
 )
 from raftlog.addresses import normal
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 VOTE_CHECK_S: Final = 0.05
 
@@ -295,6 +298,7 @@ class Store(AuthMethods):
     async def _write(self, operation: Operation) -> tuple[int, Any]:
         """Apply a write; returns the revision, and the operation's answer."""
         refuse_invalid(operation)
+        self._calls.check_open()
         call = Call()
         self._submit(operation, call)
         maybe = True
@@ -314,6 +318,14 @@ class Store(AuthMethods):
         """End all calls: the `async with` block has ended."""
         self._calls.end(Closed("this store was closed: its `async with` block has ended"))
 
+    def fail(self, error: Closed) -> None:
+        """End all calls with `error`: a task of the store has failed."""
+        log.error("the store has ended", reason=str(error), exc_info=error.__cause__)
+        self.failure = error
+        self._calls.end(error)
+
+    failure: Closed | None = None
+    """What has ended the store, other than the end of its block."""
     _calls: Calls
 
     @abstractmethod

@@ -7,12 +7,15 @@ import os
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from copy import copy
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import trio
 
+from metadata.host.background import closed_by
 from metadata.host.events import Events
+from metadata.host.signals import on_termination
 from metadata.host.store import Store
 from metadata.store.errors import Closed
 from metadata.store.values import Event
@@ -26,31 +29,71 @@ class StoreThread:
     """Opens a store in a thread, and runs calls of other threads in its loop."""
 
     def __init__(self, opener: Opener) -> None:
-        """Returns when the store is open, and raises the exceptions of opening."""
+        """Begins to open the store: wait for `opened`, within `opening`."""
         self._opener = opener
         self._process = os.getpid()
-        self._opened: Future[trio.lowlevel.TrioToken] = Future()
+        self.opened: Future[None] = _running()
+        """Has the exceptions of opening, and Closed if the thread is stopped before."""
+        self.ended: Future[None] = _running()
         self.store: Store
+        self._token: trio.lowlevel.TrioToken | None = None
+        self._scope: trio.CancelScope
+        """What `stop` cancels: the opening, and then the nursery."""
         self._nursery: trio.Nursery
         """For calls of other threads. It is closed before the store, which still revokes leases."""
+        self._stopped = ""
+        """The reason, once `stop` was called."""
         self._thread = threading.Thread(target=self._run, name="store", daemon=True)
         self._thread.start()
-        self._token = self._opened.result()
-        atexit.register(
-            self.close
-        )  # later the thread no longer runs, and its locks would not be released
+        # Later the thread no longer runs, and its locks would not be released.
+        atexit.register(self.close)
 
     def _run(self) -> None:
         try:
             trio.run(self._serve)
         except BaseException as error:
-            if not self._opened.done():
-                self._opened.set_exception(error)
+            if not self.opened.done():
+                self.opened.set_exception(error)
+            elif not isinstance(error, Closed):  # else the store has it already
+                self.store.fail(closed_by(error))
+        finally:
+            if not self.opened.done():
+                self.opened.set_exception(Closed(f"the store was not opened: {self._stopped}"))
+            self.ended.set_result(None)
 
     async def _serve(self) -> None:
-        async with self._opener() as self.store, trio.open_nursery() as self._nursery:
-            self._opened.set_result(trio.lowlevel.current_trio_token())
-            await trio.sleep_forever()
+        with trio.CancelScope() as self._scope:
+            self._token = trio.lowlevel.current_trio_token()
+            if self._stopped:
+                return
+            async with self._opener() as self.store, trio.open_nursery() as self._nursery:
+                self._scope = self._nursery.cancel_scope
+                await trio.lowlevel.checkpoint_if_cancelled()
+                self.opened.set_result(None)
+                await trio.sleep_forever()
+
+    def opening(self) -> AbstractContextManager[None]:
+        """For the wait for `opened`, which ends when the program is asked to end."""
+        return on_termination(lambda name: self.stop(f"the process has received {name}"))
+
+    @property
+    def forked(self) -> bool:
+        """Whether this is a child of the process that has the thread."""
+        return os.getpid() != self._process
+
+    @property
+    def failure(self) -> Closed | None:
+        """What has ended the store, unless it is open or the program has closed it."""
+        return self.store.failure
+
+    def closed(self, text: str) -> Closed:
+        """The error for a call that cannot be made or completed: `text`, or the store's failure."""
+        failure = self.failure
+        if failure is None:
+            return Closed(text)
+        own = copy(failure)  # each thread raises its own
+        own.__cause__ = failure.__cause__
+        return own
 
     def call(
         self,
@@ -69,7 +112,7 @@ class StoreThread:
 
         Raises Closed, and so does the future.
         """
-        if os.getpid() != self._process:
+        if self.forked:
             raise Closed("this process was forked from the one that opened the store: open it here")
         future: Future[T] = Future()
 
@@ -81,34 +124,49 @@ class StoreThread:
             except Exception as error:
                 future.set_exception(error)
             except BaseException:  # cancelled, perhaps as a group
-                future.set_exception(Closed("the store or its block was closed during this call"))
+                text = "the store or its block was closed during this call"
+                future.set_exception(self.closed(text))
                 raise
 
         def begin() -> None:
             try:
                 (nursery or self._nursery).start_soon(run)
             except RuntimeError:  # that nursery is closed
-                future.set_exception(Closed("it was closed"))
+                if future.set_running_or_notify_cancel():
+                    future.set_exception(self.closed("it was closed"))
 
         if not self.soon(begin):
-            raise Closed("the store was closed")
+            raise self.closed("the store was closed")
         return future
 
     def soon(self, callback: Callable[[], object]) -> bool:
         """Call `callback` in the store's loop; False when that has ended."""
+        if self._token is None or self.forked:
+            return False
         try:
             self._token.run_sync_soon(callback)
         except trio.RunFinishedError:
             return False
         return True
 
+    def stop(self, reason: str = "it was cancelled") -> None:
+        """Begin to stop the member, or to close the connection, also while it is being opened."""
+        self._stopped = self._stopped or reason
+        self.soon(lambda: self._scope.cancel())  # noqa: PLW0108 - the scope of that moment
+
     def close(self) -> None:
-        """Stop the member, or close the connection, gracefully."""
+        """Stop gracefully, and wait until the thread has ended."""
         atexit.unregister(self.close)
-        if os.getpid() != self._process:
-            return
-        self.soon(self._nursery.cancel_scope.cancel)
-        self._thread.join()
+        if not self.forked:
+            self.stop()
+            self._thread.join()
+
+
+def _running() -> Future[Any]:
+    """A future that a waiter who gives up cannot cancel."""
+    future = Future[Any]()
+    future.set_running_or_notify_cancel()
+    return future
 
 
 class HeldBlock:
@@ -124,7 +182,7 @@ class HeldBlock:
         on_lost: Callable[[], object],
     ) -> None:
         """`on_lost` is called in the store's thread if the block ends before it is left."""
-        self.entered: Future[Any] = Future()
+        self.entered: Future[Any] = _running()
         self._thread = thread
         self._block = block
         self._on_lost = on_lost
@@ -133,6 +191,7 @@ class HeldBlock:
         """For tasks that end with the block; it exists once the block is `entered`."""
         self._left = False
         self._ended = thread.start(self._hold)
+        self._ended.add_done_callback(self._not_entered)
 
     async def _hold(self) -> None:
         try:
@@ -141,14 +200,17 @@ class HeldBlock:
                     self._scope = self.nursery.cancel_scope
                     self.entered.set_result(held)
                     await trio.sleep_forever()
-        except BaseException as error:
-            if not self.entered.done():
-                self.entered.set_exception(error)
-                return
-            raise
+        except Exception as error:
+            if self.entered.done():
+                raise
+            self.entered.set_exception(error)
         finally:
-            if not self._left:
+            if not self._left and self.entered.done() and self.entered.exception() is None:
                 self._on_lost()
+
+    def _not_entered(self, ended: Future[None]) -> None:
+        if not self.entered.done():
+            self.entered.set_exception(self._thread.closed("it was closed before it was entered"))
 
     def leave(self) -> Future[None]:
         """End the block, also while it is being entered; the future has its exception."""
@@ -157,6 +219,9 @@ class HeldBlock:
             self._left = True
             self._scope.cancel()
 
+        if self._thread.forked:  # the block goes on in the parent
+            self._ended = _running()
+            self._ended.set_result(None)
         self._thread.soon(end)
         return self._ended
 

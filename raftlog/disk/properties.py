@@ -333,6 +333,10 @@ class DirectoryLock:
         os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
         self._fd = fd
 
+    def fileno(self) -> int:
+        """The descriptor that holds the lock, or -1."""
+        return self._fd
+
     def release(self) -> None:
         """Release the lock; does nothing if it is not held."""
         fd, self._fd = self._fd, -1

@@ -12,6 +12,7 @@ import trio
 from trio.lowlevel import wait_readable
 
 from raftlog.addresses import normal_host
+from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 
 PAUSE_S: Final = 0.1
@@ -36,7 +37,7 @@ async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.soc
                 await trio.sleep(PAUSE_S)
             continue
         if address:
-            return sock, f"{normal_host(address[0])}:{address[1]}"
+            return keep_from_children(sock), f"{normal_host(address[0])}:{address[1]}"
         sock.close()  # macOS has no address for a client that has gone
 
 

@@ -10,6 +10,8 @@ from typing import Any
 import trio
 from trio.lowlevel import wait_writable
 
+from raftlog.host.forks import keep_from_children
+
 CONNECT_S = 1.0
 """Time-out for each address of a host name."""
 RESOLVE_S = 1.0
@@ -55,7 +57,7 @@ class Connector:
 
 async def _connect(sock: socket.socket, address: Any) -> socket.socket:
     """Raises OSError."""
-    sock.setblocking(False)
+    keep_from_children(sock).setblocking(False)
     try:
         code = sock.connect_ex(address)
         if code in (0, EINPROGRESS):

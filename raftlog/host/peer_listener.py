@@ -9,6 +9,7 @@ from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties
 from raftlog.engine.network.handshake import hello_of
 from raftlog.errors import Misconfigured
+from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.reactor import TrioReactor
@@ -22,6 +23,7 @@ FRAME_HEADERS_BYTES_MAX = 1024 * 1024
 def bind(host: str, port: int, setting: str = "") -> socket.socket:
     """Bind a listening socket. Raises Misconfigured, which names the setting."""
     sock = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
+    keep_from_children(sock)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind((host, port))

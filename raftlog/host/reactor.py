@@ -5,7 +5,8 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from heapq import heappop, heappush
 from queue import SimpleQueue
 from random import Random, SystemRandom
@@ -76,9 +77,20 @@ class _Lane:
     def __init__(self, name: str) -> None:
         self.jobs: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
         self.results: deque[tuple[Done, BaseException | None]] = deque()
-        self.event = system.Wakeup()
+        self.event: system.Wakeup
         self.thread = threading.Thread(target=self._run, name=name, daemon=True)
-        self.thread.start()
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Run the thread. At the end of the block it finishes the queued jobs."""
+        self.event = system.Wakeup()
+        with closing(self.event):
+            self.thread.start()
+            try:
+                yield
+            finally:
+                self.jobs.put(None)
+                self.thread.join()
 
     def _run(self) -> None:
         while (item := self.jobs.get()) is not None:
@@ -99,12 +111,6 @@ class _Lane:
             while self.results:
                 done, error = self.results.popleft()
                 done(error)
-
-    def stop(self) -> None:
-        """Finish the queued jobs and end the thread."""
-        self.jobs.put(None)
-        self.thread.join()
-        self.event.close()
 
 
 class TrioReactor:
@@ -155,16 +161,13 @@ class TrioReactor:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. Exceptions of callbacks are raised here, whichever task ran them."""
-        try:
+        with self._lanes[0].running(), self._lanes[1].running():
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._run_soon)
                 nursery.start_soon(self._run_timers)
                 for lane in self._lanes:
                     nursery.start_soon(lane.deliver)
                 task_status.started()
-        finally:
-            for lane in self._lanes:
-                lane.stop()
 
     def run_pass(self, handle: Callable[[memoryview], Result], view: memoryview) -> Result:
         """Handle a task's input, then run the callbacks that it deferred with `call_soon`.

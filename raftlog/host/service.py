@@ -45,6 +45,7 @@ from raftlog.engine import (
 from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAPSHOT_ENTRIES
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import Misconfigured, NotLeader, OutcomeUnknown, Overloaded, RaftError
+from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.peer_listener import bind, make_mesh
@@ -274,7 +275,7 @@ class RaftHost:
         address is taken) and CorruptLog. DiskFailed and exceptions of a state machine end it at any
         time. The process should then end. No promise was sent that is not on the disk.
         """
-        with DirectoryLock(self._fs.root), self._bind() as listener:
+        with keep_from_children(DirectoryLock(self._fs.root)), self._bind() as listener:
             reactor = TrioReactor()
             self.mesh = self._make_mesh(reactor, listener)
             clean = True

@@ -18,6 +18,7 @@ import trio
 from trio.lowlevel import wait_readable
 
 from raftlog.errors import PeerFault
+from raftlog.host.forks import keep_from_children
 from raftlog.host.tls_session import RECORD_BYTES, RECORD_OVERHEAD_BYTES, TlsSession
 from raftlog.types import Buffer
 
@@ -49,7 +50,7 @@ class TlsSocket(socket.socket):
         """Takes over `sock`. `server` and `host` are as in `TlsSession`."""
         family, kind, protocol = sock.family, sock.type, sock.proto
         super().__init__(family, kind, protocol, fileno=sock.detach())
-        self.setblocking(False)
+        keep_from_children(self).setblocking(False)
         self.session = TlsSession(context, server=server, host=host)
         self._established = False
         self._unsent: list[Buffer] = []

@@ -65,3 +65,9 @@ def test_pysyncobj(desk):
 def test_raftlog(desk):
     with reading("embed/raftlog.md", desk):
         pass
+
+
+def test_servers(desk):
+    with reading("embed/servers.md", desk) as page:
+        page.start("gunicorn --bind")
+        page.start("python serve.py")

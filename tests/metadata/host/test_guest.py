@@ -1,0 +1,247 @@
+"""The store in somebody's process: it can be cancelled, says why it ended, and survives forks."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import signal
+import socket
+import subprocess
+import sys
+import threading
+
+import pytest
+import trio
+
+import metadata
+from metadata import aio, blocking
+from metadata.store.errors import Closed, LeaseLost
+from raftlog import free_ports
+from raftlog.addresses import split
+from raftlog.errors import CorruptLog, DiskFailed
+from tests.live.waiting import wait_for
+
+PATIENCE_S = 60
+
+
+@pytest.fixture
+def addresses():
+    return [f"127.0.0.1:{port}" for port in free_ports.pick(2)]
+
+
+@pytest.fixture
+def waiting(tmp_path, addresses):
+    """The arguments of a member whose peer is missing. It must leave nothing behind."""
+    before = set(threading.enumerate())
+    yield tmp_path, addresses[0], addresses
+    left = [each for each in set(threading.enumerate()) - before if "Trio" not in each.name]
+    assert not left
+    blocking.open(tmp_path, addresses[0]).close()
+
+
+def listens(address):
+    with socket.socket() as probe:
+        return probe.connect_ex(split(address)) == 0
+
+
+@pytest.mark.parametrize("after_s", [0, 0.002, 0.02, 0.2])
+def test_open_is_cancelled_with_trio(waiting, after_s):
+    async def main():
+        with trio.fail_after(after_s):
+            async with metadata.open(*waiting):
+                pass
+
+    with pytest.raises(trio.TooSlowError):
+        trio.run(main)
+
+
+@pytest.mark.parametrize("after_s", [0, 0.002, 0.02, 0.2])
+def test_open_is_cancelled_with_asyncio(waiting, after_s):
+    async def main():
+        async with asyncio.timeout(after_s), aio.open(*waiting):
+            pass
+
+    with pytest.raises(TimeoutError):
+        asyncio.run(main())
+
+
+def once_it_listens(address, act):
+    thread = threading.Thread(
+        target=lambda: wait_for(lambda: listens(address), PATIENCE_S, "the member") and act()
+    )
+    thread.start()
+    return thread
+
+
+def test_a_blocking_open_is_cancelled_by_another_thread(waiting):
+    cancel = threading.Event()
+    other = once_it_listens(waiting[1], cancel.set)
+    with pytest.raises(Closed, match="not opened: it was cancelled"):
+        blocking.open(*waiting, cancel=cancel)
+    other.join()
+
+
+def open_with_asyncio(*arguments):
+    async def main():
+        async with aio.open(*arguments):
+            pass
+
+    asyncio.run(main())
+
+
+def to_main_thread(number):
+    return lambda: signal.pthread_kill(threading.main_thread().ident, number)
+
+
+@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
+def test_open_ends_when_a_server_has_only_noted_sigterm(waiting, open_store):
+    noted = []
+
+    def note(number, frame):
+        noted.append(number)
+
+    former = signal.signal(signal.SIGTERM, note)
+    try:
+        other = once_it_listens(waiting[1], to_main_thread(signal.SIGTERM))
+        with pytest.raises(Closed, match="received SIGTERM"):
+            open_store(*waiting)
+        other.join()
+    finally:
+        assert signal.signal(signal.SIGTERM, former) is note
+    assert noted == [signal.SIGTERM]
+
+
+@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
+def test_open_ends_with_ctrl_c(waiting, open_store):
+    other = once_it_listens(waiting[1], to_main_thread(signal.SIGINT))
+    with pytest.raises(KeyboardInterrupt):
+        open_store(*waiting)
+    other.join()
+
+
+def a_disk_fails(store):
+    store._host._fail(DiskFailed("no space left"))
+
+
+def a_bug(store):
+    store.member.reactor.call_soon(lambda: {}["no such key"])
+
+
+def damage(store):
+    store.member.replica.offline("a checksum differs")
+
+
+ENDS = [
+    (a_disk_fails, DiskFailed, "no space left"),
+    (a_bug, KeyError, "no such key"),
+    (damage, CorruptLog, "a checksum differs"),
+]
+
+
+@pytest.mark.parametrize(("end", "kind", "text"), ENDS)
+def test_every_later_error_has_what_ended_the_member(tmp_path, addresses, end, kind, text):
+    def raises(error=Closed):
+        return pytest.raises(error, match=text)
+
+    with blocking.open(tmp_path, addresses[0]) as store:
+        with raises(), store.lock("held") as held, store.watch("quiet") as events:
+            store.thread.soon(lambda: end(store.thread.store))
+            with raises():
+                next(events)
+            store.thread.ended.result(PATIENCE_S)
+            with raises(LeaseLost):
+                held.check()
+        for call in (lambda: store.put("a", "1"), store.status, lambda: store.lease(5).__enter__()):
+            with raises() as raised:
+                call()
+            assert isinstance(raised.value.__cause__, kind)
+
+
+async def test_a_member_that_has_ended_is_logged_and_serves_nothing_stale(
+    tmp_path, addresses, monkeypatch, caplog
+):
+    monkeypatch.setattr("structlog.is_configured", lambda: False)
+    with pytest.raises(Closed, match="no space left"):
+        async with metadata.open(tmp_path, addresses[0]) as store:
+            await store.put("a", "1")
+            a_disk_fails(store)
+            await trio.sleep_forever()
+    for call in (lambda: store.get("a", max_age=math.inf), lambda: store.put("a", "2")):
+        with pytest.raises(Closed, match="no space left"):
+            await call()
+    errors = [each.getMessage() for each in caplog.records if each.levelno == logging.ERROR]
+    assert any("the store has ended" in line and "no space left" in line for line in errors)
+
+
+def test_a_blocking_watch_times_out_and_goes_on(tmp_path, addresses):
+    with blocking.open(tmp_path, addresses[0]) as store, store.watch("a", timeout=0.01) as events:
+        with pytest.raises(TimeoutError, match=r"no event within 0\.01 s"):
+            next(events)
+        store.put("a", "1")
+
+        def event():
+            try:
+                return next(events)
+            except TimeoutError:
+                return None
+
+        assert wait_for(event, PATIENCE_S, "the event").value == b"1"
+
+
+FORKS = """
+import os, socket, sys, warnings
+import metadata.blocking
+warnings.simplefilter("ignore", DeprecationWarning)
+directory, address = sys.argv[1:]
+reading, writing = os.pipe()
+with metadata.blocking.open(directory, address) as store:
+    host, port = address.split(":")
+    with metadata.blocking.connect(address) as client, store.lock("parent") as held:
+        client.put("a", "1")
+        if not (child := os.fork()):
+            os.close(writing)
+            os.read(reading, 1)
+            try:
+                store.get("a")
+            except metadata.Closed:
+                sys.exit(7)  # through all the blocks of the parent
+        held.check()
+        assert client.get("a").value == b"1"
+assert socket.socket().connect_ex((host, int(port))), "the child listens"
+with metadata.blocking.open(directory, address) as store:
+    assert store.get("a").value == b"1"
+os.close(writing)
+assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+"""
+
+
+def test_a_forked_child_holds_neither_lock_nor_port(tmp_path, addresses):
+    command = [sys.executable, "-c", FORKS, tmp_path, addresses[0]]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+SERVER = """
+import metadata.aio
+async def app(scope, receive, send):
+    await receive()
+    try:
+        async with metadata.aio.open("data", {0[0]!r}, {0!r}):
+            pass
+    except metadata.Closed as error:
+        await send({{"type": "lifespan.startup.failed", "message": str(error)}})
+"""
+
+
+@pytest.mark.live
+def test_uvicorn_exits_on_sigterm_while_a_peer_is_missing(tmp_path, addresses):
+    (tmp_path / "server.py").write_text(SERVER.format(addresses))
+    command = [sys.executable, "-m", "uvicorn", "--port=0", "server:app"]
+    with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as server:
+        try:
+            wait_for(lambda: listens(addresses[0]), PATIENCE_S, "the member")
+            server.terminate()
+            assert "has received SIGTERM" in server.communicate(timeout=PATIENCE_S)[1]
+        finally:
+            server.kill()
