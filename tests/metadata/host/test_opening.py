@@ -107,7 +107,7 @@ async def test_the_last_member_stays(tmp_path: Path, addresses: list[str]) -> No
 
 
 async def test_a_directory_at_level_2_has_a_version_that_earlier_releases_refuse(tmp_path) -> None:
-    address = f"127.0.0.1:{free_ports(1)[0]}"
+    address = f"127.0.0.1:{free_ports.pick(1)[0]}"
     for _ in range(2):
         async with open_store(tmp_path, address) as store:
             await store.update_member(address, address)
