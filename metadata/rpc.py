@@ -29,8 +29,8 @@ OPEN_CALLS_MAX = 10_000
 FRAME_BYTES_MAX = 8 * 1024 * 1024
 ITEMS_MAX = 500_000
 """Maximum values in one frame: ten thousand topics with all their fields need a third of it."""
-DEPTH_MAX = 32
-"""The answer to transactions of the store that are nested as deep as allowed needs more than 20."""
+DEPTH_MAX = 112
+"""The answer to a transaction of the store with the deepest nesting needs more than 100."""
 
 UNSUPPORTED = "UNSUPPORTED_VERSION"
 INVALID_REQUEST = "INVALID_REQUEST"

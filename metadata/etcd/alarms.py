@@ -1,7 +1,7 @@
 """Alarms: a member whose store is full raises one, and so can clients.
 
 Clients' alarms are kept in the memory of all members until they are disarmed. While there is one,
-writes over etcd's API are refused.
+writes over etcd's API are refused: for lack of space, only those that need some.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from metadata.etcd.ask_members import ask_members
 from metadata.etcd.call import Status
 from metadata.etcd.errors import CORRUPT, NO_SPACE
 from metadata.rpc import Answer, OnAnswer
-from metadata.store.member import Member
+from metadata.store.member import Member, grows
+from metadata.store.operations import Compact, Delete, Grant, Operation, Put, Revoke, Txn
 from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.types import ReplicaId
 
@@ -41,17 +42,17 @@ class Alarms:
         self._raised: dict[Alarm, None] = {}
         member.rpc.serve(OPERATION, _REQUEST, self._serve)
 
-    def refusal(self) -> Status | None:
-        """Why writes are refused, if they are. The store itself refuses them when it is full."""
-        if not self._raised:
+    def refusal(self, write: Operation) -> Status | None:
+        """Why a write is refused, if it is. The store itself refuses some when it is full."""
+        if not self._raised or not isinstance(write, Put | Delete | Txn | Compact | Grant | Revoke):
             return None
-        return CORRUPT if any(kind == CORRUPT_ALARM for _, kind in self._raised) else NO_SPACE
+        if any(kind == CORRUPT_ALARM for _, kind in self._raised):
+            return CORRUPT
+        return NO_SPACE if grows(write) else None
 
     def present(self) -> list[Alarm]:
         """The alarms of clients, and this member's own."""
-        status = self._member.status()
-        full = status.bytes_used > status.quota_bytes
-        own = {(self._own_id, NO_SPACE_ALARM): None} if full else {}
+        own = {(self._own_id, NO_SPACE_ALARM): None} if self._member.full else {}
         return list(self._raised | own)
 
     def ask(self, action: int, alarm: Alarm, then: Callable[[list[Alarm]], None]) -> None:

@@ -7,11 +7,13 @@ loop's thread.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
+from metadata.etcd.pieces import Large, as_protobuf
 from metadata.store.auth.changes import User
 from metadata.store.auth.rights import Need
+from raftlog.types import Buffer
 
 REQUEST_BYTES_MAX: Final = 2 * 1024 * 1024
 """Maximum size of a received message. Writes have a lower limit, with an error of their own."""
@@ -39,7 +41,7 @@ def _nothing() -> None:
 
 
 class Call(ABC):
-    """One call of a client. Transports implement `send`, `end` and `queued_bytes`."""
+    """One call of a client. Transports implement the abstract methods."""
 
     __slots__ = (
         "ended",
@@ -89,6 +91,24 @@ class Call(ABC):
     def queued_bytes(self) -> int:
         """Responses that the client has not taken yet. Streams wait for `on_drained` before they
         send more."""
+
+    @property
+    def congested(self) -> bool:
+        """Whether much is queued for all calls of the connection: then responses come in smaller
+        pieces."""
+        return False
+
+    def encode(self, response: Large) -> Iterator[Buffer]:
+        """The pieces of a response, in the transport's format."""
+        return as_protobuf(response)
+
+    @abstractmethod
+    def announce(self, size: int) -> None:
+        """Begin a response whose pieces have so many bytes. No other may be sent until its end."""
+
+    @abstractmethod
+    def send_pieces(self, pieces: list[Buffer]) -> None:
+        """Continue that response."""
 
     def reply(self, response: Any) -> None:
         """Send the only response, and end the call."""

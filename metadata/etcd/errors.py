@@ -31,9 +31,6 @@ DUPLICATE_KEY: Final = Status(INVALID_ARGUMENT, "etcdserver: duplicate key given
 INVALID_SORT_OPTION: Final = Status(INVALID_ARGUMENT, "etcdserver: invalid sort option")
 INVALID_COMPARE: Final = Status(INVALID_ARGUMENT, "etcdserver: invalid comparison")
 REQUEST_TOO_LARGE: Final = Status(INVALID_ARGUMENT, "etcdserver: request is too large")
-RESPONSE_TOO_LARGE: Final = Status(
-    RESOURCE_EXHAUSTED, "etcdserver: the response is too large: read fewer keys, or use a limit"
-)
 TOO_MANY_REQUESTS: Final = Status(RESOURCE_EXHAUSTED, "etcdserver: too many requests")
 NO_SPACE: Final = Status(RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
 CORRUPT: Final = Status(DATA_LOSS, "etcdserver: corrupt cluster")

@@ -33,7 +33,7 @@ from metadata.store.operations import (
     shown,
 )
 from metadata.store.state.keyspace import Keyspace
-from metadata.store.state.leases import LeaseTable
+from metadata.store.state.leases import LeaseTable, unsigned
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.rows import Row
 from raftlog.errors import CannotSave
@@ -60,8 +60,8 @@ def saved(keys: Keyspace, auth: Auth) -> Iterator[tuple[int, bytes]]:
 
     Empty parts come first, while the size is computed. The iteration raises CannotSave.
     """
-    leases, compacted = sorted(keys.leases.captured()), keys.compacted
-    users = auth_buckets(auth)
+    leases = sorted(keys.leases.captured(), key=lambda each: unsigned(each[0]))
+    compacted, users = keys.compacted, auth_buckets(auth)
 
     def buckets() -> Buckets:
         place = _REVISION.pack(compacted, _SEPARATOR, 0)
@@ -85,7 +85,7 @@ def _with_digest(parts: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, byte
 
 def _leases(leases: list[tuple[int, int]]) -> Iterator[Pair]:
     for lease, ttl in leases:
-        yield _LEASE.pack(lease), Lease(ID=lease, TTL=ttl).SerializeToString()
+        yield _LEASE.pack(unsigned(lease)), Lease(ID=lease, TTL=ttl).SerializeToString()
 
 
 def _versions(rows: Iterator[Row]) -> Iterator[Pair]:
@@ -126,7 +126,7 @@ def read(file: bytes) -> StoreMachine:
     buckets, machine = DatabaseReader(file), StoreMachine()
     for _, value in buckets.bucket(LEASES):
         lease = _parsed(Lease, value)
-        if lease.ID < 1 or not 1 <= lease.TTL <= TTL_SECONDS_MAX:
+        if not lease.ID or not 1 <= lease.TTL <= TTL_SECONDS_MAX:
             raise ValueError(f"lease {lease.ID} has a time-to-live of {lease.TTL} seconds")
         machine.keys.leases.grant(lease.ID, lease.TTL)
     revision, rows = _live_rows(buckets.bucket(KEYS), machine.keys.leases)

@@ -25,7 +25,8 @@ from metadata.store import errors
 from metadata.store.auth.client import ClientLogin
 from metadata.store.auth.guests import REFUSED
 from metadata.store.client_session import Session
-from metadata.store.errors import LeaseNotFound, StoreError, Unavailable
+from metadata.store.errors import LeaseNotFound, OutcomeUnknown, StoreError, Unavailable
+from metadata.store.large_answers import Assembly
 from metadata.store.lessor import GONE
 from metadata.store.operations import Operation, Range
 from metadata.store.service import WAIT_US
@@ -46,6 +47,10 @@ REPLY_US: Final = WAIT_US + 1_000_000
 LOOK_S: Final = 1.0
 SILENT_S: Final = 2.0
 """A member that does not answer for this long is replaced by another one."""
+PARTS_MAX: Final = 8
+"""Parts of large answers that are asked for at the same time."""
+READS_MAX: Final = 3
+"""A read begins so often, if connections break during its answer."""
 
 
 class _Sender:
@@ -112,6 +117,7 @@ class RemoteStore(Store):
         self._watches = 0
         self._saving = 0
         """Stale snapshots that are being read: the member needs no leader for them."""
+        self._parts = trio.Semaphore(PARTS_MAX)
         self.problem = "no member could be reached yet"
         self.on_unreachable: Callable[[], None] = lambda: None
         """Called when no address is reachable, once per interruption."""
@@ -183,6 +189,7 @@ class RemoteStore(Store):
 
     def _connected(self, number: int) -> None:
         self.connection = number
+        self.call("in_parts", None, lambda answer: None)  # members of earlier releases refuse it
         waiting, self._waiting = self._waiting, []
         for callback in waiting:
             callback()
@@ -251,7 +258,7 @@ class RemoteStore(Store):
         return [MemberStatus(*member) for member in await self.ask("members", None)]
 
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
-        revision, (rows, more, count) = await self.ask("read", [list(wanted), max_age_ms])
+        revision, (rows, more, count) = await self._ask_read(wanted, max_age_ms)
         while more and len(rows) != wanted.limit:
             if wanted.sort_by or wanted.descending:
                 raise errors.TooLarge(
@@ -262,9 +269,37 @@ class RemoteStore(Store):
                 limit=max(0, wanted.limit - len(rows)),
                 revision=wanted.revision or revision,
             )
-            _, (found, more, _) = await self.ask("read", [list(rest), None])
+            _, (found, more, _) = await self._ask_read(rest, None)
             rows += found
         return revision, [rows, more, count]
+
+    async def _ask_read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, Any]:
+        for _ in range(READS_MAX - 1):
+            revision, result = await self.ask("read", [list(wanted), max_age_ms])
+            with suppress(Unavailable):
+                return revision, await self._whole(result)
+        revision, result = await self.ask("read", [list(wanted), max_age_ms])
+        return revision, await self._whole(result)
+
+    async def _write(self, operation: Operation) -> tuple[int, Any]:
+        revision, result = await super()._write(operation)
+        try:
+            return revision, await self._whole(result)
+        except Unavailable as error:
+            raise OutcomeUnknown(
+                f"the write was applied, but its results are lost: {error}"
+            ) from error
+
+    async def _whole(self, result: Any) -> Any:
+        """The result with all its parts, if it has some. Each has its own time-out."""
+        if type(result) is not dict:
+            return result
+        assembly, last = Assembly(), False
+        while not last:
+            async with self._parts:
+                part, last = await self.answer(self.question("part", result["number"], once=True))
+            assembly.add(part)
+        return assembly.whole(result["result"])
 
     def _submit(self, operation: Operation, call: Call) -> None:
         self._session.write(operation, call, None)

@@ -12,9 +12,10 @@ import trio
 
 from metadata.etcd.call import Method
 from metadata.etcd.client_urls import ClientUrls
-from metadata.etcd.gateway.connection import GatewayConnection, Page, routes_of
+from metadata.etcd.gateway.connection import GatewayConnection, Page, Probe, routes_of
 from metadata.etcd.grpc.connection import GrpcConnection
 from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.health import probes_of
 from metadata.etcd.services.pages import pages_of
 from metadata.etcd.services.table import methods_of
 from metadata.host.auth import hash_in_threads
@@ -84,6 +85,7 @@ class Api(NamedTuple):
     paths: Mapping[str, Method]
     routes: Mapping[str, Method]
     pages: Mapping[str, Callable[[], Page]]
+    probes: Mapping[str, Probe]
 
 
 def api_of(member: Member, cluster_id: str, url: str) -> Api:
@@ -91,7 +93,7 @@ def api_of(member: Member, cluster_id: str, url: str) -> Api:
     backend = Backend(member, cluster_id)
     methods = methods_of(backend, ClientUrls(member, url))
     paths = {method.path: method for method in methods}
-    return Api(paths, routes_of(methods), pages_of(backend))
+    return Api(paths, routes_of(methods), pages_of(backend), probes_of(backend))
 
 
 async def start(
@@ -213,7 +215,7 @@ class EtcdPort:
         api, ways = self._api, (client.write, self._reactor.call_soon, client.finish)
         if first == HTTP2:
             return GrpcConnection(api.paths, *ways)
-        return GatewayConnection(api.routes, api.pages, *ways)
+        return GatewayConnection(api.routes, api.pages, *ways, api.probes)
 
     def has_too_much(self, queued_bytes: int) -> bool:
         """Whether a client with so many queued bytes has to go, because memory is short."""

@@ -18,6 +18,7 @@ from metadata.store.lessor import GONE
 from metadata.store.member import Member
 from metadata.store.operations import Operation, Range
 from metadata.store.stale_snapshots import parts_of_replica
+from metadata.store.state.ranges import select
 from metadata.store.state.transactions import read
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
@@ -68,10 +69,20 @@ class LocalStore(Store):
             await self._checkpoint()
         else:
             await self._current()
+        while self.member.machine.busy:
+            await self._current()
         keys = self.member.machine.keys
         if wanted.revision:
             keys.check(wanted.revision)
-        return keys.revision, read(keys, wanted)
+        if wanted.end is None:
+            return keys.revision, read(keys, wanted)
+        revision, steps = keys.revision, select(keys, wanted)
+        while True:
+            try:
+                next(steps)
+            except StopIteration as stop:
+                return revision, stop.value
+            await trio.lowlevel.checkpoint()
 
     async def _checkpoint(self) -> None:
         """Before an answer from this member's own state, which is stale once it has ended."""

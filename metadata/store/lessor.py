@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.store.operations import Expire
+from metadata.store.state.leases import unsigned
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.writes import Writes
 from raftlog.cbor_schema import Int
@@ -26,7 +27,7 @@ from raftlog.types import ReplicaId
 KEEP_ALIVE: Final = "store_keep_alive"
 LEASES: Final = "store_leases"
 LEFT: Final = "store_lease_left"
-LEASE_ID: Final = Int(0)
+LEASE_ID: Final = Int()
 LISTED_MAX: Final = 10_000
 """Maximum leases in one answer."""
 TIMEOUT_US: Final = 1_000_000
@@ -83,7 +84,7 @@ class Lessor:
         self._ask(LEFT, lease, on_left)
 
     def leases(self, after: int, on_leases: OnLeases) -> None:
-        """Up to LISTED_MAX leases with ids above `after`, in ascending order."""
+        """Up to LISTED_MAX leases with ids above `after`, in ascending order as unsigned."""
         self._ask(LEASES, after, on_leases)
 
     def _ask(self, operation: str, lease: int, on_answer: Callable[[Any], None]) -> None:
@@ -104,10 +105,11 @@ class Lessor:
         leads = state.leader == self._me and state.confirmed
         if leads and state.term != self._term:
             self._term = state.term
-            for table in (self._ending, self._ends_us, self._due):
-                table.clear()
-            for lease in self._machine.keys.leases:
-                self._renew(lease, self._reactor.now_us())
+            self._ending.clear()
+            now_us, leases = self._reactor.now_us(), self._machine.keys.leases.captured()
+            self._ends_us = {lease: now_us + ttl * 1_000_000 for lease, ttl in leases}
+            self._due = sorted(zip(self._ends_us.values(), self._ends_us, strict=True))
+            self._arm()
         elif not leads:
             self._term = 0
 
@@ -195,10 +197,11 @@ class Lessor:
 
     def _listed(self, after: int) -> list[list[int]]:
         leases = self._machine.keys.leases
-        there = (lease for lease in leases if lease > after and lease not in self._ending)
+        after = unsigned(after)
+        there = (each for each in leases if unsigned(each) > after and each not in self._ending)
         return [
             [lease, leases.ttl(lease) or 0, self._left_ms(lease), leases.count(lease)]
-            for lease in nsmallest(LISTED_MAX, there)
+            for lease in nsmallest(LISTED_MAX, there, key=unsigned)
         ]
 
     def _confirmed(self, on_answer: OnAnswer, answer: Callable[[], Any]) -> None:

@@ -30,7 +30,7 @@ from metadata.store.pending import PendingRequests
 from metadata.store.reads import Reads
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.state.members import Listed
-from metadata.store.state.transactions import read_bytes, visited
+from metadata.store.state.transactions import visited
 from metadata.store.upgrades import Survey, Upgrades, ask_members
 from metadata.store.values import Status
 from metadata.store.watchers import Watchers
@@ -48,14 +48,13 @@ NEARLY_FULL: Final = 0.9
 """Above this part of the quota, the older half of the history is compacted, whatever its
 length..."""
 HISTORY_MIN: Final = 100
-"""...but never the last revisions: watchers may be slightly behind."""
+"""...but never the last revisions: watchers may be slightly behind..."""
+HISTORY_SHARE: Final = 0.05
+"""...unless they take more than this part of the quota."""
+LATE_BYTES: Final = 8 * 1024 * 1024
+"""Writes that may arrive while a compaction is under way."""
 SAVE_USERS_US: Final = 1_000_000
 """A snapshot is taken so long after a change of users or roles."""
-
-ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Maximum size of keys and values in the answer to a client's write."""
-VISITED_ROWS_MAX: Final = 100_000
-"""Maximum number of keys that a client's write may read, compare or delete."""
 
 
 class StoreLimits(NamedTuple):
@@ -64,7 +63,13 @@ class StoreLimits(NamedTuple):
     history_revisions: int = 10_000
     """Revisions to keep for reads and watches; older ones are compacted."""
     quota_bytes: int = 1024 * 1024 * 1024
-    """Maximum memory of keys, values and their history."""
+    """Maximum memory of keys, values, their history, and leases."""
+    transaction_keys: int = 1_000_000
+    """Maximum keys in the ranges of a transaction: all members pause while they look at them."""
+    watches: int = 1_000_000
+    """Maximum watches of clients; each takes about a kilobyte outside the quota."""
+    pending_bytes: int = 256 * 1024 * 1024
+    """Maximum size of writes over etcd's API that wait for a majority."""
 
 
 class Member:
@@ -123,24 +128,32 @@ class Member:
             raise InvalidRequest(self._fixed)
         if type(operation) is ChangeAuth and operation.action == ENABLE and self.open_port:
             raise InvalidRequest(f"authentication would protect nothing: {self.open_port}")
-        if self.machine.keys.bytes_used > self.limits.quota_bytes and _grows(operation):
+        if self.full and grows(operation):
             raise NoSpace(
                 f"the store holds {self.machine.keys.bytes_used} bytes, its quota is "
                 f"{self.limits.quota_bytes}: delete keys, or keep less history",
                 self.limits.quota_bytes,
             )
 
-    def check_answer(self, operation: Operation) -> None:
-        """Raises TooLarge for a write whose answer would need too much memory, or that would keep
-        all members busy for long."""
-        if visited(self.machine.keys, operation) > VISITED_ROWS_MAX:
-            raise TooLarge(
-                f"the operation would look at more than {VISITED_ROWS_MAX} keys: split it",
-                VISITED_ROWS_MAX,
-            )
-        most = ANSWER_BYTES_MAX
-        if read_bytes(self.machine.keys, operation, most) > most:
-            raise TooLarge(f"the response would have more than {most} bytes: split the reads", most)
+    @property
+    def full(self) -> bool:
+        """Whether the quota is used up. History counts only while it is large and can be
+        compacted: writes do not wait for a compaction that is a little late."""
+        keys, quota = self.machine.keys, self.limits.quota_bytes
+        if keys.bytes_used <= quota:
+            return False
+        late = keys.bytes_used > quota + quota * HISTORY_SHARE + LATE_BYTES
+        return keys.bytes_used - keys.history_bytes > quota or (
+            late and keys.compacted < keys.revision
+        )
+
+    def check_ranges(self, operation: Operation) -> None:
+        """Raises TooLarge for a transaction that would keep all members busy for long."""
+        keys, most = self.machine.keys, self.limits.transaction_keys
+        if type(operation) is not Txn or keys.busy:
+            return
+        if visited(keys, operation) > most:
+            raise TooLarge(f"the transaction would look at more than {most} keys: split it", most)
 
     def status(self) -> Status:
         """The store's status from this member's view."""
@@ -192,7 +205,7 @@ class Member:
         compacting = max(compacted, self._compacting)
         newest = self._forgettable(compacted, compacting)
         if newest:
-            revision = keys.step(compacting, newest, COMPACT_VERSIONS)
+            revision = keys.compaction_step(compacting, newest, COMPACT_VERSIONS)
             number = self.reactor.random.getrandbits(63)
             if self.writes.propose(encode_write(0, number, 0, Compact(revision))):
                 self._compacting = revision
@@ -205,7 +218,9 @@ class Member:
         if compacting > compacted:
             return 0  # wait for the effect of the last compaction first
         history = keys.revision - compacted
-        if keys.bytes_used > self.limits.quota_bytes * NEARLY_FULL and history > 2 * HISTORY_MIN:
+        quota = self.limits.quota_bytes
+        large = history > 2 * HISTORY_MIN or keys.history_bytes > quota * HISTORY_SHARE
+        if history and large and keys.bytes_used > quota * NEARLY_FULL:
             return keys.revision - history // 2
         return 0
 
@@ -226,7 +241,8 @@ def member_of(
     return Member(engine.reactor, rpc, replica, me, limits, founders, hears, fixed, survey)
 
 
-def _grows(operation: Operation) -> bool:
+def grows(operation: Operation) -> bool:
+    """Whether a full store refuses it."""
     if type(operation) is Txn:
-        return any(map(_grows, (*operation.then, *operation.otherwise)))
+        return any(map(grows, (*operation.then, *operation.otherwise)))
     return type(operation) in (Put, Grant)

@@ -9,7 +9,7 @@ A range is a key and an end: None means only that key, b"" all keys from that on
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import chain, pairwise
 from typing import Any, Final, NamedTuple
@@ -37,17 +37,19 @@ from raftlog.cbor_schema import (
 from raftlog.disk.properties import DIRECTORY_ID_BYTES, NODE_ID_MAX
 from raftlog.errors import Misconfigured
 
-KEY_BYTES_MAX: Final = 64 * 1024
-VALUE_BYTES_MAX: Final = 1024 * 1024
 REQUEST_BYTES_MAX: Final = 1536 * 1024
 """Maximum size of one operation with its content; etcd's limit."""
+KEY_BYTES_MAX: Final = REQUEST_BYTES_MAX
+VALUE_BYTES_MAX: Final = REQUEST_BYTES_MAX
 OPERATIONS_MAX: Final = 128
 """Maximum comparisons, or operations of one branch, in a transaction. As in etcd, a nested
 transaction has the remainder of the outer one."""
-PARTS_MAX: Final = 3 * OPERATIONS_MAX
-"""Maximum parts of a transaction, including nested ones: each may read all keys, which blocks the
-loop."""
-NESTED_MAX: Final = 8
+PARTS_MAX: Final = 5_000
+"""Maximum parts of a transaction, including nested ones; etcd takes 64 nested ones of 64."""
+NESTED_MAX: Final = 48
+"""protobuf's parser takes no more."""
+LEVEL_1_KEY_BYTES, LEVEL_1_VALUE_BYTES, LEVEL_1_PARTS, LEVEL_1_NESTED = 64 * 1024, 1024**2, 384, 8
+"""The limits of feature level 1."""
 TTL_SECONDS_MAX: Final = 9_000_000_000
 SHOWN_BYTES_MAX: Final = 80
 ADDRESS_CHARACTERS_MAX: Final = 300
@@ -242,7 +244,20 @@ def writes(operation: Operation) -> bool:
 
 def level_of(operation: Operation) -> int:
     """The feature level that the store needs for this operation (`state.feature_levels`)."""
-    return 1 if _NUMBERS[type(operation)] <= _NUMBERS[Call] else 2
+    return 1 if _NUMBERS[type(operation)] <= _NUMBERS[Call] and _fits_level_1(operation) else 2
+
+
+def _fits_level_1(part: Operation | Compare, nested: int = 0) -> bool:
+    if type(part) is Put:
+        small = len(part.key) <= LEVEL_1_KEY_BYTES and len(part.value) <= LEVEL_1_VALUE_BYTES
+        return small and part.lease >= 0
+    if isinstance(part, Range | Delete | Compare):
+        return max(len(part.key), len(part.end or b"")) <= LEVEL_1_KEY_BYTES
+    if type(part) is Txn:
+        parts: Iterable[Operation | Compare] = chain(*part)
+        few = nested < LEVEL_1_NESTED and (nested > 0 or _parts(part) <= LEVEL_1_PARTS)
+        return few and all(_fits_level_1(each, nested + 1) for each in parts)
+    return not isinstance(part, Grant | Revoke) or part.lease >= 0
 
 
 # --- as lists
@@ -298,6 +313,8 @@ def _checked(fields: Any, nested: int, room: int) -> Operation:
         raise InvalidRequest(
             "a put has a value or a lease, but also the option to keep the present one"
         )
+    if type(operation) is Grant and not operation.lease:
+        raise InvalidRequest("Grant.lease: 0 is not the id of a lease")
     return operation
 
 
@@ -403,7 +420,8 @@ class _Address:
 _KEY: Final = Bytes(KEY_BYTES_MAX, low=1)
 _END: Final = Maybe(Bytes(KEY_BYTES_MAX))
 _NUMBER: Final = Int(0)
-_LEASE: Final = Int(1)
+_LEASE: Final = Int()
+"""Clients of etcd's API may choose negative ids."""
 _REVISIONS: Final = Items(_NUMBER, low=2, high=2)
 _MANY: Final = 100_000
 _DIRECTORY: Final = Id(DIRECTORY_ID_BYTES)
@@ -433,11 +451,11 @@ _SHAPES: Final = {
             *(_KEY, _END, _NUMBER, _NUMBER, BOOL, BOOL),
             *(Int(KEY, LEASE - 1), BOOL, _REVISIONS, _REVISIONS),
         ),
-        _fields(Put, _KEY, Bytes(VALUE_BYTES_MAX), _NUMBER, BOOL, BOOL, BOOL),
+        _fields(Put, _KEY, Bytes(VALUE_BYTES_MAX), _LEASE, BOOL, BOOL, BOOL),
         _fields(Delete, _KEY, _END, BOOL),
         _fields(Compact, _NUMBER),
         _fields(Grant, _LEASE, Int(1, TTL_SECONDS_MAX)),
-        _fields(Revoke, _NUMBER),
+        _fields(Revoke, _LEASE),
         _fields(Expire, Items(_LEASE, _MANY)),
         _fields(OpenSession),
         _fields(FoundMembers, Items(_FOUNDER, low=1, high=_MANY)),

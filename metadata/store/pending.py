@@ -40,6 +40,10 @@ class PendingRequests:
         """Whether new requests have to be refused."""
         return len(self._requests) >= WAITING_MAX or self._bytes >= WAITING_BYTES_MAX
 
+    def exceeds(self, count: int, size: int) -> bool:
+        """Like `full`, with other limits: for writes that wait in a session, not in a buffer."""
+        return len(self._requests) >= count or self._bytes >= size
+
     def add(
         self,
         client: Hashable,

@@ -51,6 +51,8 @@ class Reads:
     def need_not_ask(self, max_age_ms: int | None) -> bool:
         """Whether the state here is fresh enough. None: any age is; 0: the leader has to
         confirm."""
+        if self._replica.machine.busy:  # type: ignore[attr-defined]
+            return False  # that wait ends when the state can be read without a pause
         if not max_age_ms:
             return max_age_ms is None
         age_us = self.age_us()

@@ -5,6 +5,8 @@
 - `write`: the bytes of a write -> its answer.
 - `read`: [the range's fields, milliseconds that the answer may be behind, null for any] ->
   [revision, [rows, more, count]].
+- `in_parts`: null -> null. From now on, results of `write` and `read` may be `large_answers`.
+- `part`: the number of such an answer -> its next part.
 - `watch`: [number, key, end, after] -> null; the same number again restarts that watch.
 - `changes`: a watch's number -> [revision, [[revision, changes], ...], whether more parts follow].
 - `unwatch`: its number -> null.
@@ -21,7 +23,7 @@ clients. The first revision in the answer is that up to which the client has see
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -32,9 +34,23 @@ from metadata.store.auth.guests import UNAVAILABLE, Guest, GuestUsers, refusal
 from metadata.store.auth.passwords import PASSWORD_BYTES_MAX
 from metadata.store.auth.rights import GRANTS_OF_ROLE, Need
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Introduction, New
-from metadata.store.errors import InvalidRequest, LoginRequired, Refused, StoreError, Unavailable
+from metadata.store.errors import (
+    InvalidRequest,
+    LoginRequired,
+    Refused,
+    StoreError,
+    TooLarge,
+    Unavailable,
+)
+from metadata.store.large_answers import (
+    PART_BYTES,
+    PART_ROWS,
+    WHOLE_BYTES_MAX,
+    LargeAnswers,
+    read_bytes,
+)
 from metadata.store.lessor import LEASE_ID
-from metadata.store.member import ANSWER_BYTES_MAX, Member
+from metadata.store.member import Member
 from metadata.store.operations import (
     INTERNAL,
     KEY_BYTES_MAX,
@@ -46,23 +62,28 @@ from metadata.store.operations import (
 from metadata.store.snapshots import Snapshots
 from metadata.store.stale_snapshots import parts_of_replica
 from metadata.store.state.machine import checked_write, with_actor
+from metadata.store.state.ranges import Steps, select
+from metadata.store.state.results import Rows
 from metadata.store.state.rows import KEY, VALUE, Row
-from metadata.store.state.transactions import read
+from metadata.store.state.transactions import ROW_BYTES, is_plain_key, read
 from metadata.store.watchers import Changes, Watcher
 from raftlog.cbor_schema import ANYTHING, Bytes, Id, Int, Items, Maybe, tuple_of
 from raftlog.disk.properties import DIRECTORY_ID_BYTES
 from raftlog.errors import PeerFault
 from raftlog.seams import Reactor, Timer
+from raftlog.time_slices import TimeSlices
 from raftlog.types import ReplicaId
 
 POLL_US: Final = 5_000_000
 WAIT_US: Final = 30_000_000
 """Time limit of a client's request that waits for a majority."""
-WATCHES_MAX: Final = 10_000
+ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 ROWS_MAX: Final = 10_000
+"""Limits of an answer to a client that takes no parts."""
+SLICE_US: Final = 2_000
 STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
-    **dict.fromkeys((INTRODUCE, IS_NEEDED, "login", "unwatch"), Need.NOTHING),
+    **dict.fromkeys((INTRODUCE, IS_NEEDED, "login", "unwatch", "in_parts", "part"), Need.NOTHING),
     **dict.fromkeys(("members", "status", "write", "read", "watch", "changes"), Need.LOGIN),
     **dict.fromkeys(("keep_alive", "leases", "describe_auth"), Need.LOGIN),
 }
@@ -83,7 +104,7 @@ class _Watch:
         self.client = client
         self.watcher: Watcher
         self.has_news = False
-        self.parts: list[list[Any]] = []
+        self.parts: Iterator[tuple[list[Any], bool]] | None = None
         """The remaining parts of the last changes, for the next polls."""
         self.poll: OnAnswer | None = None
         self.timer: Timer | None = None
@@ -101,7 +122,11 @@ class StoreService:
         self._guests: dict[int, Guest] = {}
         self._watches: dict[tuple[int, int], _Watch] = {}
         self._snapshots = Snapshots(reactor, member.machine)
+        self._large = LargeAnswers(reactor)
+        self._work = TimeSlices(reactor, SLICE_US)
         for operation, arguments, serve in (
+            ("in_parts", ANYTHING, self._in_parts),
+            ("part", _NUMBER, self._part),
             (INTRODUCE, INTRODUCTION, self._introduce),
             (IS_NEEDED, Id(DIRECTORY_ID_BYTES), self._is_needed),
             ("members", ANYTHING, self._members),
@@ -134,6 +159,17 @@ class StoreService:
         for key in [key for key in self._watches if key[0] == client]:
             self._member.watchers.remove(self._watches.pop(key).watcher)
         self._snapshots.end(client)
+        self._large.disconnected(client)
+
+    def _in_parts(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        self._large.clients.add(sender.node)
+        on_answer(Answer())
+
+    def _part(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
+        try:
+            on_answer(Answer(self._large.part(sender.node, number)))
+        except Unavailable as error:
+            on_answer(Answer(error=UNAVAILABLE, message=str(error)))
 
     # --- requests that wait for a majority
 
@@ -147,7 +183,7 @@ class StoreService:
         if self._refuses(on_answer):
             return
         try:
-            key = self._checked(write)
+            key = self._checked(sender.node, write)
         except Refused as error:
             _refuse(error, on_answer)
             return
@@ -161,13 +197,14 @@ class StoreService:
             if answer[1] and answer[1][0] == LoginRequired.__name__ and not again:
                 _refuse(errors.decode(answer[1]), on_answer)  # the client logs in, and repeats it
             else:
-                on_answer(Answer([list(answer), again]))
+                result = self._large.offer(sender.node, answer[2])
+                on_answer(Answer([[*answer[:2], result], again]))
 
         forget = self._member.writes.forget
         number = self._wait(sender.node, lambda: forget(key), on_answer, len(write))
         self._member.writes.submit(key, write, answered)
 
-    def _checked(self, write: Any) -> tuple[int, int]:
+    def _checked(self, client: int, write: Any) -> tuple[int, int]:
         """Validate a write; returns its session and number. Raises Refused."""
         key, operation = checked_write(write)
         if type(operation) is Range:
@@ -175,7 +212,10 @@ class StoreService:
         if type(operation) in INTERNAL or (type(operation) is OpenSession) == bool(key[0]):
             raise InvalidRequest("a client needs a session, and may not send operations of members")
         self._member.check(operation)
-        self._member.check_answer(operation)
+        self._member.check_ranges(operation)
+        keys, most = self._member.machine.keys, ANSWER_BYTES_MAX
+        if client not in self._large.clients and read_bytes(keys, operation, most) > most:
+            raise TooLarge(f"the response has more than {most} bytes: upgrade this client", most)
         return key
 
     def _refuses(self, on_answer: OnAnswer) -> bool:
@@ -222,19 +262,41 @@ class StoreService:
         reads.confirm(current)
 
     def _answer_read(self, sender: ReplicaId, wanted: Range, on_answer: OnAnswer) -> None:
+        client = sender.node
         keys = self._member.machine.keys
-        limit = min(wanted.limit or ROWS_MAX, ROWS_MAX)
+        revision, in_parts = keys.revision, client in self._large.clients
+        if not in_parts:
+            wanted = wanted._replace(limit=min(wanted.limit or ROWS_MAX, ROWS_MAX))
         try:
             if self._auth.enabled:
                 self._rights.check_read(self._users.of(sender.node), wanted.key, wanted.end)
             if wanted.revision:
                 keys.check(wanted.revision)
-            rows, more, count = read(keys, wanted._replace(limit=limit))
         except Refused as error:
             _refuse(error, on_answer)
             return
-        fitting = _fitting(rows)
-        on_answer(Answer([keys.revision, [fitting, more or len(fitting) < len(rows), count]]))
+
+        def answer(result: list[Any]) -> None:
+            rows, more, count = result
+            if not in_parts:
+                fitting = _fitting(rows)
+                result = [fitting, more or len(fitting) < len(rows), count]
+            elif type(rows) is Rows and rows.size(WHOLE_BYTES_MAX, ROW_BYTES) <= WHOLE_BYTES_MAX:
+                result = [list(rows), more, count]
+            on_answer(Answer([revision, self._large.offer(client, result)]))
+
+        if is_plain_key(wanted):
+            answer(read(keys, wanted))
+        else:
+            self._continue(select(keys, wanted), answer)
+
+    def _continue(self, steps: Steps[list[Any]], then: Callable[[list[Any]], None]) -> None:
+        try:
+            next(steps)
+        except StopIteration as stop:
+            then(stop.value)
+        else:
+            self._work.later(lambda: self._continue(steps, then))
 
     # --- members
 
@@ -285,7 +347,7 @@ class StoreService:
         self._end_watch(sender, number)  # a client without an answer in time retries
         if not self._users.allows(sender.node, on_answer, self._rights.check_read, key, end):
             return
-        if len(self._watches) >= WATCHES_MAX:
+        if len(self._watches) >= self._member.limits.watches:
             on_answer(Answer(error=UNAVAILABLE, message="too many watches on this member"))
             return
         watch = self._watches[sender.node, number] = _Watch(sender.node)
@@ -303,7 +365,7 @@ class StoreService:
         if watch is None or watch.poll is not None:
             raise PeerFault(f"client {sender.node} has no watch {number!r}, or polls it twice")
         watch.poll = on_answer
-        if watch.has_news or watch.parts:
+        if watch.has_news or watch.parts is not None:
             self._answer_poll(watch)
         else:
             due_us = self._reactor.now_us() + POLL_US
@@ -320,15 +382,17 @@ class StoreService:
             watch.client, on_answer, check, watcher.key, watcher.end
         ):
             return
-        if not watch.parts:
+        if watch.parts is None:
             watch.has_news = False
             try:
                 watch.parts = _parts(watch.watcher.take())
             except Refused as error:
                 _refuse(error, on_answer)
                 return
-        part = watch.parts.pop(0)
-        on_answer(Answer([watch.watcher.seen, part, bool(watch.parts)]))
+        part, more = next(watch.parts)
+        if not more:
+            watch.parts = None
+        on_answer(Answer([watch.watcher.seen, part, more]))
 
     def _unwatch(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         self._end_watch(sender, number)
@@ -420,28 +484,29 @@ def _refuse(error: Refused, on_answer: OnAnswer) -> None:
     on_answer(refusal(error))
 
 
-def _fitting(rows: list[Row]) -> list[Row]:
+def _fitting(rows: Iterable[Row]) -> list[Row]:
     """The first rows that fit into an answer, at least one."""
-    size = 0
-    for number, row in enumerate(rows):
+    fitting, size = list[Row](), 0
+    for row in rows:
         size += len(row[KEY]) + len(row[VALUE])
-        if size > ANSWER_BYTES_MAX and number:
-            return rows[:number]
-    return rows
+        if size > ANSWER_BYTES_MAX and fitting:
+            break
+        fitting.append(row)
+    return fitting
 
 
-def _parts(found: list[Changes]) -> list[list[Any]]:
-    """Changes in parts that fit into one answer each. A revision may need several."""
-    parts: list[list[Any]] = [[]]
+def _parts(found: list[Changes]) -> Iterator[tuple[list[Any], bool]]:
+    """Changes in parts of one answer each, and whether more follow. A revision may need several."""
+    part: list[Any] = []
     size = rows = 0
     for revision, changes in found:
         for row, old in changes:
+            if size >= PART_BYTES or rows == PART_ROWS:
+                yield part, True
+                part, size, rows = [], 0, 0
             size += len(row[KEY]) + len(row[VALUE]) + (len(old[VALUE]) if old else 0)
             rows += 1
-            if size > ANSWER_BYTES_MAX or rows > ROWS_MAX:
-                parts.append([])
-                size, rows = 0, 1
-            if not parts[-1] or parts[-1][-1][0] != revision:
-                parts[-1].append([revision, []])
-            parts[-1][-1][1].append([row, old])
-    return parts
+            if not part or part[-1][0] != revision:
+                part.append([revision, []])
+            part[-1][1].append([row, old])
+    yield part, False

@@ -9,17 +9,19 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from typing import Final, NamedTuple
 
 from metadata.store.errors import Compacted
 from metadata.store.operations import prefix_end
-from metadata.store.state.keyspace import Change
 from metadata.store.state.machine import StoreMachine
-from metadata.store.state.rows import KEY, VALUE
+from metadata.store.state.results import Change
 
-REVISIONS_AT_ONCE_MAX: Final = 1_000
+VERSIONS_AT_ONCE_MAX: Final = 1_000
+"""No further revision is read after so many versions, in the watcher's range or not."""
+SCANNED_MAX: Final = 4_000
+"""After more changes than this at once, all watchers are woken and look for themselves."""
 BYTES_AT_ONCE_MAX: Final = 1024 * 1024
 
 
@@ -27,7 +29,8 @@ class Changes(NamedTuple):
     """The changes of one revision within a watcher's range."""
 
     revision: int
-    changes: list[Change]
+    changes: Iterable[Change]
+    """On a member, a `results.ChangeList`."""
 
 
 class Watcher:
@@ -82,6 +85,8 @@ class Watchers:
         self._count = 0
         self._woken: dict[Watcher, None] = {}
         """Watchers that were woken and have not read all changes yet."""
+        self._stalled: dict[Watcher, None] = {}
+        """Those that have tried it while the machine was busy."""
 
     def __len__(self) -> int:
         return self._count
@@ -107,6 +112,7 @@ class Watchers:
         if watcher not in same:
             return
         self._woken.pop(watcher, None)
+        self._stalled.pop(watcher, None)
         del same[watcher]
         self._count -= 1
         if same:
@@ -136,9 +142,16 @@ class Watchers:
             for watcher in self._all():
                 if watcher.next < first:
                     self._wake_one(watcher, max(watcher.next, self._told + 1))
-        for revision in range(first, keys.revision + 1) if len(self) else ():
-            self._wake(sorted([row[KEY] for row, _ in keys.changes(revision)]), revision)
+        if self._count and keys.versions_in(first, keys.revision) > SCANNED_MAX:
+            for watcher in self._all():
+                if watcher.next <= keys.revision:
+                    self._wake_one(watcher, max(watcher.next, first))
+        elif self._count:
+            for revision in range(first, keys.revision + 1):
+                self._wake(sorted(keys.changed_keys(revision)), revision)
         self._told = keys.revision
+        while self._stalled:
+            self._stalled.popitem()[0].wake()
 
     def _wake(self, names: list[bytes], revision: int) -> None:
         for name in names:
@@ -166,6 +179,9 @@ class Watchers:
         keys = self._machine.keys
         if watcher not in self._woken:
             return []
+        if self._machine.busy:
+            self._stalled[watcher] = None
+            return []
         if watcher.next < keys.compacted:
             oldest = keys.compacted
             raise Compacted(
@@ -173,16 +189,17 @@ class Watchers:
                 f"watch from revision {oldest} on",
                 oldest,
             )
-        found, size = [], 0
+        found, size, first = [], 0, watcher.next
         for revision in range(watcher.next, keys.revision + 1):
-            changes = [each for each in keys.changes(revision) if watcher.covers(each[0][KEY])]
-            if changes:
+            changes = keys.changes_in(revision, watcher.key, watcher.end)
+            if changes.size:
                 found.append(Changes(revision, changes))
-                size += sum(
-                    [len(row[VALUE]) + (len(old[VALUE]) if old else 0) for row, old in changes]
-                )
+                size += changes.size
             watcher.next = revision + 1
-            if len(found) >= REVISIONS_AT_ONCE_MAX or size >= BYTES_AT_ONCE_MAX:
+            if (
+                size >= BYTES_AT_ONCE_MAX
+                or keys.versions_in(first, revision) >= VERSIONS_AT_ONCE_MAX
+            ):
                 break
         if watcher.next > keys.revision:
             del self._woken[watcher]

@@ -19,6 +19,7 @@ from metadata.store.errors import InvalidRequest, Refused
 from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.machine import (
+    WRITE_HEAD_BYTES_MAX,
     Answer,
     StoreMachine,
     checked_write,
@@ -33,7 +34,9 @@ from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
 
 WRITE: Final = "store_write"
-_WRITES: Final = Items(Bytes(REQUEST_BYTES_MAX + ACTOR_BYTES_MAX), high=100_000)
+_WRITES: Final = Items(
+    Bytes(REQUEST_BYTES_MAX + WRITE_HEAD_BYTES_MAX + ACTOR_BYTES_MAX), high=100_000
+)
 BATCH_BYTES_MAX: Final = 1024 * 1024
 """Maximum size of writes in one entry; a larger write has a separate entry."""
 RETRY_US: Final = 20_000

@@ -8,16 +8,14 @@ snapshot  header (magic, version, position, lengths, CRC of the header and of wh
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from struct import Struct
 from struct import error as StructError
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
-from raftlog.core.membership import decode_configuration, encode_configuration
 from raftlog.errors import CorruptLog
-from raftlog.types import Buffer, Entry, EntryKind, LogPosition, SnapshotMeta
+from raftlog.types import Buffer, Entry, EntryKind, LogPosition
 
 VERSION: Final = 1
 SEGMENT_MAGIC: Final = b"QRSG"
@@ -90,21 +88,12 @@ def entry_of(frame: Frame, payload: bytes) -> Entry:
     return Entry(frame.index, frame.term, EntryKind(frame.kind), frame.base, frame.span, payload)
 
 
-def encode_snapshot_header(meta: SnapshotMeta, parts: Sequence[Buffer]) -> bytes:
-    """Encode header and configuration; the application's bytes are written after them."""
-    configuration = encode_configuration(meta.configuration)
-    crc = crc32c(configuration)
-    for part in parts:
-        crc = crc32c(part, crc)
-    fixed = _SNAPSHOT.pack(
-        SNAPSHOT_MAGIC,
-        VERSION,
-        *meta.position,
-        len(configuration),
-        crc,
-        sum(map(len, parts)),
-    )
-    return fixed + _CRC.pack(crc32c(fixed)) + configuration
+def encode_snapshot_header(
+    position: LogPosition, config_bytes: int, crc: int, data_bytes: int
+) -> bytes:
+    """Encode the fields of a `SnapshotHeader`."""
+    fixed = _SNAPSHOT.pack(SNAPSHOT_MAGIC, VERSION, *position, config_bytes, crc, data_bytes)
+    return fixed + _CRC.pack(crc32c(fixed))
 
 
 class SnapshotHeader(NamedTuple):
@@ -132,19 +121,6 @@ def decode_snapshot_header(path: str, raw: bytes) -> SnapshotHeader:
 def content_has_changed(path: str) -> CorruptLog:
     """The error for a snapshot whose content does not match its header."""
     return CorruptLog(f"{path}: the content's checksum is wrong; restore the file")
-
-
-def decode_snapshot(path: str, raw: bytes) -> tuple[SnapshotMeta, bytes]:
-    """Decode a snapshot file to its meta and the application's bytes. Raises CorruptLog."""
-    position, config_bytes, crc, data_bytes = decode_snapshot_header(path, raw)
-    body = memoryview(raw)[SNAPSHOT_HEADER_BYTES:]
-    if len(body) != config_bytes + data_bytes or crc32c(body) != crc:
-        raise content_has_changed(path)
-    try:
-        configuration = decode_configuration(bytes(body[:config_bytes]))
-    except ValueError as error:
-        raise CorruptLog(f"{path}: {error}") from None
-    return SnapshotMeta(position, configuration), bytes(body[config_bytes:])
 
 
 _KINDS: Final = frozenset(map(int, EntryKind))

@@ -15,6 +15,7 @@ import struct
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from raftlog import former_names
@@ -24,12 +25,10 @@ from raftlog.disk.segments import Segment, list_segments, segment_path
 from raftlog.disk.snapshot_file import (
     RECEIVED,
     TAKEN,
-    check_snapshot,
+    SnapshotReader,
+    SnapshotWriter,
     put_in_place,
-    read_snapshot,
-    read_snapshot_part,
     remove_unfinished,
-    write_snapshot,
 )
 from raftlog.errors import Compacted, CorruptLog, DiskFailed
 from raftlog.seams import File, FileSystem
@@ -48,6 +47,7 @@ class SegmentLog:
         self._path = path
         self._segment_bytes = segment_bytes
         self._meta = meta
+        self._reader = SnapshotReader(fs, path)
         self._segments: list[Segment] = []
         self._renames = self._renames_synced = 0
         """Number of files made and removed, and how many of these changes are durable."""
@@ -82,7 +82,7 @@ class SegmentLog:
         if fs.exists(path):
             fs.rmtree(path)
         fs.mkdir(path)
-        write_snapshot(fs, path, RECEIVED, meta, [data])
+        SnapshotWriter(fs, path, RECEIVED, meta).write([data], last=True)
         put_in_place(fs, path, RECEIVED)
         fs.sync_directory(path)
         return cls(fs, path, meta, segment_bytes)
@@ -108,8 +108,7 @@ class SegmentLog:
             raise CorruptLog(f"{path}: the log's directory or its snapshot file is missing")
         remove_unfinished(fs, path)
         fs.sync_directory(path)
-        meta, _ = read_snapshot(fs, path)
-        log = cls(fs, path, meta, segment_bytes)
+        log = cls(fs, path, SnapshotReader(fs, path).meta(), segment_bytes)
         log._load(trusted)
         last = log._last
         recorded = checkpoint.position if checkpoint is not None else last
@@ -122,7 +121,7 @@ class SegmentLog:
         """True if there is a log at `path` that was ever appended to. Raises CorruptLog."""
         if not fs.exists(f"{path}/snapshot"):
             return fs.exists(path) and bool(list_segments(fs, path))
-        return bool(list_segments(fs, path)) or read_snapshot(fs, path)[0].position.index > 0
+        return bool(list_segments(fs, path)) or SnapshotReader(fs, path).meta().position.index > 0
 
     def _load(self, trusted: int) -> None:
         base = self._meta.position.index
@@ -357,18 +356,22 @@ class SegmentLog:
 
     def snapshot_bytes(self) -> bytes:
         """The application's bytes of the newest snapshot, with their checksum verified."""
-        return read_snapshot(self._fs, self._path)[1]
+        return self._reader.whole()
+
+    def snapshot_size(self) -> int:
+        """The number of these bytes."""
+        return self._reader.size()
 
     def check_snapshot(self) -> None:
         """Verify the file of the newest snapshot piece by piece; CorruptLog if it has changed."""
-        check_snapshot(self._fs, self._path)
+        self._reader.meta()
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """The application's unverified bytes from `cursor` on, and whether they are the last.
+        """The application's bytes from `cursor` on, and whether they are the last.
 
-        Call `check_snapshot` first. Raises CorruptLog if the length has changed.
+        Raises CorruptLog if the file has changed, at the latest instead of the last bytes.
         """
-        part, done = read_snapshot_part(self._fs, self._path, cursor, max_bytes)
+        part, done = self._reader.read(cursor, max_bytes)
         return self._meta, part, done
 
     def snapshot_job(self, meta: SnapshotMeta, parts: Sequence[bytes]) -> Callable[[], None]:
@@ -377,13 +380,11 @@ class SegmentLog:
         It takes effect with `compact`; until then another may overwrite it. Run one job at a time.
         Raises DiskFull if the disk is full, which changes nothing. Other OSErrors are final.
         """
+        return partial(self.snapshot_writer(meta).write, parts, last=True)
 
-        def work() -> None:
-            if not self._fs.exists(self._path):
-                raise CorruptLog(f"{self._path}: the log's directory is missing")
-            write_snapshot(self._fs, self._path, TAKEN, meta, parts)
-
-        return work
+    def snapshot_writer(self, meta: SnapshotMeta, *, received: bool = False) -> SnapshotWriter:
+        """Does the work of `snapshot_job` in several steps. A `received` one is for `install`."""
+        return SnapshotWriter(self._fs, self._path, RECEIVED if received else TAKEN, meta)
 
     def compact(self, meta: SnapshotMeta, data: bytes | None = None) -> None:
         """Use the snapshot that `snapshot_job` wrote for `meta`, and drop the log up to it.
@@ -399,6 +400,7 @@ class SegmentLog:
             former_names.compact(self, meta, data)
             return
         self._removed += put_in_place(self._fs, self._path, TAKEN)
+        self._reader = SnapshotReader(self._fs, self._path)
         self._renames += 1
         term = self.term(index + 1) if index < self._last.index else None
         while self._segments and self._segments[0].last <= index:
@@ -409,14 +411,16 @@ class SegmentLog:
         self._configurations = [item for item in self._configurations if item[0] > index]
         self._tail.drop_up_to(index)
 
-    def install(self, meta: SnapshotMeta, data: bytes) -> None:
+    def install(self, meta: SnapshotMeta, data: bytes | SnapshotWriter) -> None:
         """Durably replace the whole log by a snapshot. The log is empty afterwards.
 
         A crash leaves either the old log or the snapshot alone. That requires an index above
-        `trusted`; `Wal.stage_reset` describes how to ensure it.
+        `trusted`; `Wal.stage_reset` describes how to ensure it. A writer must have finished.
         """
-        write_snapshot(self._fs, self._path, RECEIVED, meta, [data])
+        if not isinstance(data, SnapshotWriter):
+            self.snapshot_writer(meta, received=True).write([data], last=True)
         self._removed += put_in_place(self._fs, self._path, RECEIVED)
+        self._reader = SnapshotReader(self._fs, self._path)
         self._fs.sync_directory(self._path)
         while self._segments:
             self._remove(self._segments.pop(0))

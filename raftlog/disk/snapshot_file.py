@@ -1,4 +1,4 @@
-"""The `snapshot` file of a SegmentLog, replaced atomically and read as a whole or in parts."""
+"""The `snapshot` file of a SegmentLog, replaced atomically; written and read in parts."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Final
 
 from crc32c import crc32c
 
+from raftlog.core.membership import decode_configuration, encode_configuration
 from raftlog.disk.segment_format import (
     SNAPSHOT_HEADER_BYTES,
     SnapshotHeader,
     content_has_changed,
-    decode_snapshot,
     decode_snapshot_header,
     encode_snapshot_header,
 )
@@ -22,6 +22,7 @@ from raftlog.types import SnapshotMeta
 from raftlog.wal.spare_files import NO_SPACE
 
 SNAPSHOT_BYTES_MAX: Final = 2**31
+"""The largest snapshot that is read as a whole."""
 TAKEN: Final = "snapshot.taken"
 """A snapshot of the local state. RECEIVED has another name, as both may be written at once."""
 RECEIVED: Final = "snapshot.new"
@@ -32,26 +33,62 @@ class DiskFull(OSError):
     """The disk is full. The unfinished snapshot was removed."""
 
 
-def write_snapshot(
-    fs: FileSystem, path: str, name: str, meta: SnapshotMeta, parts: Sequence[bytes]
-) -> None:
-    """Write a snapshot to the file `name` of the log at `path`; its content is durable on return.
+class SnapshotWriter:
+    """Writes a snapshot to the file `name` of the log at `path`. No file is open between calls."""
 
-    Raises OSError, and DiskFull if the content does not fit on the disk.
-    """
-    file = fs.open(f"{path}/{name}", create=True)
-    try:
-        file.truncate(0)
+    def __init__(self, fs: FileSystem, path: str, name: str, meta: SnapshotMeta) -> None:
+        self.meta = meta
+        self.data_bytes = 0
+        """The application's bytes that are written."""
+        self._fs = fs
+        self._directory = path
+        self._path = f"{path}/{name}"
+        self._configuration = encode_configuration(meta.configuration)
+        self._crc = crc32c(self._configuration)
+        self._begun = False
+
+    def write(self, parts: Sequence[bytes], *, last: bool) -> None:
+        """Append parts durably. The file is a valid snapshot only after the `last` ones.
+
+        Raises OSError, DiskFull if the content does not fit on the disk, and CorruptLog.
+        """
+        if not self._fs.exists(self._directory):
+            raise CorruptLog(f"{self._directory}: the log's directory is missing")
+        file = self._fs.open(self._path, create=True)
         try:
-            file.pwrite([encode_snapshot_header(meta, parts), *parts], 0)
-        except OSError as error:
-            if error.errno not in NO_SPACE:
-                raise
-            fs.unlink(f"{path}/{name}")
-            raise DiskFull(error.errno, f"no space for a snapshot: {error.strerror}") from error
-        file.sync()
-    finally:
-        file.close()
+            if not self._begun:
+                file.truncate(0)
+            try:
+                self._append(file, parts, last)
+            except OSError as error:
+                if error.errno not in NO_SPACE:
+                    raise
+                self._fs.unlink(self._path)
+                raise DiskFull(error.errno, f"no space for a snapshot: {error.strerror}") from error
+            file.sync()
+        finally:
+            file.close()
+
+    def _append(self, file: File, parts: Sequence[bytes], last: bool) -> None:
+        config_bytes = len(self._configuration)
+        end = SNAPSHOT_HEADER_BYTES + config_bytes + self.data_bytes
+        for part in parts:
+            self._crc = crc32c(part, self._crc)
+            self.data_bytes += len(part)
+        header = bytes(SNAPSHOT_HEADER_BYTES)
+        if last:
+            position = self.meta.position
+            header = encode_snapshot_header(position, config_bytes, self._crc, self.data_bytes)
+        if not self._begun:
+            self._begun = True
+            file.pwrite([header, self._configuration, *parts], 0)
+            return
+        if file.size() != end:
+            raise CorruptLog(f"{self._path}: it was changed or removed while it was written")
+        if parts:
+            file.pwrite(parts, end)
+        if last:
+            file.pwrite([header], 0)
 
 
 def put_in_place(fs: FileSystem, path: str, name: str) -> list[File]:
@@ -73,54 +110,69 @@ def remove_unfinished(fs: FileSystem, path: str) -> None:
             fs.unlink(f"{path}/{name}")
 
 
-def read_snapshot(fs: FileSystem, path: str) -> tuple[SnapshotMeta, bytes]:
-    """Read the snapshot's meta and the application's bytes; CorruptLog if it is damaged."""
-    with _opened(fs, path) as (name, file, size):
-        return decode_snapshot(name, file.pread(size, 0))
+class SnapshotReader:
+    """Reads the snapshot of the log at `path`, until it is replaced. Raises CorruptLog."""
+
+    def __init__(self, fs: FileSystem, path: str) -> None:
+        self._fs = fs
+        self._path = f"{path}/snapshot"
+        self._crcs: dict[int, int] = {}
+        """The checksum of what was read before each cursor."""
+
+    def size(self) -> int:
+        """The number of the application's bytes."""
+        with self._opened() as (_, header):
+            return header.data_bytes
+
+    def meta(self) -> SnapshotMeta:
+        """The meta, after the whole file was verified."""
+        with self._opened() as (file, header):
+            if _crc(file, header, header.data_bytes) != header.crc:
+                raise content_has_changed(self._path)
+            encoded = file.pread(header.config_bytes, SNAPSHOT_HEADER_BYTES)
+        try:
+            return SnapshotMeta(header.position, decode_configuration(encoded))
+        except ValueError as error:
+            raise CorruptLog(f"{self._path}: {error}") from None
+
+    def whole(self) -> bytes:
+        """All of the application's bytes, verified."""
+        if (size := self.size()) > SNAPSHOT_BYTES_MAX:
+            raise CorruptLog(f"{self._path}: {size} bytes are too many to be read at once")
+        return self.read(0, size)[0]
+
+    def read(self, cursor: int, max_bytes: int) -> tuple[bytes, bool]:
+        """The application's bytes from `cursor` on, and whether they are the last.
+
+        The last ones are only returned if all that were read before them are right too.
+        """
+        with self._opened() as (file, header):
+            cursor = min(cursor, header.data_bytes)
+            before = self._crcs.get(cursor) if cursor else None
+            if before is None:
+                before = _crc(file, header, cursor)
+            wanted = min(max_bytes, header.data_bytes - cursor)
+            part = file.pread(wanted, SNAPSHOT_HEADER_BYTES + header.config_bytes + cursor)
+        crc, done = crc32c(part, before), cursor + wanted == header.data_bytes
+        if crc != (header.crc if done else self._crcs.setdefault(cursor + wanted, crc)):
+            raise content_has_changed(self._path)
+        return part, done
+
+    @contextmanager
+    def _opened(self) -> Iterator[tuple[File, SnapshotHeader]]:
+        file = self._fs.open(self._path)
+        try:
+            header = decode_snapshot_header(self._path, file.pread(SNAPSHOT_HEADER_BYTES, 0))
+            if file.size() != SNAPSHOT_HEADER_BYTES + header.config_bytes + header.data_bytes:
+                raise content_has_changed(self._path)
+            yield file, header
+        finally:
+            file.close()
 
 
-def check_snapshot(fs: FileSystem, path: str) -> None:
-    """Verify the snapshot, holding one piece at a time in memory; CorruptLog if it is damaged."""
-    with _opened(fs, path) as (name, file, size):
-        header = _header(name, file, size)
-        crc, at = 0, SNAPSHOT_HEADER_BYTES
-        while piece := file.pread(_PIECE_BYTES, at):
-            crc = crc32c(piece, crc)
-            at += len(piece)
-        if crc != header.crc:
-            raise content_has_changed(name)
-
-
-def read_snapshot_part(
-    fs: FileSystem, path: str, cursor: int, max_bytes: int
-) -> tuple[bytes, bool]:
-    """Read the application's bytes from `cursor` on, and whether they are the last.
-
-    Only the header and the file's length are verified; CorruptLog if they are wrong.
-    """
-    with _opened(fs, path) as (name, file, size):
-        header = _header(name, file, size)
-        wanted = max(0, min(max_bytes, header.data_bytes - cursor))
-        part = file.pread(wanted, SNAPSHOT_HEADER_BYTES + header.config_bytes + cursor)
-        return part, cursor + len(part) >= header.data_bytes
-
-
-@contextmanager
-def _opened(fs: FileSystem, path: str) -> Iterator[tuple[str, File, int]]:
-    """Open the snapshot file; yields its name, the file and its size in bytes."""
-    name = f"{path}/snapshot"
-    file = fs.open(name)
-    try:
-        size = file.size()
-        if size > SNAPSHOT_BYTES_MAX:
-            raise CorruptLog(f"{name}: {size} bytes are more than any snapshot has")
-        yield name, file, size
-    finally:
-        file.close()
-
-
-def _header(name: str, file: File, size: int) -> SnapshotHeader:
-    header = decode_snapshot_header(name, file.pread(SNAPSHOT_HEADER_BYTES, 0))
-    if size != SNAPSHOT_HEADER_BYTES + header.config_bytes + header.data_bytes:
-        raise content_has_changed(name)
-    return header
+def _crc(file: File, header: SnapshotHeader, cursor: int) -> int:
+    """The checksum of the configuration and of the application's bytes before `cursor`."""
+    crc, end = 0, SNAPSHOT_HEADER_BYTES + header.config_bytes + cursor
+    for at in range(SNAPSHOT_HEADER_BYTES, end, _PIECE_BYTES):
+        crc = crc32c(file.pread(min(_PIECE_BYTES, end - at), at), crc)
+    return crc

@@ -20,6 +20,7 @@ from raftlog.engine.wal_recycling import WalRecycler
 from raftlog.engine.wal_sync import Round, WalSync
 from raftlog.errors import CorruptLog, DiskFailed, PeerFault
 from raftlog.histogram import HistogramCounts
+from raftlog.messages import SnapshotChunk
 from raftlog.ready import Ready, SoftState
 from raftlog.seams import Reactor
 from raftlog.storage import GroupLog
@@ -223,6 +224,8 @@ class Engine:
             return
         if self._refusing and group_id != METADATA_GROUP and frames.has_data(message):
             return  # as if lost: the leader continues with the other followers, and resends
+        if type(message) is SnapshotChunk and self._snapshot_transfer.must_wait(group, message):
+            return
         self._guard(group, group.node.receive, self.reactor.now_us(), replica, message)
         if not group.dirty:
             self._mark(group)

@@ -9,7 +9,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Protocol
 
 from raftlog.disk.segment_log import SEGMENT_BYTES, SegmentLog
@@ -103,6 +103,30 @@ class StateMachines:
         self._directory = directory
         self._segment_bytes = segment_bytes
         self._logs: dict[int, SegmentLog] = {}
+        self._damaged: dict[int, CorruptLog] = {}
+
+    def open_logs(self, known: Known) -> None:
+        """Do the blocking part of `open` ahead, on any thread."""
+        for group in self._machines:
+            if group in known:
+                try:
+                    self._logs[group] = self._open_log(group, known[group])
+                except CorruptLog as error:
+                    self._damaged[group] = error
+
+    def load(self) -> Iterator[None]:
+        """After `open_logs`: restore the snapshots ahead, in steps."""
+        for group, log in list(self._logs.items()):
+            try:
+                yield from self._machines[group].adopt_in_steps(log)
+            except CorruptLog as error:
+                self._damaged[group] = error
+                self._logs.pop(group).close()
+
+    def close(self) -> None:
+        """Close the logs, if they were opened ahead and no engine has started them."""
+        for log in self._logs.values():
+            log.close()
 
     def keeps(self, group: int) -> bool:
         """True if there is a state machine for the group."""
@@ -121,13 +145,18 @@ class StateMachines:
         return self._logs
 
     def _open(self, wal: Wal, group: int, known: RecoveredGroup | None) -> SegmentLog:
-        if known is not None and known.offline:
-            raise CorruptLog(known.offline)
-        path, size = self._directory(group), self._segment_bytes
-        log = open_log(self._fs, path, known, self._founders, segment_bytes=size)
+        if group in self._damaged:
+            raise self._damaged[group]
+        log = self._logs.get(group) or self._open_log(group, known)
         if known is None:
             wal.stage_create(group, b"")
         return log
+
+    def _open_log(self, group: int, known: RecoveredGroup | None) -> SegmentLog:
+        if known is not None and known.offline:
+            raise CorruptLog(known.offline)
+        path, size = self._directory(group), self._segment_bytes
+        return open_log(self._fs, path, known, self._founders, segment_bytes=size)
 
     def replay(self, group: int, entries: list[Entry]) -> None:
         """Append recovered entries to the group's log."""

@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
+from raftlog.disk.snapshot_file import SnapshotWriter
 from raftlog.engine.group import Group, SnapshotSink
 from raftlog.errors import CorruptLog, PeerFault
+from raftlog.messages import SnapshotChunk
 from raftlog.ready import SnapshotInstall, SnapshotWanted
+from raftlog.seams import Reactor
 from raftlog.types import SnapshotMeta
 from raftlog.wal.wal import Wal
 
 SNAPSHOT_CHUNK_BYTES = 256 * 1024
+SPOOLED_BYTES = 1024 * 1024
+"""Received chunks are written when they have this size..."""
+WAITING_BYTES_MAX = 8 * 1024 * 1024
+"""...and no more are accepted while this much waits for the disk."""
 
 
 class SnapshotTransfer:
@@ -30,6 +38,12 @@ class SnapshotTransfer:
             cursor = 0
         group.node.snapshot_chunk(wanted.follower, meta, cursor, data, done)
         group.mark_dirty()
+
+    @staticmethod
+    def must_wait(group: Group, chunk: SnapshotChunk) -> bool:
+        """Whether the disk is not ready for this chunk. The leader sends it again."""
+        sink = group.sink and group.sink[1]
+        return type(sink) is SpooledSnapshot and sink.must_wait(chunk)
 
     def take_chunk(self, group: Group, chunk: SnapshotInstall, number: int) -> None:
         """Store a chunk of the leader's snapshot, from Ready `number`; the last one installs it.
@@ -55,6 +69,8 @@ class SnapshotTransfer:
             group.sink = None
             group.installing = number
             self._install(group, sink, chunk.meta)
+        elif type(sink) is SpooledSnapshot:
+            sink.spool()
 
     def _install(self, group: Group, sink: SnapshotSink, meta: SnapshotMeta) -> None:
         """Replace the log by a snapshot, so that a crash at any point leaves one or the other.
@@ -71,3 +87,61 @@ class SnapshotTransfer:
         sink.install()
         group.truncations += 1
         self._wal.stage_reset(group.id, meta)
+
+
+class SpooledSnapshot:
+    """A `SnapshotSink` that writes to a file on the background lane. Only the end of the snapshot
+    is written on the loop, when no job is running."""
+
+    def __init__(
+        self,
+        reactor: Reactor,
+        writer: SnapshotWriter,
+        install: Callable[[SnapshotWriter], None],
+        on_corrupt: Callable[[str], None],
+    ) -> None:
+        """`install` replaces log and state by the finished file."""
+        self.received_bytes = 0
+        self._reactor = reactor
+        self._writer = writer
+        self._install = install
+        self._on_corrupt = on_corrupt
+        self._chunks: list[bytes] = []
+        self._waiting_bytes = 0
+        self._writing = False
+
+    def must_wait(self, chunk: SnapshotChunk) -> bool:
+        """See `SnapshotTransfer.must_wait`. The first chunk of another snapshot waits too: one sink
+        at a time has jobs."""
+        last_or_first = chunk.done or not chunk.cursor or chunk.meta != self._writer.meta
+        return self._writing and (last_or_first or self._waiting_bytes >= WAITING_BYTES_MAX)
+
+    def write(self, cursor: int, data: bytes) -> None:
+        """Append `data`; ValueError unless it follows the last."""
+        if cursor != self.received_bytes:
+            raise ValueError(f"snapshot chunk at {cursor} does not follow {self.received_bytes}")
+        self._chunks.append(data)
+        self._waiting_bytes += len(data)
+        self.received_bytes += len(data)
+
+    def spool(self) -> None:
+        """Start a job, if there is enough for one."""
+        if self._waiting_bytes >= SPOOLED_BYTES and not self._writing:
+            job = partial(self._writer.write, self._chunks, last=False)
+            self._chunks, self._waiting_bytes, self._writing = [], 0, True
+            self._reactor.offload(job, self._wrote, background=True)
+
+    def _wrote(self, error: BaseException | None) -> None:
+        if isinstance(error, CorruptLog):
+            self._on_corrupt(str(error))
+        elif error is not None:
+            raise error
+        else:
+            self._writing = False
+            self.spool()
+
+    def install(self) -> None:
+        """Durably replace the log and the state."""
+        assert not self._writing
+        self._writer.write(self._chunks, last=True)
+        self._install(self._writer)

@@ -1,11 +1,14 @@
 """Takes, sends and receives snapshots of an in-memory state over a `SegmentLog`.
 
-The loop keeps running while a snapshot is taken. Its parts are collected over many turns, then
-written and synced on the background lane, next to the existing snapshot. Compacting the log is a
+The loop keeps running while a snapshot is taken. Its parts are collected over many turns, and
+written in batches on the background lane, next to the existing snapshot. Compacting the log is a
 separate step: the log is kept until all reachable followers have passed the snapshot, or the next
 one is due. So a follower that is a little behind gets entries, and only one that was away gets the
 snapshot. The log holds at most the entries of two snapshots, plus those that arrived while one was
 taken.
+
+After a large snapshot, the next one is not due before the log has grown by a part of its size. So
+the work for snapshots is proportional to the entries, whatever the size of the state.
 
 A snapshot can be interrupted:
 
@@ -23,7 +26,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from raftlog.disk.segment_log import SegmentLog
-from raftlog.disk.snapshot_file import DiskFull
+from raftlog.disk.snapshot_file import DiskFull, SnapshotWriter
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group
 from raftlog.errors import CannotSave, CorruptLog
@@ -33,19 +36,41 @@ from raftlog.types import SnapshotMeta
 log = get_logger()
 
 SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024
-"""The largest snapshot accepted from a peer."""
+"""The largest snapshot from a peer that is kept in memory."""
 PAUSE_US = 1_000
 """Pause between two parts, in which the loop does other work."""
+BATCH_BYTES = 2 * 1024 * 1024
+"""Parts are written when they have this size. One batch is collected while one is written."""
+LEAD = 4
+"""A snapshot is collected this many times as fast as commands are applied, because it keeps what
+they replace in memory..."""
+HURRY_US = 8_000
+"""...with turns of up to this length."""
+LARGE_BYTES = 16 * 1024 * 1024
+GROWTH = 0.25
+"""After a snapshot of LARGE_BYTES or more, the log grows by this part of its size..."""
+GROWTH_WHILE_SENT = 2.0
+SENT_US = 30_000_000
+"""...or by that, within this time after a follower got a chunk: with a newer snapshot, its transfer
+would begin again."""
+ENTRY_BYTES = 1024
+"""What an entry counts beside its payload, for the time of its replay."""
 
 
 class _PendingSnapshot:
     """A snapshot that is being collected or written."""
 
-    __slots__ = ("meta", "parts")
+    __slots__ = ("batch", "batch_bytes", "collected_bytes", "parts", "stalled", "writer", "writing")
 
-    def __init__(self, meta: SnapshotMeta) -> None:
-        self.meta = meta
-        self.parts: list[bytes] = []
+    def __init__(self, writer: SnapshotWriter) -> None:
+        self.writer = writer
+        self.parts: Iterator[bytes] | None = None
+        """What is still to be collected."""
+        self.batch: list[bytes] = []
+        self.batch_bytes = self.collected_bytes = 0
+        self.writing = False
+        self.stalled = False
+        """The next batch is complete, and waits for the one that is being written."""
 
 
 class Snapshots:
@@ -68,6 +93,9 @@ class Snapshots:
         self._last = 0
         """Index of the newest snapshot, or of the last attempt."""
         self._unsaved_bytes = 0
+        self._size = 0
+        """Bytes of the newest snapshot."""
+        self._sent_until_us = 0
         self._pending: _PendingSnapshot | None = None
         self._written: SnapshotMeta | None = None
         """A durable snapshot for which the log has not been compacted yet."""
@@ -80,6 +108,7 @@ class Snapshots:
     def adopt(self, log: SegmentLog) -> None:
         """Start from the snapshot of `log`, which the state was restored from."""
         self._log, self._last = log, log.snapshot().position.index
+        self._size = log.snapshot_size()
 
     def start(self, engine: Engine, group: Group) -> None:
         """The group runs in `engine` from now on."""
@@ -112,11 +141,20 @@ class Snapshots:
         return True
 
     def _is_due(self, index: int) -> bool:
-        return index - self._last >= self._max_entries or self._unsaved_bytes >= self._max_bytes
+        entries = index - self._last
+        if entries < self._max_entries and self._unsaved_bytes < self._max_bytes:
+            return False
+        if self._size < LARGE_BYTES:
+            return True
+        growth = GROWTH_WHILE_SENT if self._now_us() < self._sent_until_us else GROWTH
+        return self._unsaved_bytes + entries * ENTRY_BYTES >= self._size * growth
+
+    def _now_us(self) -> int:
+        return self._engine.reactor.now_us()
 
     def _take(self, index: int) -> None:
-        configuration = self._group.node.configuration_at(index)
-        pending = _PendingSnapshot(SnapshotMeta(self._log.position(index), configuration))
+        meta = SnapshotMeta(self._log.position(index), self._group.node.configuration_at(index))
+        pending = _PendingSnapshot(self._log.snapshot_writer(meta))
         self._pending, self._last, self._unsaved_bytes = pending, index, 0
         try:
             state = self._save()
@@ -124,38 +162,60 @@ class Snapshots:
             self._give_up(error)
             return
         if isinstance(state, bytes):
-            pending.parts.append(state)
+            pending.batch.append(state)
             self._write(pending)
         else:
-            self._collect(pending, state)  # now: the first part captures the state
+            pending.parts = state
+            self._collect(pending)  # now: the first part captures the state
 
     def _give_up(self, error: CannotSave) -> None:
         self._pending, self.failed = None, str(error)
         log.error("no snapshot was taken, and the log grows", reason=str(error))
 
-    def _collect(self, pending: _PendingSnapshot, state: Iterator[bytes]) -> None:
+    def _collect(self, pending: _PendingSnapshot) -> None:
         if not self._goes_on(pending):
             return
         try:
-            part = next(state, None)
+            self._fill(pending)
         except CannotSave as error:
             self._give_up(error)
             return
-        if part is None:
+        if pending.parts is not None and pending.batch_bytes < BATCH_BYTES:
+            self._collect_later(pending)
+        elif pending.writing:
+            pending.stalled = True
+        else:
             self._write(pending)
-            return
-        pending.parts.append(part)
-        reactor = self._engine.reactor
-        reactor.call_at(reactor.now_us() + PAUSE_US, partial(self._collect, pending, state))
+
+    def _fill(self, pending: _PendingSnapshot) -> None:
+        """Add a part to the batch, or several if the snapshot has lost its lead."""
+        assert pending.parts is not None
+        until_us = self._now_us() + HURRY_US
+        for part in pending.parts:
+            pending.batch.append(part)
+            pending.batch_bytes += len(part)
+            pending.collected_bytes += len(part)
+            leads = self._size < LARGE_BYTES or pending.collected_bytes > LEAD * self._unsaved_bytes
+            if leads or pending.batch_bytes >= 2 * BATCH_BYTES or self._now_us() >= until_us:
+                return
+        pending.parts = None
+
+    def _collect_later(self, pending: _PendingSnapshot) -> None:
+        self._engine.reactor.call_at(self._now_us() + PAUSE_US, partial(self._collect, pending))
 
     def _goes_on(self, pending: _PendingSnapshot) -> bool:
         return self._pending is pending and self._engine.runs(self._group)
 
     def _write(self, pending: _PendingSnapshot) -> None:
-        job = self._log.snapshot_job(pending.meta, pending.parts)
-        self._engine.reactor.offload(job, partial(self._wrote, pending), background=True)
+        last = pending.parts is None
+        job = partial(pending.writer.write, pending.batch, last=last)
+        pending.batch, pending.batch_bytes = [], 0
+        pending.writing, pending.stalled = True, False
+        self._engine.reactor.offload(job, partial(self._wrote, pending, last), background=True)
+        if not last:
+            self._collect_later(pending)
 
-    def _wrote(self, pending: _PendingSnapshot, error: BaseException | None) -> None:
+    def _wrote(self, pending: _PendingSnapshot, last: bool, error: BaseException | None) -> None:
         if isinstance(error, CorruptLog):
             self._group.take_offline(str(error))
             return
@@ -163,12 +223,16 @@ class Snapshots:
             raise error  # ends the process, even if this snapshot is no longer needed
         if not self._goes_on(pending):
             return
-        self._pending = None
-        self.failed = "" if error is None else str(error)
-        if error is None:
-            self._written = pending.meta
-            if self._all_passed(pending.meta):
-                self._cut(pending.meta)
+        pending.writing = False
+        if error is not None:
+            self._pending, self.failed = None, str(error)
+        elif last:
+            self._pending, self.failed, self._size = None, "", pending.writer.data_bytes
+            meta = self._written = pending.writer.meta
+            if self._all_passed(meta):
+                self._cut(meta)
+        elif pending.stalled:
+            self._write(pending)
 
     def _all_passed(self, meta: SnapshotMeta) -> bool:
         return self._group.node.slowest_live_match >= meta.position.index
@@ -185,15 +249,11 @@ class Snapshots:
     def read(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
         """Part of the newest snapshot; see `Application.read_snapshot`. Raises CorruptLog.
 
-        The whole file is verified twice, before the first chunk and before the last one. So a
-        follower never installs a snapshot that changed on the disk in between.
+        The last chunk is only sent if all before it were right. So a follower never installs a
+        snapshot that changed on the disk.
         """
-        if cursor == 0:
-            self._log.check_snapshot()
-        meta, data, done = self._log.read_snapshot(cursor, max_bytes)
-        if done and cursor:
-            self._log.check_snapshot()
-        return meta, data, done
+        self._sent_until_us = self._now_us() + SENT_US
+        return self._log.read_snapshot(cursor, max_bytes)
 
     @property
     def under_way(self) -> bool:
@@ -204,11 +264,12 @@ class Snapshots:
         """Drop the snapshot under way, because a newer one is about to replace the state."""
         self._pending = self._written = None
 
-    def install(self, meta: SnapshotMeta, data: bytes) -> None:
-        """Durably replace the log by a snapshot that the state was restored from."""
+    def install(self, meta: SnapshotMeta, data: bytes | SnapshotWriter) -> None:
+        """Durably replace the log by a snapshot that replaces the state."""
         self._log.install(meta, data)
         self._release()
         self._last, self._unsaved_bytes = meta.position.index, 0
+        self._size = self._log.snapshot_size()
 
 
 def _released(error: BaseException | None) -> None:

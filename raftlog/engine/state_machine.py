@@ -2,21 +2,26 @@
 
 A service implements how a command changes its state, and how the state is saved as bytes.
 `MachineReplica` does the rest on a `SegmentLog`: it applies committed commands, takes and installs
-snapshots, returns each result to the local proposer, and reports its progress. A service that needs
+snapshots, returns each result to the local proposer, and reports its progress. A state that is
+too large for one turn of the loop is a `stepwise.StepwiseMachine`. A service that needs
 more (its own files, streamed snapshots, access to uncommitted entries) implements `Application`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Generic, Protocol, TypeVar
 
 from raftlog import former_names
 from raftlog.disk.segment_log import SegmentLog
+from raftlog.disk.snapshot_file import SnapshotWriter
 from raftlog.engine.applied import AppliedLog
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group, Outcome, SnapshotSink
+from raftlog.engine.snapshot_transfer import SpooledSnapshot
 from raftlog.engine.snapshots import BufferedSnapshot, Snapshots
+from raftlog.engine.stepwise import Stepper, StepwiseMachine
 from raftlog.errors import GroupOffline
 from raftlog.ready import SoftState
 from raftlog.types import Entry, EntryKind, HardState, LogPosition, Role, SnapshotMeta
@@ -96,21 +101,40 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._eager_commit = eager_commit
         self._results: dict[int, R | None] = {}
         """Results by index, for commands that were proposed here and are not answered yet."""
+        self._engine: Engine
+        self._stepper: Stepper | None = None
+        if isinstance(machine, StepwiseMachine):
+            self._stepper = Stepper(machine, self._execute, self._reached)
+        self._reported = self.state
+        """The engine's last word on the leadership, which `state` follows."""
+        self._adopted = False
 
     def adopt(self, log: SegmentLog) -> None:
         """Restore the snapshot of `log`; later entries are applied as the commit index rises."""
+        if not (self._adopted and self.log is log):
+            for _ in self.adopt_in_steps(log):
+                pass
+
+    def adopt_in_steps(self, log: SegmentLog) -> Iterator[None]:
+        """Like `adopt`, which has nothing to do afterwards."""
         self.log = log
         self._snapshots.adopt(log)
         self.applied = log.snapshot().position.index
-        if self.applied:
+        if self._stepper is not None:
+            yield from self._stepper.adopt(log)
+        elif self.applied:
             self.machine.restore(log.snapshot_bytes())
+        self._adopted = True
 
     def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
         """Add the group to the engine, which starts it."""
         timing = engine.timing
         timing = timing._replace(eager_commit=timing.eager_commit or self._eager_commit)
         self._group = engine.add_group(group_id, self.log, self, hard_state, timing)
+        self._engine = engine
         self._snapshots.start(engine, self._group)
+        if self._stepper is not None:
+            self._stepper.start(engine, self._group)
 
     def save(self) -> bytes | Iterator[bytes]:
         """The state machine's snapshot of everything up to `applied`."""
@@ -146,7 +170,10 @@ class MachineReplica(AppliedLog, Generic[R]):
             )
 
         def done(outcome: Outcome) -> None:
-            on_done(outcome, self._results.pop(entry.index))
+            if outcome is Outcome.DONE and self.applied < entry.index:
+                self.when_applied(entry.index, partial(done, outcome))
+            else:
+                on_done(outcome, self._results.pop(entry.index))
 
         entry = self.group.propose(EntryKind.DATA, 1, command, done)
         self._results[entry.index] = None
@@ -154,7 +181,25 @@ class MachineReplica(AppliedLog, Generic[R]):
     def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
         """Call back when `machine` holds all commands acknowledged before; see `Group.read`."""
         former_names.ignore_clock("MachineReplica.read", now_us)
-        self.group.read(on_done)
+        group = self.group
+
+        def done(outcome: Outcome) -> None:
+            if outcome is Outcome.DONE and self.applied < group.commit:
+                self.when_applied(group.commit, partial(on_done, outcome))
+            else:
+                on_done(outcome)
+
+        group.read(on_done if self._stepper is None else done)
+
+    @property
+    def busy(self) -> bool:
+        """Whether a `StepwiseMachine` has unfinished work. `when_applied` waits for its end."""
+        return self._stepper is not None and self._stepper.working > 0
+
+    def when_applied(self, index: int, callback: Callable[[], None]) -> Callable[[], None]:
+        """See `AppliedLog.when_applied`."""
+        working = 0 if self._stepper is None else self._stepper.working
+        return super().when_applied(max(index, working), callback)
 
     in_service = former_names.in_service
     on_leadership = property(fset=former_names.set_on_leadership)
@@ -163,6 +208,9 @@ class MachineReplica(AppliedLog, Generic[R]):
 
     def committed(self, index: int, offset: int) -> None:
         """Apply everything up to `index`."""
+        if self._stepper is not None:
+            self._stepper.committed(index)
+            return
         while self.applied < index:
             for entry in self.log.read(self.applied + 1, index + 1, _READ_BYTES):
                 self._apply(entry)
@@ -170,6 +218,10 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._snapshots.update(self.applied)
 
     def _apply(self, entry: Entry) -> None:
+        self._execute(entry)
+        self.applied = entry.index
+
+    def _execute(self, entry: Entry) -> None:
         if entry.kind is EntryKind.DATA:
             if self._takes_position:
                 position = LogPosition(entry.index, entry.term, entry.end)
@@ -178,8 +230,26 @@ class MachineReplica(AppliedLog, Generic[R]):
                 result = self.machine.apply(entry.payload)  # type: ignore[call-arg]
             if entry.index in self._results:
                 self._results[entry.index] = result
-        self.applied = entry.index
         self._snapshots.applied(len(entry.payload))
+
+    def _reached(self, index: int) -> None:
+        """A `StepwiseMachine` has the state as of `index`."""
+        self.applied = index
+        self._has_applied()
+        self._snapshots.update(index)
+
+    def leadership(self, state: SoftState) -> None:
+        """A new leader is not `confirmed` here before it has applied what is committed."""
+        self._reported = state
+        leads = self._stepper is not None and state.role is Role.LEADER and state.confirmed
+        if leads and self.applied < self.group.commit:
+            self.when_applied(self.group.commit, partial(self._caught_up, state))
+            state = state._replace(confirmed=False)
+        super().leadership(state)
+
+    def _caught_up(self, state: SoftState) -> None:
+        if self._reported is state:
+            super().leadership(state)
 
     def _has_applied(self) -> None:
         self.on_applied()
@@ -205,15 +275,25 @@ class MachineReplica(AppliedLog, Generic[R]):
     def hasten_snapshot(self, index: int) -> bool:
         """Work towards a snapshot with this applied entry, which a restart then finds even without
         a majority. Call it again later, until it returns True."""
-        return self._snapshots.hasten(min(index, self.applied), self.applied)
+        return not self.busy and self._snapshots.hasten(min(index, self.applied), self.applied)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
         """Part of the newest snapshot, for a follower."""
         return self._snapshots.read(cursor, max_bytes)
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
-        """A buffer for a snapshot from the leader."""
-        return BufferedSnapshot(meta, self.install)
+        """A buffer or a file for a snapshot from the leader."""
+        if self._stepper is None:
+            return BufferedSnapshot(meta, self.install)
+        writer, offline = self.log.snapshot_writer(meta, received=True), self.group.take_offline
+        return SpooledSnapshot(self._engine.reactor, writer, self._install_file, offline)
+
+    def _install_file(self, writer: SnapshotWriter) -> None:
+        """Replace the log, then load the state from it: there is no room for two states."""
+        assert self._stepper is not None
+        self._snapshots.forget()
+        self._snapshots.install(writer.meta, writer)
+        self._stepper.installed()
 
     def install(self, meta: SnapshotMeta, data: bytes) -> None:
         """Replace the state, then the log. The log stays if the machine cannot read `data`."""

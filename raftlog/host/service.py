@@ -15,6 +15,7 @@ import os
 import shutil
 import socket
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -52,7 +53,7 @@ from raftlog.host.peer_listener import bind, make_mesh
 from raftlog.host.reactor import TrioReactor
 from raftlog.ready import SoftState
 from raftlog.types import METADATA_GROUP, Configuration, ReplicaId, Role
-from raftlog.wal.wal import Wal
+from raftlog.wal.wal import Recovered, Wal
 
 WAL_PART_BYTES = 16 * 1024 * 1024
 """Size of a part of the write-ahead log; two parts are allocated at the start."""
@@ -226,6 +227,8 @@ class RaftHost:
         self.on_engine: Callable[[Engine], None] = lambda engine: None
         """Called by `run` before the groups start, for applications that send their own frames."""
         self._engine: Engine | None = None
+        self._unstarted = ExitStack()
+        """Closes the files that were opened before there is an engine."""
         self.mesh: Mesh | None = None
         self._failure: Exception | None = None
         self._scope = trio.CancelScope()
@@ -283,7 +286,7 @@ class RaftHost:
                 with self._scope:
                     async with trio.open_nursery() as nursery:
                         await nursery.start(reactor.run)
-                        self._open(reactor, self.mesh)
+                        await self._open(reactor, self.mesh)
                         await trio.lowlevel.checkpoint_if_cancelled()
                         nursery.start_soon(self.mesh.run)
                         task_status.started()
@@ -329,12 +332,40 @@ class RaftHost:
         self._failure = error
         self._scope.cancel()
 
-    def _open(self, reactor: TrioReactor, mesh: Mesh) -> None:
+    async def _recover(
+        self, reactor: TrioReactor, machines: StateMachines
+    ) -> tuple[Wal, Recovered]:
+        """Read the files on a storage thread, and the snapshots in steps: the loop may be that of
+        a program with other work. If this is cancelled, the reactor waits for the thread."""
+        opened: list[tuple[Wal, Recovered]] = []
+        errors: list[BaseException | None] = []
+        finished = trio.Event()
+
+        def read() -> None:
+            size = self._wal_part_bytes
+            wal, recovered = Wal.open(self._fs, "wal", part_bytes=size, random=reactor.random)
+            self._unstarted.callback(wal.close, clean=False)
+            self._unstarted.callback(machines.close)
+            opened.append((wal, recovered))
+            machines.open_logs(recovered.groups)
+
+        def done(error: BaseException | None) -> None:
+            errors.append(error)
+            finished.set()
+
+        reactor.offload(read, done)
+        await finished.wait()
+        if errors[0] is not None:
+            raise errors[0]
+        for _ in machines.load():
+            await trio.lowlevel.checkpoint()
+        return opened[0]
+
+    async def _open(self, reactor: TrioReactor, mesh: Mesh) -> None:
         """Recover the directory and start the engine; errors end the host."""
+        machines = StateMachines(self._fs, self._machines, Configuration(self.properties.founders))
         try:
-            wal, recovered = Wal.open(
-                self._fs, "wal", part_bytes=self._wal_part_bytes, random=reactor.random
-            )
+            wal, recovered = await self._recover(reactor, machines)
             engine = Engine(
                 self.me,
                 reactor,
@@ -345,9 +376,9 @@ class RaftHost:
                 inline_sync_below_us=INLINE_BELOW_US,
             )
             self._engine = mesh.events = engine
+            self._unstarted.pop_all()
             self.on_engine(engine)
-            founders = Configuration(self.properties.founders)
-            open_groups(engine, recovered, StateMachines(self._fs, self._machines, founders))
+            open_groups(engine, recovered, machines)
         except (RaftError, OSError) as error:
             self._fail(error)
 
@@ -355,6 +386,7 @@ class RaftHost:
         """Close the engine after the loop. With `clean`, make everything durable first."""
         engine = self._engine
         if engine is None:
+            self._unstarted.close()
             return
         engine.stop()
         for machine in self._machines.values():

@@ -136,6 +136,8 @@ def _etcd_routes() -> Iterator[str]:
     if methods_of := find("metadata.etcd.services.table.methods_of"):
         routes = find("metadata.etcd.gateway.connection.routes_of")(methods_of(Mock(), Mock()))
         pages = find("metadata.etcd.services.pages.pages_of")(Mock())
+        if probes_of := find("metadata.etcd.services.health.probes_of"):
+            pages |= probes_of(Mock())
         yield from (f"route etcd {path}" for path in (*routes, *pages))
 
 

@@ -22,7 +22,7 @@ from raftlog.disk.segment_format import (
     frame_is_valid,
     segment_header_is_valid,
 )
-from raftlog.disk.snapshot_file import read_snapshot
+from raftlog.disk.snapshot_file import SnapshotReader
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP, EntryKind
 
@@ -86,12 +86,13 @@ def snapshot(fs: ReadOnlyFileSystem, directory: str, group: int, records: bool) 
     """The file `snapshot` of the directory."""
     name = f"{directory}/snapshot".removeprefix("/")
     try:
-        meta, data = read_snapshot(fs, directory)
-        image = decode_snapshot(data) if data and group == METADATA_GROUP else None
+        reader = SnapshotReader(fs, directory)
+        meta, size = reader.meta(), reader.size()
+        image = decode_snapshot(reader.whole()) if size and group == METADATA_GROUP else None
     except (CorruptLog, RecordError, ImageError) as error:
         yield Line(name, None, "snapshot", {}, str(error))
         return
-    facts = {**plain(meta.position), "bytes": len(data), "voters": _nodes(meta.configuration)}
+    facts = {**plain(meta.position), "bytes": size, "voters": _nodes(meta.configuration)}
     yield Line(name, None, "snapshot", facts)
     if records and image is not None:
         yield from record_lines(name, None, snapshot_records(image))

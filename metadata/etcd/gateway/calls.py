@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Iterator
 from http import HTTPStatus
+from itertools import chain
 from typing import Any, Final
 
 from metadata.etcd.call import OK, Call, Status
-from metadata.etcd.gateway.json_messages import write
+from metadata.etcd.gateway.json_messages import write, write_pieces
 from metadata.etcd.gateway.responses import JSON, Responses
+from metadata.etcd.pieces import Large
+from raftlog.types import Buffer
 
 _HTTP_STATUSES: Final = (
     *(200, 408, 500, 400, 504, 404, 409, 403, 429),
@@ -20,11 +24,13 @@ _HTTP_STATUSES: Final = (
 class GatewayCall(Call):
     """One call, which is one HTTP request."""
 
-    __slots__ = ("_body", "_has_started", "_many", "_responses")
+    __slots__ = ("_abort", "_body", "_has_started", "_many", "_responses")
 
-    def __init__(self, responses: Responses, many: bool) -> None:
-        """`many` is whether the method has many responses. These are sent at once, a chunk each."""
+    def __init__(self, responses: Responses, many: bool, abort: Callable[[], None]) -> None:
+        """`many` is whether the method has many responses. These are sent at once, a chunk each.
+        `abort` closes the connection."""
         super().__init__()
+        self._abort = abort
         self._responses = responses
         self._many = many
         self._has_started = False
@@ -43,17 +49,32 @@ class GatewayCall(Call):
         self._start()
         self._responses.part(b'{"result":%b}\n' % write(response))
 
-    def _start(self) -> None:
+    def encode(self, response: Large) -> Iterator[Buffer]:
+        pieces = write_pieces(response)
+        return chain([b'{"result":'], pieces, [b"}\n"]) if self._many else pieces
+
+    def announce(self, size: int) -> None:
+        if not self.ended:
+            self._start(*([] if self._many else [("Content-Length", str(size))]))
+            self._responses.announce(size)
+
+    def send_pieces(self, pieces: list[Buffer]) -> None:
+        if not self.ended:
+            self._responses.pieces(pieces)
+
+    def _start(self, *headers: tuple[str, str]) -> None:
         if not self._has_started:
             self._has_started = True
-            self._responses.start()
+            self._responses.start(*headers)
 
     def end(self, status: Status = OK) -> None:
         if self.ended:
             return
-        if status.code != OK.code:
+        if self._responses.missing_bytes:
+            self._abort()  # HTTP has no other way to end in the middle
+        elif status.code != OK.code and (self._many or not self._has_started):
             self._fail(status)
-        elif self._many:
+        elif self._many or self._has_started:
             self._start()
             self._responses.end()
         else:

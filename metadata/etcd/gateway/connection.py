@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
+from urllib.parse import parse_qs
 
 from h11 import (
     DONE,
@@ -51,6 +52,11 @@ class Page(NamedTuple):
     body: bytes
 
 
+Query = Mapping[str, list[str]]
+Probe = Callable[[Query, Callable[[Page], None]], None]
+"""Answers a GET request with these parameters, at once or later."""
+
+
 def routes_of(methods: Iterable[Method]) -> dict[str, Method]:
     """The methods by path, for the connections. etcd 3.5 also takes the prefix /v3beta/."""
     routes = {route: method for method in methods for route in method.routes}
@@ -72,14 +78,16 @@ class GatewayConnection:
         write: Callable[[list[Buffer]], object],
         call_soon: Callable[[Callable[[], None]], None],
         close: Callable[[], None],
+        probes: Mapping[str, Probe] | None = None,
     ) -> None:
-        """`methods` are from `routes_of`. `pages` are the responses to GET requests, by path.
+        """`methods` are from `routes_of`. `pages` and `probes` answer GET requests, by path.
 
         `close` may drop what was written and not sent: it is called when everything was sent, or
         when the client exceeds a limit.
         """
         self._methods = methods
         self._pages = pages
+        self._probes = probes or {}
         self._close = close
         self._http = Connection(SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
         self._responses = Responses(self._http, write, call_soon, self._proceed)
@@ -155,24 +163,29 @@ class GatewayConnection:
         self._has_begun = True
         request = self._responses.request
         assert request is not None
-        verb, path = request.method, request.target.partition(b"?")[0].decode()
-        page, method = self._pages.get(path), self._methods.get(path)
+        verb, (path, _, query) = request.method, request.target.decode().partition("?")
+        page, probe, method = self._pages.get(path), self._probes.get(path), self._methods.get(path)
         if any(name == b"origin" for name, _ in request.headers):
             self._responses.plain(403)  # a web page that was opened on this machine
         elif verb == b"OPTIONS":
             # etcd adds headers that let the scripts of all web pages read the keys.
             self._responses.whole(200, PLAIN, b"")
         elif page is not None and verb == b"GET":
-            content_type, status, body = page()
-            self._responses.whole(status, content_type, body)
+            self._show(page())
+        elif probe is not None and verb == b"GET":
+            probe(parse_qs(query, keep_blank_values=True), self._show)
         elif method is not None and verb == b"POST":
             self._start(method, request)
         else:
-            self._responses.plain(404 if page is None and method is None else 405)
+            self._responses.plain(405 if page or probe or method else 404)
+
+    def _show(self, page: Page) -> None:
+        if not self._closed:
+            self._responses.whole(page.status, page.content_type, page.body)
 
     def _start(self, method: Method, head: Request) -> None:
         """Start the call of a method."""
-        self._call = call = GatewayCall(self._responses, method.many_responses)
+        self._call = call = GatewayCall(self._responses, method.many_responses, self._end)
         token = next((value for name, value in head.headers if name in _TOKENS), b"")
         call.token, call.common_name = token.removeprefix(b"Bearer "), self.common_name
         body = b"".join(self._body)

@@ -2,7 +2,8 @@
 
 Fields have the names of the .proto files. 64-bit integers are strings, bytes are base64, enums are
 names, and fields with default values are left out. In requests, integers and enums may be numbers,
-and names may be in camel case. Unknown fields are ignored.
+names may be in camel case, and base64 may be that of URLs, without padding.
+Unknown fields are ignored.
 
 `google.protobuf.json_format` is not used: it takes invalid base64 for valid, and is several times
 slower.
@@ -12,13 +13,15 @@ from __future__ import annotations
 
 import json
 import re
-from binascii import a2b_base64
+from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
 
 import msgspec
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
+
+from metadata.etcd.pieces import Large
 
 VALUES_MAX: Final = 10_000
 """Maximum number of values in a body, because each takes much more memory and time than its
@@ -32,6 +35,8 @@ _STRINGS: Final = (
     FieldDescriptor.TYPE_UINT64,
 )
 """Types of integers that are strings in JSON, because JavaScript rounds large numbers."""
+_BASE64_BYTES: Final = 12 * 1024
+"""So much of a large value is encoded at once; a multiple of three needs no padding."""
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
 
 
@@ -107,7 +112,8 @@ def _arguments(message: Descriptor, document: Any, depth: int) -> dict[str, Any]
 def _read_bytes(value: Any, _depth: int) -> bytes:
     if not isinstance(value, str):
         raise TypeError("bytes must be a string in base64")
-    return a2b_base64(value.replace("\r", "").replace("\n", ""), strict_mode=True)
+    text = value.replace("\r", "").replace("\n", "").replace("-", "+").replace("_", "/")
+    return a2b_base64(text if "=" in text else text + "=" * (-len(text) % 4), strict_mode=True)
 
 
 def _read_integer(value: Any, _depth: int) -> Any:
@@ -139,6 +145,34 @@ def _reader(field: FieldDescriptor) -> Callable[[Any, int], Any]:
 def write(message: Any) -> bytes:
     """A message as a JSON object."""
     return msgspec.json.encode(_document(message.DESCRIPTOR, message))
+
+
+def write_pieces(large: Large) -> Iterator[bytes]:
+    """Like `write`, in pieces. Some are empty, so that none takes long."""
+    start = write(large.message)[:-1]
+    comma = b"," if len(start) > 1 else b""
+    yield start
+    for name, items in large.fields:
+        repeated = large.message.DESCRIPTOR.fields_by_name[name].is_repeated
+        before = b'%b"%b":%b' % (comma, name.encode(), b"[" if repeated else b"")
+        for item in items:
+            if item is None:
+                yield b""
+                continue
+            if type(item) is Large:
+                yield before
+                yield from write_pieces(item)
+            elif type(item) is memoryview:
+                yield before + b'"'
+                for at in range(0, len(item), _BASE64_BYTES):
+                    yield b2a_base64(item[at : at + _BASE64_BYTES], newline=False)
+                yield b'"'
+            else:
+                yield before + write(item)
+            before = comma = b","
+        if repeated and before == b",":
+            yield b"]"
+    yield b"}"
 
 
 def _document(kind: Descriptor, message: Any) -> dict[str, Any]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from http import HTTPStatus
-from typing import Final
+from typing import Any, Final
 
 from h11 import Connection, Data, EndOfMessage, Event, InformationalResponse, Request, Response
 
@@ -12,6 +12,16 @@ from raftlog.types import Buffer
 
 JSON: Final = "application/json"
 PLAIN: Final = "text/plain; charset=utf-8"
+
+
+class _Announced:
+    """Stands for data that is written later; h11 only needs its size."""
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+
+    def __len__(self) -> int:
+        return self._size
 
 
 class Responses:
@@ -35,6 +45,9 @@ class Responses:
         self._scheduled = False
         self.request: Request | None = None
         """The request that is answered next."""
+        self.missing_bytes = 0
+        """What was announced, and not written yet."""
+        self._after: list[bytes] = []
 
     def expect(self, request: Request) -> None:
         """The next response is for this request."""
@@ -58,9 +71,25 @@ class Responses:
         """Write a response that only says its status."""
         self.whole(status, PLAIN, f"{HTTPStatus(status).phrase}\n".encode(), *headers)
 
-    def start(self) -> None:
+    def start(self, *headers: tuple[str, str]) -> None:
         """Write the head of a response of many parts."""
-        self._start(200, JSON)
+        self._start(200, JSON, *headers)
+
+    def announce(self, size: int) -> None:
+        """Begin a part that follows in `pieces`. It is one chunk, because some clients take each
+        chunk for a message."""
+        data: Any = _Announced(size)
+        buffers = self._http.send_with_data_passthrough(Data(data=data)) or []
+        at = buffers.index(data)
+        self._queue(buffers[:at])
+        self.missing_bytes, self._after = size, buffers[at + 1 :]
+
+    def pieces(self, pieces: Sequence[Buffer]) -> None:
+        """Continue that part."""
+        data = b"".join(pieces)
+        self.missing_bytes -= len(data)
+        if data:
+            self._queue([data] if self.missing_bytes else [data, *self._after])
 
     def part(self, data: bytes) -> None:
         """Write the next part of a response, as one chunk."""
@@ -76,7 +105,9 @@ class Responses:
         self._send(Response(status_code=status, headers=all_headers, reason=reason))
 
     def _send(self, event: Event) -> None:
-        buffers = self._http.send_with_data_passthrough(event) or ()
+        self._queue(self._http.send_with_data_passthrough(event) or ())
+
+    def _queue(self, buffers: Sequence[Buffer]) -> None:
         self._out += buffers
         self.queued_bytes += sum(map(len, buffers))
         self.schedule()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from struct import Struct
 from typing import Any, Final
 
@@ -32,12 +33,15 @@ from metadata.etcd.grpc.frames import (
     window_update,
 )
 from metadata.etcd.grpc.headers import DONE, RESPONSE, only_trailers, trailers
-from metadata.etcd.grpc.output import UNSENT_BYTES_MAX, Output
+from metadata.etcd.grpc.output import CONGESTED_BYTES, UNSENT_BYTES_MAX, Output
+from raftlog.types import Buffer
 
 CALL_WINDOW_BYTES: Final = 4 * 1024 * 1024
 """What a client may send of one call before it gets a WINDOW_UPDATE: more than any request."""
-UNFINISHED_BYTES_MAX: Final = 64 * 1024 * 1024
+UNFINISHED_BYTES_MAX: Final = 256 * 1024 * 1024
 """Maximum size of all incomplete requests of a connection. Calls beyond it fail."""
+RESPONSE_BYTES_MAX: Final = 2**32 - 1
+"""The most that gRPC can announce."""
 LEFT_MAX: Final = 4096
 """So many streams are remembered that ended here before the client had sent everything."""
 
@@ -54,7 +58,7 @@ class Calls:
 
     def __init__(self, output: Output, credit: Credit) -> None:
         self.output = output
-        self._credit = credit
+        self.credit = credit
         self.open: dict[int, GrpcCall] = {}
         self.left: dict[int, None] = {}
         """Streams that the server has reset. What still arrives for them is ignored."""
@@ -65,7 +69,7 @@ class Calls:
 
     def closed(self, call: GrpcCall) -> None:
         """The server has ended a call."""
-        self._credit.left += CREDIT_PER_CALL
+        self.credit.left += CREDIT_PER_CALL
         self.open.pop(call.stream, None)  # it is gone if the connection is
         if not call.client_done:
             self.leave(call.stream, ErrorCode.NO_ERROR)
@@ -79,7 +83,7 @@ class Calls:
 
     def abort(self, stream: int, code: ErrorCode) -> None:
         """End a stream for an error of the client."""
-        self._credit.spend()
+        self.credit.spend()
         self.cancel(stream)
         self.leave(stream, code)
 
@@ -177,7 +181,8 @@ class GrpcCall(Call):
         self._calls.unfinished_bytes += len(data)
         start = 0
         while end := self._end_of_message(partial, start):
-            self._take(partial[start + _PREFIX.size : end])
+            message = partial[start + _PREFIX.size : end]
+            (self._take_compressed if partial[start] else self._take)(message)
             start = end
         if self.ended:
             return
@@ -192,17 +197,28 @@ class GrpcCall(Call):
         """The end of the message at `start`; 0 if it is incomplete or the call has ended."""
         if self.ended or len(partial) - start < _PREFIX.size:
             return 0
-        compressed, size = _PREFIX.unpack_from(partial, start)
-        if compressed:
-            text = "grpc: compressed flag set with identity or empty encoding"
-            self.end(Status(INTERNAL, text))
-            return 0
+        _, size = _PREFIX.unpack_from(partial, start)
         if size > REQUEST_BYTES_MAX:
             text = f"grpc: received message larger than max ({size} vs. {REQUEST_BYTES_MAX})"
             self.end(Status(RESOURCE_EXHAUSTED, text))
             return 0
         end: int = start + _PREFIX.size + size
         return end if end <= len(partial) else 0
+
+    def _take_compressed(self, message: bytes | bytearray) -> None:
+        """gzip is the only encoding that a call may have."""
+        gzip = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS)
+        try:
+            plain = gzip.decompress(message, REQUEST_BYTES_MAX + 1)
+        except zlib.error:
+            plain = b""
+        if len(plain) > REQUEST_BYTES_MAX:
+            text = f"grpc: received message after decompression larger than max {REQUEST_BYTES_MAX}"
+            self.end(Status(RESOURCE_EXHAUSTED, text))
+        elif not gzip.eof:
+            self.end(Status(INTERNAL, "grpc: failed to decompress the received message"))
+        else:
+            self._take(plain)
 
     def _take(self, message: bytes | bytearray) -> None:
         method = self._method
@@ -240,8 +256,7 @@ class GrpcCall(Call):
             return
         output, stream = self._output, self.stream
         if not self._answered:
-            self._answered = True
-            output.add(_RESPONSE_HEAD + stream.to_bytes(4) + RESPONSE)
+            self._send_headers()
         message = response.SerializeToString()
         size = len(message) + _PREFIX.size
         if (
@@ -256,6 +271,32 @@ class GrpcCall(Call):
         self.window -= size
         output.window -= size
         output.add(_MESSAGE.pack(size << 8 | DATA, 0, stream, 0, len(message)) + message)
+
+    def _send_headers(self) -> None:
+        self._answered = True
+        self._output.add(_RESPONSE_HEAD + self.stream.to_bytes(4) + RESPONSE)
+
+    def announce(self, size: int) -> None:
+        """Begin a response in pieces."""
+        if size > RESPONSE_BYTES_MAX:
+            self.end(Status(RESOURCE_EXHAUSTED, f"grpc: message too large ({size} bytes)"))
+        elif not self.ended:
+            if not self._answered:
+                self._send_headers()
+            self._output.wait(self, _PREFIX.pack(0, size))
+
+    def send_pieces(self, pieces: list[Buffer]) -> None:
+        """Continue that response. The client may answer each frame with window updates."""
+        if not self.ended:
+            self._calls.credit.left += CREDIT_PER_CALL * (
+                1 + sum(map(len, pieces)) // FRAME_BYTES_MAX
+            )
+            self._output.wait(self, *pieces)
+
+    @property
+    def congested(self) -> bool:
+        """Whether much waits on the connection."""
+        return self._output.queued_bytes > CONGESTED_BYTES
 
     @property
     def queued_bytes(self) -> int:
@@ -294,6 +335,7 @@ class GrpcCall(Call):
     def lost(self) -> None:
         """The client has cancelled the call, or is gone."""
         self._output.drop(self)
+        self._calls.credit.left += self._answered  # clients cancel all their watches at once
         if not self.ended:
             self.ended = True
             self._forget_requests()

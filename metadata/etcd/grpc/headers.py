@@ -182,10 +182,10 @@ def _head(fields: dict[bytes, bytes], methods: Mapping[str, Method]) -> Head:
     if fields[b":method"] != b"POST":
         return Head(None, only_trailers(Status(INTERNAL, "the method must be POST"), 405))
     encoding = fields.get(b"grpc-encoding", b"identity")
-    if encoding != b"identity":
+    if encoding not in (b"identity", b"gzip"):
         text = f'grpc: Decompressor is not installed for grpc-encoding "{_text(encoding)}"'
         refusal = only_trailers(Status(UNIMPLEMENTED, text))
-        return Head(None, refusal + _encode([("grpc-accept-encoding", "identity")]))
+        return Head(None, refusal + _encode([("grpc-accept-encoding", "gzip")]))
     path = _text(fields[b":path"])
     method = methods.get(path)
     if method is None:

@@ -22,6 +22,7 @@ from raftlog.types import Buffer
 
 UNSENT_BYTES_MAX: Final = 256 * 1024
 """Responses wait while more than this was written and not taken by the kernel."""
+CONGESTED_BYTES: Final = 2 * 1024 * 1024
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
 """If more than this is waiting when a response is added, the client does not read, and the
 connection ends. One response may be larger."""
@@ -79,14 +80,14 @@ class Output:
         self._scheduled = True
         self._call_soon(self.flush)
 
-    def wait(self, call: Receiver, prefix: bytes, message: bytes) -> None:
-        """Send a message when it is the call's turn."""
+    def wait(self, call: Receiver, *pieces: Buffer) -> None:
+        """Send a message, or a part of one, when it is the call's turn."""
         if self.queued_bytes > WAITING_BYTES_MAX:
             self._on_full()
             return
-        self._waiting_bytes += len(prefix) + len(message)
-        call.waiting += prefix
-        call.waiting += message
+        for piece in pieces:
+            self._waiting_bytes += len(piece)
+            call.waiting += piece
         self.resume(call)
 
     def resume(self, call: Receiver) -> None:

@@ -4,5 +4,6 @@
 - `keys`, `watches`, `leases`, `locks`, `cluster` and `maintenance` have one service or two each.
 - `requests` and `responses` convert messages about keys to the store's operations, and its results
   to messages.
+- `sending` sends large responses in pieces; `health` answers probes.
 - `backend` is what they share; `waiting` is the queue of a lock or an election.
 """

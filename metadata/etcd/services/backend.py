@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from hashlib import sha256
 from typing import Any, Final
 
@@ -20,6 +21,8 @@ from raftlog.time_slices import TimeSlices
 
 REQUEST_US: Final = 7_000_000
 """Time limit of a request that waits for a majority, the same as etcd's."""
+PENDING_MAX: Final = 100_000
+"""Maximum requests that wait for a majority."""
 NODE_BITS: Final = 32
 SLICE_US: Final = 2_000
 """Reads of many keys, watches and waits for locks share slices of this length."""
@@ -47,6 +50,23 @@ def guarded(serve: Serve) -> Serve:
     return guard
 
 
+class _Work(TimeSlices):
+    """Work waits while the state is in the middle of an entry or a snapshot."""
+
+    def __init__(self, member: Member) -> None:
+        super().__init__(member.reactor, SLICE_US)
+        self._replica = member.replica
+
+    def later(self, callback: Callable[[], None]) -> None:
+        super().later(partial(self._unless_busy, callback))
+
+    def _unless_busy(self, callback: Callable[[], None]) -> None:
+        if self._replica.busy:
+            self._replica.when_applied(0, partial(self.later, callback))
+        else:
+            callback()
+
+
 class Backend:
     """The store as the services of one member see it."""
 
@@ -56,7 +76,7 @@ class Backend:
         digest = sha256(cluster_id.encode()).digest()
         self.cluster_id = int.from_bytes(digest[:8], "big") >> 1  # members send each other ids
         self.member_id = self.id_of(member.me.node)
-        self.work = TimeSlices(member.reactor, SLICE_US)
+        self.work = _Work(member)
         self.alarms = Alarms(member, self.member_id)
 
     @property
@@ -113,6 +133,8 @@ class Backend:
                 guarded(lambda *_: then(*result))(call, None)
 
         self._refuse_if_full()
+        if (refusal := self.alarms.refusal(operation)) is not None:
+            raise Rejected(refusal)
         self.member.write(operation, done, actor)
         number = pending.add(
             call, REQUEST_US, lambda: session.give_up(done), lambda: call.end(TIMED_OUT), size
@@ -170,12 +192,11 @@ class Backend:
         if self.auth.enabled:
             self.rights.check_read(self.actor(call), key, end)
 
-    def refuse_if_alarmed(self) -> None:
-        """Raises Rejected for a write while there are alarms."""
-        refusal = self.alarms.refusal()
-        if refusal is not None:
-            raise Rejected(refusal)
+    @property
+    def overloaded(self) -> bool:
+        """Whether too many requests wait for a majority."""
+        return self.member.pending.exceeds(PENDING_MAX, self.member.limits.pending_bytes)
 
     def _refuse_if_full(self) -> None:
-        if self.member.pending.full:
+        if self.overloaded:
             raise Rejected(TOO_MANY_REQUESTS)

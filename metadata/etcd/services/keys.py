@@ -2,23 +2,40 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 from metadata.etcd.call import Call
-from metadata.etcd.messages import (
-    CompactionResponse,
-    DeleteRangeResponse,
-    PutResponse,
-    RangeResponse,
-)
+from metadata.etcd.messages import CompactionResponse, RangeResponse
+from metadata.etcd.pieces import Large
 from metadata.etcd.services.backend import Backend
-from metadata.etcd.services.long_reads import LongRead, is_long
-from metadata.etcd.services.requests import delete_of, end_of, put_of, range_of, txn_of
-from metadata.etcd.services.responses import key_value, key_values, range_response, txn_response
-from metadata.store.operations import Compact, writes
+from metadata.etcd.services.requests import (
+    delete_of,
+    end_of,
+    put_of,
+    range_of,
+    size_of,
+    sorted_after_limit,
+    txn_of,
+)
+from metadata.etcd.services.responses import (
+    delete_response,
+    key_value,
+    put_response,
+    range_response,
+    txn_response,
+)
+from metadata.etcd.services.sending import CONGESTED_WHOLE_BYTES, reply_in_pieces, whole_bytes
+from metadata.store.operations import Compact, Operation, writes
 from metadata.store.state.machine import refuse_invalid
-from metadata.store.state.rows import Row
-from metadata.store.state.transactions import perform, read
+from metadata.store.state.packing import row_of
+from metadata.store.state.ranges import Steps, select
+from metadata.store.state.sessions import size
+from metadata.store.state.transactions import ROW_BYTES, perform
+
+Respond = Callable[[Any, Any, bool], Any]
+"""Makes a response from a result, a header, and whether it is large."""
 
 
 class KeyService:
@@ -29,7 +46,7 @@ class KeyService:
 
     def range(self, call: Call, request: Any) -> None:
         """Read keys."""
-        if request.serializable:
+        if request.serializable and not self._backend.member.machine.busy:
             self._range(call, request)
         else:
             self._backend.confirmed(call, self._range, request)
@@ -40,66 +57,61 @@ class KeyService:
             self._backend.check_read(call, request.key, end_of(request.range_end))
         if len(request.ListFields()) == 1 + request.serializable and request.key:
             # Most reads only have a key: this takes half the time of the rest.
-            row = keys.get(request.key)
-            found = [] if row is None else [key_value(row)]
-            header = self._backend.header()
-            call.reply(RangeResponse(header=header, kvs=found, count=len(found)))
-            return
+            packed = keys.packed(request.key)
+            if packed is None or len(packed) <= CONGESTED_WHOLE_BYTES:
+                found = [] if packed is None else [key_value(row_of(packed))]
+                header = self._backend.header()
+                call.reply(RangeResponse(header=header, kvs=found, count=len(found)))
+                return
         wanted = range_of(request)
         if wanted.revision:
             keys.check(wanted.revision)
-        if is_long(keys, wanted):
-            LongRead(call, wanted, self._backend)
-            return
-        call.reply(range_response(request, read(keys, wanted), self._backend.header()))
+        steps, header = select(keys, wanted, sorted_after_limit(request)), self._backend.header()
+        try:
+            next(steps)
+        except StopIteration as stop:
+            most = whole_bytes(call)
+            large = stop.value[0].size(most, ROW_BYTES) > most
+            self._reply(call, range_response(stop.value, header, large))
+        else:
+            reply_in_pieces(self._backend, call, _long_read(steps, header))
+
+    def _reply(self, call: Call, response: Any) -> None:
+        if type(response) is Large:
+            reply_in_pieces(self._backend, call, [response])
+        else:
+            call.reply(response)
+
+    def _answer(self, call: Call, respond: Respond, revision: int, result: Any) -> None:
+        large = result is not None and size([result]) > whole_bytes(call)
+        self._reply(call, respond(result, self._backend.header(revision), large))
+
+    def _write(self, call: Call, request: Any, operation: Operation, respond: Respond) -> None:
+        self._backend.write(call, operation, partial(self._answer, call, respond), size_of(request))
 
     def put(self, call: Call, request: Any) -> None:
         """Write a key."""
-
-        def written(revision: int, previous: Row | None) -> None:
-            response = PutResponse(header=self._backend.header(revision))
-            if previous is not None:
-                response.prev_kv.CopyFrom(key_value(previous))
-            call.reply(response)
-
-        self._backend.refuse_if_alarmed()
-        operation = put_of(request)
-        size = len(operation.key) + len(operation.value)
-        self._backend.write(call, operation, written, size)
+        self._write(call, request, put_of(request), put_response)
 
     def delete(self, call: Call, request: Any) -> None:
         """Delete keys."""
-
-        def deleted(revision: int, answer: Any) -> None:
-            count, rows = answer
-            header = self._backend.header(revision)
-            call.reply(DeleteRangeResponse(header=header, deleted=count, prev_kvs=key_values(rows)))
-
-        operation = delete_of(request)
-        self._backend.member.check_answer(operation)
-        self._backend.write(call, operation, deleted)
+        self._write(call, request, delete_of(request), delete_response)
 
     def txn(self, call: Call, request: Any) -> None:
         """Apply a transaction. One that only reads is not written to the log."""
-        operation = txn_of(request)
+        operation, respond = txn_of(request), partial(txn_response, request)
         refuse_invalid(operation)
-        self._backend.member.check_answer(operation)
+        self._backend.member.check_ranges(operation)
 
         def read_only(call: Call, request: Any) -> None:
             backend = self._backend
             backend.rights.check_operation(backend.actor(call), operation, backend.keys.leases)
-            answer = perform(self._backend.keys, operation)
-            call.reply(txn_response(request, answer, self._backend.header()))
+            self._answer(call, respond, 0, perform(self._backend.keys, operation))
 
-        if not writes(operation):
+        if writes(operation):
+            self._write(call, request, operation, respond)
+        else:
             self._backend.confirmed(call, read_only, request)
-            return
-        self._backend.refuse_if_alarmed()
-
-        def applied(revision: int, answer: Any) -> None:
-            call.reply(txn_response(request, answer, self._backend.header(revision)))
-
-        self._backend.write(call, operation, applied, request.ByteSize())
 
     def compact(self, call: Call, request: Any) -> None:
         """Delete the history before a revision."""
@@ -108,3 +120,8 @@ class KeyService:
             call.reply(CompactionResponse(header=self._backend.header(revision)))
 
         self._backend.write(call, Compact(max(0, request.revision)), compacted)
+
+
+def _long_read(steps: Steps[list[Any]], header: Any) -> Iterator[Large | None]:
+    result = yield from steps
+    yield range_response(result, header, large=True)

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from metadata.etcd.call import Call
-from metadata.etcd.errors import LEASE_NOT_FOUND, NO_LEADER, TTL_TOO_LARGE
+from metadata.etcd.errors import NO_LEADER, TTL_TOO_LARGE
 from metadata.etcd.messages import (
     LeaseGrantResponse,
     LeaseKeepAliveResponse,
@@ -16,7 +16,9 @@ from metadata.etcd.messages import (
     LeaseStatus,
     LeaseTimeToLiveResponse,
 )
+from metadata.etcd.pieces import Large, Mapped
 from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.etcd.services.sending import reply_in_pieces
 from metadata.store.lessor import GONE
 from metadata.store.operations import TTL_SECONDS_MAX, Grant, Revoke
 
@@ -46,8 +48,6 @@ class LeaseService:
         """Grant a lease, with an id of the client's choice or a random one."""
         if request.TTL > TTL_SECONDS_MAX:
             raise Rejected(TTL_TOO_LARGE)
-        if request.ID < 0:
-            raise Rejected(LEASE_NOT_FOUND)
         lease = request.ID or new_id(self._backend)
         ttl = max(request.TTL, TTL_SECONDS_MIN)
 
@@ -63,7 +63,7 @@ class LeaseService:
         def revoked(revision: int, answer: None) -> None:
             call.reply(LeaseRevokeResponse(header=self._backend.header(revision)))
 
-        self._backend.write(call, Revoke(max(0, request.ID)), revoked)
+        self._backend.write(call, Revoke(request.ID), revoked)
 
     def keep_alive(self, call: Call, request: Any) -> None:
         """Renew a lease."""
@@ -78,25 +78,30 @@ class LeaseService:
         self._backend.confirmed(call, self._time_to_live, request)
 
     def _time_to_live(self, call: Call, request: Any) -> None:
-        lease = max(0, request.ID)
+        lease = request.ID
 
         def told(call: Call, left_ms: int | None) -> None:
             self._check_listing(call, [lease] if request.keys else [])
             if left_ms is None:
                 call.end(NO_LEADER)
                 return
+            if self._backend.member.machine.busy:
+                self._backend.work.later(lambda: told(left_ms))
+                return
             leases, header = self._backend.keys.leases, self._backend.header()
             granted = leases.ttl(lease)
             if left_ms == GONE or granted is None:
                 call.reply(LeaseTimeToLiveResponse(header=header, ID=request.ID, TTL=-1))
                 return
-            keys = leases.keys(lease) if request.keys else ()
-            left = _seconds(left_ms)
-            call.reply(
-                LeaseTimeToLiveResponse(
-                    header=header, ID=lease, TTL=left, grantedTTL=granted, keys=keys
-                )
+            left = min(left_ms // 1000, granted - 1)  # rounded down, and some time has passed
+            response = LeaseTimeToLiveResponse(
+                header=header, ID=lease, TTL=left, grantedTTL=granted
             )
+            if request.keys:
+                keys = Mapped(memoryview, leases.keys(lease))
+                reply_in_pieces(self._backend, call, [Large(response, ("keys", keys))])
+            else:
+                call.reply(response)
 
         self._backend.member.lessor.left(lease, partial(guarded(told), call))
 
@@ -110,8 +115,9 @@ class LeaseService:
 
     def _list(self, call: Call, request: Any) -> None:
         self._check_listing(call, self._backend.keys.leases)
-        leases = [LeaseStatus(ID=lease) for lease in self._backend.keys.leases]
-        call.reply(LeaseLeasesResponse(header=self._backend.header(), leases=leases))
+        leases = Mapped(lambda lease: LeaseStatus(ID=lease), list(self._backend.keys.leases))
+        response = Large(LeaseLeasesResponse(header=self._backend.header()), ("leases", leases))
+        reply_in_pieces(self._backend, call, [response])
 
 
 class _KeepAlives:
@@ -133,13 +139,14 @@ class _KeepAlives:
             if left_ms is None:
                 self._call.end(NO_LEADER)
                 return
-            ttl = 0 if left_ms == GONE else _seconds(left_ms)
+            granted = self._backend.keys.leases.ttl(lease)  # this member may not know it yet
+            ttl = 0 if left_ms == GONE else granted or _seconds(left_ms)
             header = self._backend.header()
             self._call.send(LeaseKeepAliveResponse(header=header, ID=lease, TTL=ttl))
             if self._last:
                 self._finish()
 
-        self._backend.member.lessor.keep_alive(max(0, lease), renewed)
+        self._backend.member.lessor.keep_alive(lease, renewed)
 
     def _finish(self) -> None:
         self._last = True

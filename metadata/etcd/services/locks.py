@@ -72,7 +72,7 @@ class ElectionService:
     def proclaim(self, call: Call, request: Any) -> None:
         """Change the leader's value."""
         leader = request.leader
-        put = Put(leader.key, request.value, max(0, leader.lease))
+        put = Put(leader.key, request.value, leader.lease)
         self._as_leader(call, request, put, ProclaimResponse, NOT_ELECTED)
 
     def resign(self, call: Call, request: Any) -> None:

@@ -1,4 +1,4 @@
-"""Pages for GET requests: the version, the health and the metrics of a member."""
+"""Pages for GET requests: the version and the metrics of a member."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ def pages_of(backend: Backend) -> dict[str, Callable[[], Page]]:
     """The pages by path."""
     return {
         "/version": _version,
-        "/health": lambda: _health(backend),
         "/metrics": lambda: _metrics(backend),
     }
 
@@ -26,14 +25,7 @@ def _json(status: int, **fields: Any) -> Page:
 
 def _version() -> Page:
     cluster = VERSION.rpartition(".")[0] + ".0"
-    return _json(200, etcdserver=VERSION, etcdcluster=cluster)
-
-
-def _health(backend: Backend) -> Page:
-    """As etcd's: a member without a leader cannot serve."""
-    if backend.member.status().leader is None:
-        return _json(503, health="false", reason="RAFT NO LEADER")
-    return _json(200, health="true", reason="")
+    return _json(200, etcdserver=VERSION, etcdcluster=cluster, storage=cluster)
 
 
 def _metrics(backend: Backend) -> Page:

@@ -10,7 +10,6 @@ from metadata.etcd.errors import (
     INVALID_COMPARE,
     INVALID_SORT_OPTION,
     KEY_NOT_FOUND,
-    LEASE_NOT_FOUND,
     LEASE_PROVIDED,
     REQUEST_TOO_LARGE,
     TOO_MANY_OPERATIONS,
@@ -19,10 +18,9 @@ from metadata.etcd.errors import (
 from metadata.etcd.services.backend import Rejected
 from metadata.store.operations import (
     EQUAL,
-    KEY_BYTES_MAX,
     NESTED_MAX,
     NOT_EQUAL,
-    VALUE_BYTES_MAX,
+    REQUEST_BYTES_MAX,
     Compare,
     Delete,
     Operation,
@@ -33,6 +31,8 @@ from metadata.store.operations import (
 from metadata.store.state.rows import CREATED, KEY, LEASE, MODIFIED, VALUE, VERSION
 
 REVISION_MAX: Final = 2**63 - 1
+ENVELOPE_BYTES: Final = 17
+"""What etcd adds to a request before it checks its size."""
 SORTED_BY: Final = (KEY, VERSION, CREATED, MODIFIED, VALUE)
 """The fields of a row, by number of `RangeRequest.SortTarget`."""
 _COMPARED: Final = (
@@ -46,12 +46,18 @@ _COMPARED: Final = (
 _NOT_SORTED, _ASCENDING, _DESCENDING = range(3)
 
 
+def size_of(write: Any) -> int:
+    """The size of a request that is written to the log, if it is within the limit."""
+    size: int = write.ByteSize()
+    if size + ENVELOPE_BYTES > REQUEST_BYTES_MAX:
+        raise Rejected(REQUEST_TOO_LARGE)
+    return size
+
+
 def end_of(range_end: bytes) -> bytes | None:
     """The end of a range, as in `Range`: etcd writes all keys from the first on as a zero byte."""
     if not range_end:
         return None
-    if len(range_end) > KEY_BYTES_MAX:
-        raise Rejected(REQUEST_TOO_LARGE)
     return b"" if range_end == b"\0" else range_end
 
 
@@ -59,8 +65,6 @@ def _key_of(request: Any) -> bytes:
     key: bytes = request.key
     if not key:
         raise Rejected(EMPTY_KEY)
-    if len(key) > KEY_BYTES_MAX:
-        raise Rejected(REQUEST_TOO_LARGE)
     return key
 
 
@@ -73,6 +77,11 @@ def limited_before_sorting(request: Any) -> bool:
         request.max_create_revision,
     )
     return request.sort_order == _NOT_SORTED and request.limit > 0 and not any(bounds)
+
+
+def sorted_after_limit(request: Any) -> int:
+    """The field by which the result of `range_of` is still to be sorted; KEY if it is not."""
+    return SORTED_BY[request.sort_target] if limited_before_sorting(request) else KEY
 
 
 def range_of(request: Any) -> Range:
@@ -105,10 +114,6 @@ def put_of(request: Any) -> Put:
         raise Rejected(VALUE_PROVIDED)
     if request.ignore_lease and lease:
         raise Rejected(LEASE_PROVIDED)
-    if lease < 0:
-        raise Rejected(LEASE_NOT_FOUND)
-    if len(value) > VALUE_BYTES_MAX:
-        raise Rejected(REQUEST_TOO_LARGE)
     return Put(key, value, lease, request.prev_kv, request.ignore_value, request.ignore_lease)
 
 

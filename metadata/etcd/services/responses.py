@@ -1,9 +1,13 @@
-"""Converts results of the store to responses for keys."""
+"""Converts results of the store to responses for keys.
+
+With `large`, a response is a `pieces.Large` that refers to the rows; else it has copies of them.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Iterator, Sequence
+from operator import itemgetter
+from typing import Any
 
 from metadata.etcd.messages import (
     DeleteRangeResponse,
@@ -14,8 +18,11 @@ from metadata.etcd.messages import (
     ResponseOp,
     TxnResponse,
 )
-from metadata.etcd.services.requests import SORTED_BY, limited_before_sorting
-from metadata.store.state.rows import Row
+from metadata.etcd.pieces import Large
+from metadata.etcd.services.requests import sorted_after_limit
+from metadata.store.state.packing import VIEW_BYTES
+from metadata.store.state.results import Rows
+from metadata.store.state.rows import KEY, VALUE, Row
 
 
 def key_value(row: Row) -> Any:
@@ -31,28 +38,59 @@ def key_value(row: Row) -> Any:
     )
 
 
-def key_values(rows: Iterable[Row]) -> list[Any]:
-    """Versions of several keys."""
-    return [key_value(row) for row in rows]
+def large_key_value(row: Row) -> Any:
+    """Like `key_value`, without a copy of a large value."""
+    if len(row[VALUE]) <= VIEW_BYTES:
+        return key_value(row)
+    return Large(key_value((row[KEY], b"", *row[2:])), ("value", [memoryview(row[VALUE])]))
 
 
-def range_response(request: Any, answer: Sequence[Any], header: Any) -> Any:
+class _KeyValues:
+    """The items of a `Large` field."""
+
+    def __init__(self, rows: Iterable[Row]) -> None:
+        self._rows = rows
+
+    def __iter__(self) -> Iterator[Any]:
+        return map(large_key_value, self._rows.views() if type(self._rows) is Rows else self._rows)
+
+
+def _with_rows(message: Any, name: str, rows: Iterable[Row], large: bool) -> Any:
+    if large:
+        return Large(message, (name, _KeyValues(rows)))
+    getattr(message, name).extend(map(key_value, rows))
+    return message
+
+
+def range_response(answer: Sequence[Any], header: Any, large: bool) -> Any:
     """The response to a read, from its result."""
     rows, more, count = answer
-    if request.sort_target and limited_before_sorting(request):
-        field = SORTED_BY[request.sort_target]
-        rows = sorted(rows, key=lambda row: row[field])
-    return RangeResponse(header=header, kvs=key_values(rows), more=more, count=count)
+    return _with_rows(RangeResponse(header=header, more=more, count=count), "kvs", rows, large)
 
 
-def txn_response(request: Any, answer: Sequence[Any], header: Any) -> Any:
+def put_response(previous: Row | None, header: Any, large: bool) -> Any:
+    """The response to a put, from its result."""
+    if previous is None:
+        return PutResponse(header=header)
+    if large:
+        return Large(PutResponse(header=header), ("prev_kv", [large_key_value(previous)]))
+    return PutResponse(header=header, prev_kv=key_value(previous))
+
+
+def delete_response(answer: Sequence[Any], header: Any, large: bool) -> Any:
+    """The response to a deletion, from its result."""
+    count, rows = answer
+    return _with_rows(DeleteRangeResponse(header=header, deleted=count), "prev_kvs", rows, large)
+
+
+def txn_response(request: Any, answer: Sequence[Any], header: Any, large: bool) -> Any:
     """The response to a transaction, from its result.
 
     Parts have headers too. Their revision is that of the transaction from its first change on, and
     the one before it until then.
     """
     changed = _Changed(header.revision - _changes(request, answer))
-    return _txn_response(request, answer, header, changed)
+    return _txn_response(request, answer, header, changed, large)
 
 
 class _Changed:
@@ -90,38 +128,31 @@ def _changes(request: Any, answer: Sequence[Any]) -> bool:
     )
 
 
-def _txn_response(request: Any, answer: Sequence[Any], header: Any, changed: _Changed) -> Any:
-    responses = [
-        _RESPONSES[kind](part, result, changed) for kind, part, result in _parts(request, answer)
-    ]
+def _txn_response(
+    request: Any, answer: Sequence[Any], header: Any, changed: _Changed, large: bool
+) -> Any:
+    responses = []
+    for kind, part, result in _parts(request, answer):
+        name, response = (
+            kind.replace("request", "response"),
+            _part(kind, part, result, changed, large),
+        )
+        is_large = type(response) is Large
+        responses.append(
+            Large(ResponseOp(), (name, [response])) if is_large else ResponseOp(**{name: response})
+        )
+    if large:
+        return Large(TxnResponse(header=header, succeeded=answer[0]), ("responses", responses))
     return TxnResponse(header=header, succeeded=answer[0], responses=responses)
 
 
-def _range_part(request: Any, answer: Sequence[Any], changed: _Changed) -> Any:
-    return ResponseOp(response_range=range_response(request, answer, changed.header()))
-
-
-def _put_part(request: Any, previous: Row | None, changed: _Changed) -> Any:
-    response = PutResponse(header=changed.header(changes=True))
-    if previous is not None:
-        response.prev_kv.CopyFrom(key_value(previous))
-    return ResponseOp(response_put=response)
-
-
-def _delete_part(request: Any, answer: Sequence[Any], changed: _Changed) -> Any:
-    count, rows = answer
-    header = changed.header(changes=bool(count))
-    response = DeleteRangeResponse(header=header, deleted=count, prev_kvs=key_values(rows))
-    return ResponseOp(response_delete_range=response)
-
-
-def _txn_part(request: Any, answer: Sequence[Any], changed: _Changed) -> Any:
-    return ResponseOp(response_txn=_txn_response(request, answer, ResponseHeader(), changed))
-
-
-_RESPONSES: Final[dict[str, Callable[[Any, Any, _Changed], Any]]] = {
-    "request_range": _range_part,
-    "request_put": _put_part,
-    "request_delete_range": _delete_part,
-    "request_txn": _txn_part,
-}
+def _part(kind: str, request: Any, result: Any, changed: _Changed, large: bool) -> Any:
+    if kind == "request_put":
+        return put_response(result, changed.header(changes=True), large)
+    if kind == "request_delete_range":
+        return delete_response(result, changed.header(changes=bool(result[0])), large)
+    if kind == "request_txn":
+        return _txn_response(request, result, ResponseHeader(), changed, large)
+    if field := sorted_after_limit(request):
+        result = [sorted(result[0], key=itemgetter(field)), *result[1:]]
+    return range_response(result, changed.header(), large)

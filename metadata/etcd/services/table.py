@@ -11,6 +11,7 @@ from metadata.etcd.services.admission import Admission
 from metadata.etcd.services.auth import AuthService
 from metadata.etcd.services.backend import Backend, guarded
 from metadata.etcd.services.cluster import ClusterService
+from metadata.etcd.services.health import health_methods
 from metadata.etcd.services.keys import KeyService
 from metadata.etcd.services.leases import LeaseService
 from metadata.etcd.services.locks import ElectionService, LockService
@@ -27,6 +28,7 @@ def methods_of(backend: Backend, urls: ClientUrls) -> list[Method]:
         *_cluster_methods(backend, urls),
         *_maintenance_methods(backend),
         *_auth_methods(backend),
+        *health_methods(),
     ]
     return list(map(Admission(backend).checked, methods))
 

@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import OrderedDict
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import Any, Final
 
 from metadata.etcd.call import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED, Call
-from metadata.etcd.errors import COMPACTED, NO_LEADER, status_of
+from metadata.etcd.errors import COMPACTED, NO_LEADER, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import Event, KeyValue, WatchResponse
+from metadata.etcd.pieces import Large, as_protobuf
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.requests import end_of
-from metadata.etcd.services.responses import key_value
+from metadata.etcd.services.responses import key_value, large_key_value
+from metadata.etcd.services.sending import STEP_PIECES, Sender, whole_bytes
 from metadata.store.errors import Compacted, Refused
-from metadata.store.service import WATCHES_MAX
-from metadata.store.state.keyspace import Change
-from metadata.store.state.rows import KEY, MODIFIED, VERSION
+from metadata.store.state.results import Change, ChangeList
+from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION, Row
 from metadata.store.watchers import Watcher
 
-QUEUED_BYTES_MAX: Final = 1024 * 1024
-"""A stream whose client reads slowly gets no further changes while more than this is queued."""
+HELD_MAX: Final = 100_000
+"""Maximum responses to a client's requests that wait for the end of a large one."""
 FRAGMENT_BYTES: Final = 1536 * 1024
 """Approximate size of a response's parts, if the client accepts several."""
+WATCHES_AT_ONCE: Final = 4
+"""Watches of a stream that get their changes in one step."""
 PROGRESS_US: Final = 600_000_000
 """Interval of the notifications that nothing has changed; etcd's default."""
 LEADERLESS_US: Final = 3_000_000
@@ -90,9 +95,12 @@ class WatchStream:
         self._member = service.backend.member
         self._call = call
         self._watches: dict[int, _Watch] = {}
-        self._woken: dict[_Watch, None] = {}
+        self._woken = OrderedDict[_Watch, None]()
         self._scheduled = self._progress_wanted = self._notifies = False
         self._next = 0
+        self._sender: Sender | None = None
+        """Sends a large response; others are held until its end."""
+        self._held: list[Any] = []
         call.on_drained = self._send_soon
         call.on_ended = self._ended
 
@@ -112,12 +120,20 @@ class WatchStream:
             self._member.watchers.remove(watch.watcher)
         self._watches.clear()
         self._woken.clear()
+        if self._sender is not None:
+            self._sender.stop()
         self._service.ended(self._call)
 
     def _respond(self, watch_id: int, **fields: Any) -> None:
         revision = fields.pop("revision", 0)
         header = self._backend.header(revision)
-        self._call.send(WatchResponse(header=header, watch_id=watch_id, **fields))
+        response = WatchResponse(header=header, watch_id=watch_id, **fields)
+        if self._sender is None:
+            self._call.send(response)
+        elif len(self._held) < HELD_MAX:
+            self._held.append(response)
+        else:
+            self._call.end(TOO_MANY_REQUESTS)
 
     # --- watches
 
@@ -150,7 +166,7 @@ class WatchStream:
             return "mvcc: watcher range is empty"
         if request.watch_id in self._watches and request.watch_id:
             return "mvcc: duplicate watch ID provided on the WatchStream"
-        if len(self._member.watchers) >= WATCHES_MAX:
+        if len(self._member.watchers) >= self._member.limits.watches:
             return "etcdserver: too many watches on this member"
         return ""
 
@@ -183,22 +199,31 @@ class WatchStream:
     # --- changes
 
     def _send_soon(self) -> None:
-        if not self._scheduled and (self._woken or self._progress_wanted):
+        if self._sender is not None:
+            self._sender.resume()
+        elif not self._scheduled and (self._woken or self._progress_wanted):
             self._scheduled = True
             self._backend.work.later(self._send)
 
     def _send(self) -> None:
         """Send changes until the client has enough to read; continued by `on_drained`."""
         self._scheduled = False
-        woken, self._woken = self._woken, {}
-        for watch in woken:
-            if self._call.queued_bytes > QUEUED_BYTES_MAX:
-                self._woken[watch] = None
-            elif not self._call.ended:
-                self._send_changes(watch)
-        if self._progress_wanted and not self._woken:
+        call = self._call
+        for watch in list(islice(self._woken, WATCHES_AT_ONCE)):
+            if self._sender is not None or call.ended or call.queued_bytes > whole_bytes(call):
+                return
+            del self._woken[watch]
+            self._send_changes(watch)
+        if self._woken:
+            self._send_soon()
+        elif self._progress_wanted and self._sender is None:
             self._progress_wanted = False
-            self._respond(NO_WATCH)
+            if self._watches and all(map(self._has_begun, self._watches.values())):
+                self._respond(NO_WATCH)
+
+    def _has_begun(self, watch: _Watch) -> bool:
+        """A client resumes its watch after the last progress, so there is none before its start."""
+        return bool(watch.request.start_revision <= self._backend.keys.revision)
 
     def _send_changes(self, watch: _Watch) -> None:
         if self._backend.auth.enabled and (
@@ -213,14 +238,24 @@ class WatchStream:
             self._forget(watch)
             self._respond(watch.id, canceled=True, compact_revision=error.revision)
             return
-        changes = [each for revision in found for each in revision.changes]
-        events = [event for each in changes if (event := _event(each, watch.request)) is not None]
-        if events:
+        lists = [each.changes for each in found if type(each.changes) is ChangeList]
+        if sum([each.size for each in lists]) > whole_bytes(self._call):
             watch.silent = False
-            *parts, last = _fragments(events) if watch.request.fragment else [events]
-            for part in parts:
-                self._respond(watch.id, events=part, fragment=True)
-            self._respond(watch.id, events=last)
+            responses = _large_responses(
+                watch, self._backend.header(), _Events(lists, watch.request)
+            )
+            self._sender = Sender(self._backend, self._call, responses, self._sent)
+            return
+        made = [_event(change, watch.request) for each in lists for change in each]
+        if events := [event for event in made if event is not None]:
+            watch.silent = False
+            self._respond(watch.id, events=events)
+
+    def _sent(self) -> None:
+        held, self._held, self._sender = self._held, [], None
+        for response in held:
+            self._call.send(response)
+        self._send_soon()
 
     # --- progress
 
@@ -235,8 +270,13 @@ class WatchStream:
             return
         for watch in list(self._watches.values()):
             if watch.request.progress_notify:
-                if watch.silent and watch not in self._woken:
-                    self._respond(watch.id)
+                seen = watch.watcher.seen
+                if (
+                    watch.silent
+                    and watch not in self._woken
+                    and seen >= watch.request.start_revision
+                ):
+                    self._respond(watch.id, revision=seen)
                 watch.silent = True
         self._notify_later()
 
@@ -254,14 +294,48 @@ def _event(change: Change, request: Any) -> Any:
     return event
 
 
-def _fragments(events: list[Any]) -> Iterator[list[Any]]:
-    """Split the events into parts of about FRAGMENT_BYTES."""
+class _Events:
+    """The items of a `Large` response."""
+
+    def __init__(self, lists: list[ChangeList], request: Any) -> None:
+        self._lists = lists
+        self._request = request
+
+    def __iter__(self) -> Iterator[Any]:
+        return (self._event(*change) for each in self._lists for change in each.views())
+
+    def _event(self, row: Row, old: Row | None) -> Any:
+        old = old if self._request.prev_kv else None
+        if type(row[VALUE]) is bytes and (old is None or type(old[VALUE]) is bytes):
+            return _event((row, old), self._request)
+        kind = _PUT if row[VERSION] else _DELETE
+        if kind in self._request.filters:
+            return None
+        previous = [] if old is None else [large_key_value(old)]
+        return Large(Event(type=kind), ("kv", [large_key_value(row)]), ("prev_kv", previous))
+
+
+def _large_responses(watch: _Watch, header: Any, events: Iterable[Any]) -> Iterator[Large | None]:
+    """One response with all events, if there are any; or fragments, if the client takes them."""
+
+    def response(some: Iterable[Any], fragment: bool = False) -> Large:
+        start = WatchResponse(header=header, watch_id=watch.id, fragment=fragment)
+        return Large(start, ("events", some))
+
     part, size = list[Any](), 0
-    for event in events:
-        length = event.ByteSize()
+    for number, event in enumerate(events, 1):
+        if not number % STEP_PIECES:
+            yield None
+        if event is None:
+            continue
+        if not watch.request.fragment:
+            yield response(events)
+            return
+        length = sum(map(len, as_protobuf(event))) if type(event) is Large else event.ByteSize()
         if part and size + length > FRAGMENT_BYTES:
-            yield part
+            yield response(part, fragment=True)
             part, size = [], 0
         part.append(event)
         size += length
-    yield part
+    if part:
+        yield response(part)

@@ -9,6 +9,7 @@ version raises the level, and a release that does not know the level stops there
 | 1 | |
 | 2 | the operations after `Call` in `operations.KINDS` |
 | | random ids of sessions; a write's actor; users and roles in snapshots |
+| | requests beyond `operations.LEVEL_1_*`, negative ids of leases |
 
 A new format belongs to a new level, unless the newest level was never in use.
 `metadata.store.upgrades` raises the level.

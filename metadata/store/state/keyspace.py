@@ -1,29 +1,49 @@
 """Multi-version keys: every change creates a revision, and recent revisions can still be read.
 
-A dictionary has the newest version of each key, and sorted lists have the names. Each version
-refers to the previous one, until that is compacted. Deletions are versions too. `commit` completes
-a revision.
+Two indexes have the newest version of each key: one for live keys, one for deleted ones. Each
+version refers to the previous one, until that is compacted. `commit` completes a revision.
+
+Long work (a deletion of many keys, a compaction, a restore) is only begun, and continued by `step`.
+Every other method finishes it first, so nobody sees it half done; callers that must not pause wait
+for its end.
 """
 
 from __future__ import annotations
 
+import gc
+from array import array
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Iterable, Iterator
+from functools import partial
 from heapq import merge
-from typing import Any, Final
-
-from sortedcontainers import SortedList
+from itertools import chain
+from typing import Final
 
 from metadata.store.errors import Compacted, FutureRevision
+from metadata.store.state.index import Batch, Index
 from metadata.store.state.leases import LeaseTable
-from metadata.store.state.rows import CREATED, KEY, LEASE, MODIFIED, VERSION, Row, deleted
-from metadata.store.state.versions import Versions, content_bytes, links_of, row_of
+from metadata.store.state.packing import (
+    cost_of,
+    key_of,
+    name_in,
+    name_of,
+    numbers_of,
+    pack,
+    row_of,
+)
+from metadata.store.state.results import Change, ChangeList, Pair, Rows, Run, live_before
+from metadata.store.state.rows import Row
+from metadata.store.state.versions import Versions
+from raftlog.time_slices import slices
 
-ROW_BYTES: Final = 256
-"""Approximate overhead of a version beside its key and value; it counts towards the quota."""
-
-Change = tuple[Row, Row | None]
-"""A version, and the one before it if the key existed."""
+STEP_ROWS: Final = 256
+"""Versions that are handled at once, which takes a millisecond or two."""
+COLLECTED_EVERY: Final = 2048
+"""The garbage collector scans a new tuple once, and then ignores it. Tuples that replace others do
+not trigger it, so it is called after so many versions: else it would scan all of them at once."""
+RUN_BYTES: Final = 2**30
+"""The size that a `Run` is taken to have: it is not measured."""
 
 
 class Keyspace:
@@ -34,43 +54,75 @@ class Keyspace:
         """The revision of the last change; an empty store has 1, as in etcd."""
         self.compacted = 0
         """The oldest revision that can be read; 0: all of them."""
-        self.bytes_used = 0
+        self.history_bytes = 0
+        """The part of `bytes_used` for superseded versions and deletions."""
         self.leases = LeaseTable()
+        self._bytes = 0
         self._versions = Versions()
         """In the order of the last write, so that snapshots are the same on every member."""
-        self._newest: dict[bytes, bytes] = {}
-        """The packed newest version by key, which may be a deletion."""
-        self._names: Any = SortedList()
-        """Names of the live keys."""
-        self._gone: Any = SortedList()
-        """Names of the keys whose newest version is a deletion."""
-        self._firsts = {1: 1}
-        """The number of each revision's first version, without gaps, from `compacted` on."""
+        self._live = Index()
+        self._gone = Index()
+        self._firsts = array("Q", [1])
+        """The number of each revision's first version, from `compacted` or 1 on."""
         self._uncommitted = 1
         """Versions from this number on belong to the next revision."""
+        self._runs: dict[int, list[range]] = {}
+        """By revision, the numbers of long deletions. Each is sorted by key."""
+        self._work: Iterator[object] | None = None
+        self._reserved = 0
+        """The last number that unfinished work will use, plus one."""
+
+    @property
+    def bytes_used(self) -> int:
+        """What versions and leases count towards the quota."""
+        return self._bytes + self.leases.bytes_used
+
+    @property
+    def written(self) -> int:
+        """Rises by one with every version."""
+        return self._versions.next
+
+    # --- long work
+
+    @property
+    def busy(self) -> bool:
+        """Whether work is unfinished."""
+        return self._work is not None
+
+    def step(self) -> bool:
+        """Continue unfinished work; False if there was none."""
+        if self._work is not None and next(self._work, self) is self:
+            self._work = None
+        return self._work is not None
+
+    def _finish(self) -> None:
+        while self.step():
+            pass
+
+    def _begin(self, work: Iterator[object], versions: int) -> None:
+        self._work = work
+        if versions <= STEP_ROWS:
+            self._finish()
 
     # --- reading
 
     def __len__(self) -> int:
-        return len(self._names)
+        return self._live.size
 
     def get(self, key: bytes) -> Row | None:
         """The live version of a key, or None."""
-        packed = self._newest.get(key)
-        if packed is None:
-            return None
-        row = row_of(packed)
-        return row if row[VERSION] else None
+        packed = self.packed(key)
+        return None if packed is None else row_of(packed)
+
+    def packed(self, key: bytes) -> bytes | None:
+        """Like `get`, without unpacking it."""
+        if self._work is not None:
+            self._finish()
+        return self._live.find(name_of(key))[2]
 
     def at(self, key: bytes, revision: int) -> Row | None:
         """The version that was live at `revision`, which must have passed `check`."""
-        packed = self._newest.get(key)
-        while packed is not None:
-            row = row_of(packed)
-            if row[MODIFIED] <= revision:
-                return row if row[VERSION] else None
-            packed = self._versions.get(links_of(packed)[1])
-        return None
+        return next(self.rows(key, None, revision), None)
 
     def check(self, revision: int) -> None:
         """Raises Compacted or FutureRevision unless the revision can be read."""
@@ -87,98 +139,201 @@ class Keyspace:
 
     def rows(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterator[Row]:
         """Live versions in the range, by key; as of `revision` if that is not 0."""
-        if self._is_past(revision):
-            names = merge(_between(self._names, key, end), _between(self._gone, key, end))
-            return (row for name in names if (row := self.at(name, revision)) is not None)
-        if end is None:
-            row = self.get(key)
-            return iter(() if row is None else (row,))
-        newest = self._newest
-        return (row_of(newest[name]) for name in _between(self._names, key, end))
+        return map(row_of, chain.from_iterable(self.batches(key, end, revision)))
+
+    def batches(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[Batch]:
+        """Like `rows`, packed. Later changes do not affect them. It is a list, unless each batch
+        takes a step of work."""
+        self._finish()
+        low, high = _names(key, end)
+        live = self._live.between(low, high)
+        if not self._is_past(revision):
+            return live
+        gone = self._gone.between(low, high)
+        newest = slices(merge(chain.from_iterable(live), chain.from_iterable(gone)), STEP_ROWS)
+        if len(live) + len(gone) <= 4:
+            return [_as_of(self._versions, some, revision) for some in newest]
+        versions = self._versions.frozen()
+        return (_as_of(versions, some, revision) for some in newest)
 
     def count(self, key: bytes, end: bytes | None, revision: int = 0) -> int:
         """The number of keys that `rows` would return."""
-        if end is None or (revision and self._uncommitted < self._versions.next):
-            return sum(1 for _ in self.rows(key, end, revision))
-        last = self._names.bisect_left(end) if end else len(self._names)
-        present = max(0, int(last - self._names.bisect_left(key)))
-        return present + self._difference(key, end, revision) if revision else present
+        return sum(self.counts(key, end, revision))
 
-    def _difference(self, key: bytes, end: bytes, revision: int) -> int:
-        """How many more keys the range had at `revision`, from the changes since."""
-        seen, more = set[bytes](), 0
-        for past in range(revision + 1, self.revision + 1):
-            for row, old in self.changes(past):
-                name = row[KEY]
-                if name not in seen and key <= name and (not end or name < end):
-                    seen.add(name)
-                    more += (old is not None) - (self.get(name) is not None)
-        return more
+    def counts(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[int]:
+        """Numbers whose sum is `count`; each takes a step of work. As `batches`."""
+        if end is None or not self._is_past(revision):
+            return [sum(map(len, self.batches(key, end, revision)))]
+        present = self.count(key, end)
+        since = self._versions.between(self._first_of(revision + 1), self._versions.next)
+        return chain([present], _differences(since, *_names(key, end), revision))
 
     def _is_past(self, revision: int) -> bool:
         return 0 < revision < self.revision + (self._uncommitted < self._versions.next)
 
+    def _first_of(self, revision: int) -> int:
+        """The number of a revision's first version."""
+        at = revision - (self.compacted or 1)
+        return self._firsts[at] if at < len(self._firsts) else self._uncommitted
+
+    # --- reading changes
+
+    def versions_in(self, first: int, last: int) -> int:
+        """How many versions these revisions have created. They must not be compacted."""
+        return self._first_of(last + 1) - self._first_of(first)
+
+    def changed_keys(self, revision: int) -> list[bytes]:
+        """The keys that a revision from `compacted` on has changed."""
+        self._finish()
+        batches = self._versions.between(self._first_of(revision), self._first_of(revision + 1))
+        return [key_of(packed) for batch in batches for packed in batch]
+
     def changes(self, revision: int) -> tuple[Change, ...]:
         """The changes of a revision from `compacted` to the current one, in order."""
-        if revision not in self._firsts:
-            return ()
-        found = [self._change(number) for number in self._numbers(revision, revision)]
-        # a store that was restored may have an older version in between
-        return tuple([change for change in found if change[0][MODIFIED] == revision])
+        return tuple(self.changes_in(revision, b"", b""))
 
-    def _numbers(self, first: int, last: int) -> range:
-        """The numbers of the versions that these revisions created."""
-        return range(self._firsts[first], self._firsts.get(last + 1, self._uncommitted))
+    def changes_in(self, revision: int, key: bytes, end: bytes | None) -> ChangeList:
+        """Those of `changes` that are in a range."""
+        if self._work is not None:
+            self._finish()
+        if not (self.compacted or 1) <= revision <= self.revision:
+            return ChangeList((), 0)
+        low, high = _names(key, end)
+        start, size, parts = self._first_of(revision), 0, list[Iterable[Pair]]()
+        for run in self._runs.get(revision, ()):
+            size += self._add_pairs(parts, revision, range(start, run.start), low, high)
+            first = self._place_in(run, low)
+            stop = run.stop if high is None else self._place_in(run, high)
+            if stop - first > STEP_ROWS:
+                parts.append(Run(self._versions, first, stop))
+                size += RUN_BYTES
+            elif first < stop:
+                size += self._add_pairs(parts, revision, range(first, stop), low, high)
+            start = run.stop
+        rest = range(start, self._first_of(revision + 1))
+        size += self._add_pairs(parts, revision, rest, low, high)
+        return ChangeList(parts, size)
 
-    def _change(self, number: int) -> Change:
-        packed = self._versions.get(number)
-        assert packed is not None
-        before = self._versions.get(links_of(packed)[1])
-        old = None if before is None else row_of(before)
-        return row_of(packed), old if old is not None and old[VERSION] else None
+    def _place_in(self, run: range, name: bytes) -> int:
+        return run.start + bisect_left(run, name, key=lambda at: self._versions.get(at) or b"")
+
+    def _add_pairs(
+        self,
+        parts: list[Iterable[Pair]],
+        revision: int,
+        numbers: range,
+        low: bytes,
+        high: bytes | None,
+    ) -> int:
+        """Add the changes with these numbers that are in a range; returns their size."""
+        versions, pairs, size = self._versions, list[Pair](), 0
+        for batch in versions.between(numbers.start, numbers.stop):
+            for packed in batch:
+                if low <= packed and (high is None or packed < high):
+                    _, before, _, modified, _, _, _ = numbers_of(packed)
+                    if modified == revision:  # a restored store may have an older one in between
+                        old = live_before(versions, before)
+                        pairs.append((packed, old))
+                        size += len(packed) + len(old or b"")
+        parts.append(pairs)
+        return size
 
     # --- changing
 
-    def put(self, key: bytes, value: bytes, lease: int) -> Row | None:
-        """Write a key as part of the next revision; returns the previous version."""
-        revision, old = self.revision + 1, self.get(key)
+    def put(self, key: bytes, value: bytes, lease: int) -> bytes | None:
+        """Write a key as part of the next revision; returns the previous version, packed."""
+        if self._work is not None:
+            self._finish()
+        return self._put(key, value, 0, self.revision + 1, 0, lease)
+
+    def _put(
+        self, key: bytes, value: bytes, created: int, revision: int, version: int, lease: int
+    ) -> bytes | None:
+        """`created` and `version` follow from the previous version, if they are 0."""
+        name = name_of(key)
+        chunk, at, old = self._live.find(name)
         if old is None:
-            if key in self._newest:
-                self._gone.remove(key)
-            self._names.add(key)
-            self._add((key, value, revision, revision, 1, lease))
+            before, first, count, old_lease = self._revive(name), revision, 0, 0
         else:
-            self._add((key, value, old[CREATED], revision, old[VERSION] + 1, lease))
-        if lease or (old is not None and old[LEASE]):
-            self.leases.move(key, old[LEASE] if old is not None else 0, lease)
-        return old
-
-    def delete(self, key: bytes) -> Row | None:
-        """Delete a key as part of the next revision; returns the previous version."""
-        old = self.get(key)
+            before, _, first, _, count, old_lease, _ = numbers_of(old)
+        created, version = created or first, version or count + 1
+        packed = pack(name, value, self._versions.next, before, created, revision, version, lease)
+        self._add(packed)
         if old is None:
-            return None
-        self._names.remove(key)
-        self._gone.add(key)
-        self._add(deleted(key, self.revision + 1))
-        if old[LEASE]:
-            self.leases.move(key, old[LEASE], 0)
+            self._live.insert(chunk, at, packed)
+        else:
+            self._live.replace(chunk, at, packed)
+            self.history_bytes += cost_of(old)
+        if lease != old_lease:
+            self.leases.move(key, old_lease, lease)
         return old
 
-    def _add(self, row: Row) -> None:
-        before = self._newest.get(row[KEY])
-        packed = self._versions.add(row, 0 if before is None else links_of(before)[0])
-        self._newest[row[KEY]] = packed
-        self.bytes_used += content_bytes(packed) + ROW_BYTES
+    def _revive(self, name: bytes) -> int:
+        """Take a key out of the deleted ones; returns the number of its deletion, or 0."""
+        chunk, at, deletion = self._gone.find(name)
+        if deletion is None:
+            return 0
+        self._gone.remove(chunk, at)
+        return numbers_of(deletion)[0]
+
+    def delete(self, key: bytes, end: bytes | None = None) -> Rows:
+        """Delete a range as part of the next revision; returns the previous versions."""
+        batches = list(self.batches(key, end))
+        previous = Rows(batches)
+        self._delete_all(map(name_in, chain.from_iterable(batches)), len(previous))
+        return previous
+
+    def end_lease(self, lease: int) -> None:
+        """Remove a lease, and delete its keys as part of the next revision."""
+        self._finish()
+        keys = self.leases.keys(lease)
+        self.leases.remove(lease)
+        self._delete_all(map(name_of, keys), len(keys))
+
+    def _delete_all(self, names: Iterable[bytes], count: int) -> None:
+        revision, first = self.revision + 1, self._versions.next
+        self._reserved = first + count
+        if count <= STEP_ROWS:
+            for name in names:
+                self._delete(name, revision)
+            return
+        self._runs.setdefault(revision, []).append(range(first, first + count))
+        self._work = slices((self._delete(name, revision) for name in names), STEP_ROWS)
+
+    def _delete(self, name: bytes, revision: int) -> bytes:
+        chunk, at, old = self._live.find(name)
+        if old is None:  # while restoring: the version before was compacted
+            before, lease = self._revive(name), 0
+        else:
+            before, _, _, _, _, lease, _ = numbers_of(old)
+            self._live.remove(chunk, at)
+            self.history_bytes += cost_of(old)
+        packed = pack(name, b"", self._versions.next, before, 0, revision, 0, 0)
+        self._add(packed)
+        self.history_bytes += cost_of(packed)
+        chunk, at, _ = self._gone.find(name)
+        self._gone.insert(chunk, at, packed)
+        if lease:
+            self.leases.move(key_of(packed), lease, 0)
+        return packed
+
+    def _add(self, packed: bytes) -> None:
+        self._versions.add(packed)
+        self._bytes += cost_of(packed)
+        if not self._versions.next % COLLECTED_EVERY and gc.isenabled():
+            gc.collect(0)
 
     def commit(self) -> int:
         """Complete a revision with the changes since the last call; returns the current
         revision."""
-        if self._uncommitted < self._versions.next:
+        end = max(self._versions.next, self._reserved)
+        if self._uncommitted < end:
             self.revision += 1
-            self._firsts[self.revision] = self._uncommitted
-            self._uncommitted = self._versions.next
+            self._firsts.append(self._uncommitted)
+            self._uncommitted = end
         return self.revision
+
+    # --- compacting
 
     def compact(self, revision: int) -> None:
         """Delete superseded versions up to `revision`. Raises Compacted or FutureRevision."""
@@ -188,72 +343,109 @@ class Keyspace:
                 self.compacted,
             )
         self.check(revision)
-        oldest = max(self.compacted, 1)
-        useless: set[int] = set()
-        for number in self._numbers(oldest, revision):
-            packed = self._versions.get(number)
-            assert packed is not None
-            useless.add(links_of(packed)[1])
-            row = row_of(packed)
-            if not row[VERSION] and row[MODIFIED] < revision:  # else it can still be watched
-                useless.add(number)
-                self._forget(row[KEY], packed)
-        self._remove(useless)
-        for past in range(oldest, revision):
-            del self._firsts[past]
+        self._finish()
+        numbers = range(self._firsts[0], self._first_of(revision + 1))
+        del self._firsts[: revision - (self.compacted or 1)]
+        self._runs = {later: runs for later, runs in self._runs.items() if later >= revision}
         self.compacted = revision
+        steps = map(partial(self._compact, numbers.stop), numbers[::STEP_ROWS])
+        self._begin(steps, len(numbers))
 
-    def step(self, oldest: int, newest: int, versions: int) -> int:
+    def _compact(self, stop: int, start: int) -> None:
+        useless = []
+        batches = self._versions.between(start, min(start + STEP_ROWS, stop))
+        for packed in chain.from_iterable(batches):
+            number, before, _, modified, version, _, length = numbers_of(packed)
+            useless.append(before)
+            if not version and modified < self.compacted:  # else it can still be watched
+                useless.append(number)
+                chunk, at, newest = self._gone.find(packed[:length])
+                if newest is packed:  # else the key was created again
+                    self._gone.remove(chunk, at)
+        freed = sum(map(cost_of, self._versions.remove(sorted(useless))))
+        self._bytes -= freed
+        self.history_bytes -= freed
+
+    def compaction_step(self, oldest: int, newest: int, versions: int) -> int:
         """The revision to compact to in one step: `newest`, or an earlier one, so that about
         `versions` versions are processed.
         """
-        firsts, end = self._firsts, self._firsts[oldest] + versions
-        later = range(oldest + 1, newest)
-        return oldest + 1 + bisect_left(later, end, key=lambda revision: firsts[revision + 1])
-
-    def _forget(self, key: bytes, deletion: bytes) -> None:
-        """Remove a deleted key, unless it was created again."""
-        if self._newest.get(key) is deletion:
-            del self._newest[key]
-            self._gone.remove(key)
-
-    def _remove(self, numbers: Iterable[int]) -> None:
-        """Remove versions, if they still exist."""
-        found = {number: self._versions.get(number) for number in numbers}
-        there = {number: packed for number, packed in found.items() if packed is not None}
-        self.bytes_used -= sum(map(content_bytes, there.values())) + ROW_BYTES * len(there)
-        self._versions.remove(there)
+        end, later = self._first_of(oldest) + versions, range(oldest + 2, newest + 1)
+        return oldest + 1 + bisect_left(later, end, key=self._first_of)
 
     # --- as a whole
 
     def captured(self) -> Iterator[Row]:
         """All current versions, each before the one that supersedes it.
 
-        The call itself copies very little: rows are unpacked during the iteration.
+        The call itself copies very little: rows are unpacked during the iteration. It keeps only
+        those that are still to come.
         """
-        return map(row_of, self._versions.captured())
+        self._finish()
+        batches = deque(self._versions.between(1, self._versions.next))
+        return map(row_of, chain.from_iterable(batches.popleft() for _ in range(len(batches))))
 
     def restore(self, revision: int, compacted: int, rows: Iterable[Row]) -> None:
-        """Restore an empty keyspace from `captured` rows, at these revisions."""
-        self.revision, self.compacted, oldest = revision, compacted, max(compacted, 1)
-        firsts = self._firsts = {}
-        for row in rows:
-            if row[MODIFIED] >= oldest:
-                firsts.setdefault(row[MODIFIED], self._versions.next)
-            self._add(row)
+        """Restore an empty keyspace from `captured` rows, at these revisions. ValueError."""
+        self.begin_restore(revision, compacted, [rows], Keyspace())
+        self._finish()
+
+    def begin_restore(
+        self, revision: int, compacted: int, parts: Iterable[Iterable[Row]], replaced: Keyspace
+    ) -> None:
+        """Like `restore`, with a step for each part. The memory of `replaced` is freed first."""
+        self.revision, self.compacted = revision, compacted
+        self._work = chain(replaced._release(), self._restore(parts))
+
+    def _release(self) -> Iterator[None]:
+        self._work = None
+        return chain(self._live.release(), self._gone.release(), self._versions.release())
+
+    def _restore(self, parts: Iterable[Iterable[Row]]) -> Iterator[None]:
+        oldest, firsts = self.compacted or 1, array("Q")
+        for rows in parts:
+            for key, value, created, modified, version, lease in rows:
+                if modified == oldest + 1 and not firsts:  # the oldest one has no versions
+                    firsts.append(self._versions.next)
+                if modified == oldest + len(firsts):
+                    firsts.append(self._versions.next)
+                if version:
+                    self._put(key, value, created, modified, version, lease)
+                else:
+                    self._delete(name_of(key), modified)
+            yield
         self._uncommitted = self._versions.next
-        firsts.setdefault(oldest, firsts.get(oldest + 1, self._uncommitted))
-        names, gone = list[bytes](), list[bytes]()
-        for key, packed in self._newest.items():
-            newest = row_of(packed)
-            (names if newest[VERSION] else gone).append(key)
-            if newest[LEASE]:
-                self.leases.move(key, 0, newest[LEASE])
-        self._names, self._gone = SortedList(names), SortedList(gone)
+        self._firsts = firsts or array("Q", [self._uncommitted])
+        if oldest + len(self._firsts) - 1 != self.revision:
+            raise ValueError(f"its versions are not those of revisions {oldest} to {self.revision}")
 
 
-def _between(names: Any, key: bytes, end: bytes | None) -> Iterator[bytes]:
+def _names(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
+    """The bounds of a range for packed versions."""
+    low = name_of(key)
     if end is None:
-        return iter([key] if key in names else ())
-    found: Iterator[bytes] = names.irange(key, end or None, inclusive=(True, False))
-    return found
+        return low, low[:-1] + b"\1"
+    return low, name_of(end) if end else None
+
+
+def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:
+    """The versions of these keys that were live at a revision."""
+    found = []
+    packed: bytes | None
+    for packed in newest:
+        while packed is not None:
+            _, before, _, modified, version, _, _ = numbers_of(packed)
+            if modified <= revision:
+                if version:
+                    found.append(packed)
+                break
+            packed = versions.get(before)
+    return tuple(found)
+
+
+def _differences(since: list[Batch], low: bytes, high: bytes | None, at: int) -> Iterator[int]:
+    """How many more keys a range had at a revision: its deletions since, less its creations."""
+    for some in slices(chain.from_iterable(since), 8 * STEP_ROWS):
+        within = [numbers_of(each) for each in some if low <= each and (not high or each < high)]
+        versions = [numbers[4] for numbers in within if numbers[3] > at]
+        yield versions.count(0) - versions.count(1)

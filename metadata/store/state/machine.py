@@ -52,13 +52,13 @@ from metadata.store.operations import (
     level_of,
 )
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_level
-from metadata.store.state.keyspace import Keyspace
+from metadata.store.state.keyspace import STEP_ROWS, Keyspace
 from metadata.store.state.members import Members
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.sessions import RANDOM_IDS, Sessions, size
 from metadata.store.state.transactions import perform
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
-from raftlog.errors import CorruptLog
+from raftlog.errors import CannotSave, CorruptLog
 from raftlog.types import Buffer, LogPosition
 from raftlog.untrusted_cbor import InvalidCbor, decode_plain
 
@@ -67,7 +67,7 @@ GROUP: Final = 1
 ENTRY_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * 1024
 """Size of the largest request with its envelope."""
 SLICE_ITEMS: Final = 500
-SLICE_BYTES: Final = 1024 * 1024
+SLICE_BYTES: Final = 512 * 1024
 """Maximum items and bytes of one part of a snapshot, which takes about a millisecond."""
 _WRITE: Final = tuple_of(session=Int(0), number=Int(0), arrived=Int(0), operation=ANYTHING)
 WRITE_HEAD_BYTES_MAX: Final = 32
@@ -105,7 +105,7 @@ def with_actor(write: bytes, actor: Actor) -> bytes:
 
 
 def refuse_if_large(size: int) -> None:
-    """TooLarge for a write of more than REQUEST_BYTES_MAX."""
+    """TooLarge for an operation of more than REQUEST_BYTES_MAX."""
     if size > REQUEST_BYTES_MAX:
         raise TooLarge(
             f"a request of {size} bytes; {REQUEST_BYTES_MAX} are the most", REQUEST_BYTES_MAX
@@ -116,8 +116,8 @@ def refuse_invalid(operation: Operation) -> None:
     """Validate an operation before it is sent, as `checked_write` does. Raises Refused."""
     fields = _as_lists(encode(operation))
     checked(fields)
-    if type(operation) is Txn:  # only transactions can exceed the limit of a whole request
-        refuse_if_large(len(cbor2.dumps(fields)) + WRITE_HEAD_BYTES_MAX)
+    if type(operation) is Txn or level_of(operation) > LEVEL_MIN:  # the others are smaller
+        refuse_if_large(len(cbor2.dumps(fields)))
 
 
 def _as_lists(value: Any) -> Any:
@@ -130,7 +130,7 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
     a write that a member has `forwarded` may have an actor."""
     if type(write) is not bytes:
         raise InvalidRequest("a write is bytes")
-    refuse_if_large(len(write) - forwarded * ACTOR_BYTES_MAX)
+    refuse_if_large(len(write) - WRITE_HEAD_BYTES_MAX - forwarded * ACTOR_BYTES_MAX)
     try:
         fields = decode_plain(write, items_max=WRITE_ITEMS_MAX, depth_max=WRITE_DEPTH_MAX)
     except InvalidCbor as error:
@@ -146,6 +146,8 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
 
 def level_of_write(write: bytes) -> int:
     """The feature level that a valid write needs."""
+    if len(write) > REQUEST_BYTES_MAX:
+        return 2
     return level_of(decode(cbor2.loads(write)[3]))
 
 
@@ -190,6 +192,10 @@ class StoreMachine:
         self.on_lease: Callable[[int, bool], None] = lambda lease, granted: None
         """Called when a lease was granted (True) or has ended (False)."""
         self.on_restored: Callable[[], None] = lambda: None
+        self.in_steps = False
+        """Whether `apply` only begins its work, and leaves the rest to `step`."""
+        self._work: Iterator[None] | None = None
+        self._restoring = False
 
     def apply(self, command: bytes, position: LogPosition) -> None:
         """Apply one entry. CorruptLog for one of a later release."""
@@ -197,11 +203,35 @@ class StoreMachine:
             if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
                 raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
             self.level = max(self.level, command[0])
-        for session, number, arrived, fields, *actor in cbor2.loads(command[1:]):
+        self._work = self._apply(cbor2.loads(command[1:]))
+        while not self.in_steps and self.step():
+            pass
+
+    def step(self) -> bool:
+        """Continue what `apply` or `begin_restore` has begun; False if nothing was left."""
+        if self._work is not None and next(self._work, self) is self:
+            self._work = None
+        return self._work is not None
+
+    @property
+    def busy(self) -> bool:
+        """Whether reading the keys would take long now, because work on them is unfinished."""
+        return self._restoring or self.keys.busy
+
+    def _apply(self, writes: list[Any]) -> Iterator[None]:
+        keys = self.keys
+        until = keys.written + STEP_ROWS
+        for session, number, arrived, fields, *actor in writes:
+            until -= 1
+            if keys.written > until:
+                yield
+                until = keys.written + STEP_ROWS
             if self.auth.enabled:
                 answer = self._write_as(_actor(actor), session, number, arrived, decode(fields))
             else:
                 answer = self._write(session, number, arrived, decode(fields))
+            while keys.step():
+                yield
             self.on_answer(session, number, answer)
 
     def _write(
@@ -300,16 +330,16 @@ class StoreMachine:
     def _end(self, leases: Sequence[int]) -> None:
         """End leases, each in a separate revision."""
         for lease in leases:
-            for key in self.keys.leases.keys(lease):
-                self.keys.delete(key)
-            self.keys.leases.remove(lease)
+            self.keys.end_lease(lease)
             self.keys.commit()
             self.on_lease(lease, False)
 
     # --- snapshots: a header and slices of five tables, as CBOR, each behind its length
 
     def snapshot(self) -> Iterator[bytes]:
-        """The current state, in parts; `apply` may be called between them."""
+        """The current state, in parts; `apply` may be called between them. Raises CannotSave."""
+        if self._restoring:
+            raise CannotSave("this member is loading the leader's snapshot")
         keys = self.keys
         sessions, answers = self.sessions.captured()
         members = self.members.captured()
@@ -320,35 +350,54 @@ class StoreMachine:
 
     def restore(self, snapshot: bytes) -> None:
         """Replace the state by a snapshot; ValueError when it is invalid."""
-        parts = _read_parts(snapshot)
-        level, *header = next(parts)
+        keys = self.keys
+        try:
+            self._begin_restore(iter([snapshot]), Keyspace())
+            while self.step():
+                pass
+        except BaseException:
+            self.keys, self._work, self._restoring = keys, None, False
+            raise
+
+    def begin_restore(self, chunks: Iterator[bytes]) -> None:
+        """Drop the keys; `step` then frees them, and reads the snapshot. Raises ValueError."""
+        self._begin_restore(chunks, self.keys)
+
+    def _begin_restore(self, chunks: Iterator[bytes], replaced: Keyspace) -> None:
+        parts = _read_parts(chunks)
+        level, *header = next(parts, ()) or [0]
         if level not in range(LEVEL_MIN, LEVEL_MAX + 1):
             raise ValueError(unknown_level("the snapshot", level))
         revision, compacted, sessions, members = header
         keys, answers, objects, auth = Keyspace(), list[Any](), list[Any](), list[Any]()
 
-        def rows() -> Iterator[Row]:
-            for table, items in parts:
-                if table == _ROWS:
-                    yield from map(tuple, items)
-                elif table == _ANSWERS:
-                    answers.extend(items)
-                elif table == _OBJECTS:
-                    objects.extend(items)
-                elif table == _AUTH:
-                    auth.extend(items)
-                else:
-                    for lease, ttl in items:
-                        keys.leases.grant(lease, ttl)
+        def work() -> Iterator[None]:
+            while keys.step():
+                yield
+            if objects:
+                self._objects().restore(objects)
+            self.sessions.restore(sessions, answers)
+            self.members.restore(members)
+            self.auth.restore(auth)
+            self.level, self._restoring = level, False
+            self.on_restored()
 
-        keys.restore(revision, compacted, rows())
-        if objects:
-            self._objects().restore(objects)
-        self.sessions.restore(sessions, answers)
-        self.members.restore(members)
-        self.auth.restore(auth)
-        self.keys, self.level = keys, level
-        self.on_restored()
+        tables = {_ANSWERS: answers, _OBJECTS: objects, _AUTH: auth}
+        keys.begin_restore(revision, compacted, _rows(parts, keys, tables), replaced)
+        self.keys, self._work, self._restoring = keys, work(), True
+
+
+def _rows(
+    parts: Iterator[Any], keys: Keyspace, tables: dict[int, list[Any]]
+) -> Iterator[Iterable[Row]]:
+    """The rows of each part. Leases go to `keys`, and the items of other tables to their lists."""
+    for table, items in parts:
+        if table == _LEASES:
+            for lease, ttl in items:
+                keys.leases.grant(lease, ttl)
+        elif table != _ROWS:
+            tables[table] += items
+        yield items if table == _ROWS else ()
 
 
 def _actor(given: list[Any]) -> Actor:
@@ -389,12 +438,15 @@ def _part(value: Any) -> bytes:
     return _LENGTH.pack(len(data)) + data
 
 
-def _read_parts(snapshot: bytes) -> Iterator[Any]:
-    at = 0
-    while at < len(snapshot):
-        length = int.from_bytes(snapshot[at : at + _LENGTH.size], "big")
-        at += _LENGTH.size
-        if at + length > len(snapshot):
-            raise ValueError("the snapshot ends inside one of its parts")
-        yield cbor2.loads(snapshot[at : at + length])
-        at += length
+def _read_parts(chunks: Iterator[bytes]) -> Iterator[Any]:
+    data, at = b"", 0
+    for chunk in chunks:
+        data, at = data[at:] + chunk, 0
+        while (start := at + _LENGTH.size) <= len(data):
+            end = start + _LENGTH.unpack_from(data, at)[0]
+            if end > len(data):
+                break
+            yield cbor2.loads(data[start:end])
+            at = end
+    if at < len(data):
+        raise ValueError("the snapshot ends inside one of its parts")

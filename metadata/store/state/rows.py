@@ -1,4 +1,4 @@
-"""One version of a key as a plain tuple; `versions` keeps it as bytes.
+"""One version of a key as a plain tuple; `packing` keeps it as bytes.
 
 Comparisons and sorting name its fields by these numbers too.
 """

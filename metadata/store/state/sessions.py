@@ -16,6 +16,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from metadata.store.errors import InvalidRequest, SessionExpired
+from metadata.store.state.results import Rows
 
 RANDOM_IDS: Final = 1 << 62
 """Random ids are at least this, and below twice as much."""
@@ -164,4 +165,6 @@ def size(answer: Answer) -> int:
 def _deep(value: Any) -> int:
     if isinstance(value, list | tuple):
         return ITEM_BYTES + sum(map(_deep, value))
+    if type(value) is Rows:
+        return ANSWER_BYTES_MAX  # it is only in answers that are larger
     return ITEM_BYTES + len(value) if isinstance(value, bytes) else ITEM_BYTES

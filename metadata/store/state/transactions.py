@@ -5,14 +5,16 @@ Answers are plain data:
     Range   [rows, more, count]        Put  the previous row or None
     Delete  [count, previous rows]     Txn  [succeeded, answers]
 
+Rows are a list; or `results.Rows`, if they are too large for a session to keep them.
+
 `perform` refuses before it changes anything.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
-from typing import Any, Literal
+from collections.abc import Iterator
+from itertools import chain
+from typing import Any, Final
 
 from metadata.store.errors import KeyNotFound, LeaseNotFound
 from metadata.store.operations import (
@@ -28,12 +30,14 @@ from metadata.store.operations import (
     shown,
 )
 from metadata.store.state.keyspace import Keyspace
-from metadata.store.state.rows import CREATED, KEY, LEASE, MODIFIED, VALUE, Row, deleted
+from metadata.store.state.packing import bare_row_of, row_of
+from metadata.store.state.ranges import finished, select
+from metadata.store.state.results import Rows
+from metadata.store.state.rows import FIELDS, LEASE, VALUE, Row, deleted
+from metadata.store.state.sessions import ANSWER_BYTES_MAX, ITEM_BYTES
 
-LIMIT_MAX = 2**31
-"""Higher limits mean no limit; `islice` cannot handle all of them."""
-Revision = Literal[2, 3]
-"""CREATED or MODIFIED."""
+ROW_BYTES: Final = (FIELDS + 1) * ITEM_BYTES
+"""What `sessions.size` counts for a row beside its key and value."""
 
 
 def perform(keys: Keyspace, operation: Operation) -> Any:
@@ -74,7 +78,7 @@ def _check(keys: Keyspace, operation: Operation) -> None:
     elif type(operation) is Put:
         if operation.lease and operation.lease not in keys.leases:
             raise LeaseNotFound(f"there is no lease {operation.lease}: did it expire?")
-        if (operation.keep_value or operation.keep_lease) and keys.get(operation.key) is None:
+        if (operation.keep_value or operation.keep_lease) and keys.packed(operation.key) is None:
             raise KeyNotFound(
                 f"there is no key {shown(operation.key)} whose value or lease could be kept"
             )
@@ -101,34 +105,19 @@ def _put(keys: Keyspace, put: Put) -> Row | None:
         value = old[VALUE] if put.keep_value else value
         lease = old[LEASE] if put.keep_lease else lease
     previous = keys.put(put.key, value, lease)
-    return previous if put.previous else None
+    return row_of(previous) if put.previous and previous is not None else None
 
 
 def _delete(keys: Keyspace, delete: Delete) -> list[Any]:
-    names = [row[KEY] for row in keys.rows(delete.key, delete.end)]
-    rows = [keys.delete(name) for name in names]
-    return [len(rows), rows if delete.previous else []]
+    rows = keys.delete(delete.key, delete.end)
+    return [len(rows), _listed(rows) if delete.previous else []]
+
+
+def _listed(rows: Rows) -> Rows | list[Row]:
+    return rows if rows.size(ANSWER_BYTES_MAX, ROW_BYTES) > ANSWER_BYTES_MAX else list(rows)
 
 
 # --- reading
-
-
-def read_bytes(keys: Keyspace, operation: Operation, most: int) -> int:
-    """The current size of a write's answer; counting stops above `most`."""
-    if type(operation) is Txn:
-        branches = operation.then, operation.otherwise
-        return max(sum(read_bytes(keys, each, most) for each in branch) for branch in branches)
-    if type(operation) is Range:
-        if operation.count_only or operation.keys_only:
-            return 0
-    elif type(operation) is not Delete or not operation.previous:
-        return 0
-    size = 0
-    for row in keys.rows(operation.key, operation.end):
-        size += len(row[KEY]) + len(row[VALUE])
-        if size > most:
-            break
-    return size
 
 
 def visited(keys: Keyspace, operation: Operation | Compare) -> int:
@@ -142,52 +131,39 @@ def visited(keys: Keyspace, operation: Operation | Compare) -> int:
 
 
 def read(keys: Keyspace, wanted: Range) -> list[Any]:
-    """The answer to a range whose revision can be read."""
-    rows: Iterable[Row] = keys.rows(wanted.key, wanted.end, wanted.revision)
-    if wanted.end is None:
-        rows = tuple(rows)
-        count = len(rows)
-    else:
-        count = keys.count(wanted.key, wanted.end, wanted.revision)
-    if wanted.count_only:
-        return [[], False, count]
-    if any(wanted.modified):
-        rows = _within(rows, MODIFIED, wanted.modified)
-    if any(wanted.created):
-        rows = _within(rows, CREATED, wanted.created)
-    if wanted.sort_by != KEY or wanted.descending:
-        rows = sorted(rows, key=lambda row: row[wanted.sort_by], reverse=wanted.descending)
-    if not wanted.limit:
-        found = list(rows)
-    else:
-        found = list(islice(rows, min(wanted.limit, LIMIT_MAX) + 1))
-    more = bool(wanted.limit) and len(found) > wanted.limit
-    if more:
-        found.pop()
-    if wanted.keys_only:
-        found = [without_value(row) for row in found]
-    return [found, more, count]
+    """The answer to a range whose revision can be read, at once."""
+    if is_plain_key(wanted):
+        packed = keys.packed(wanted.key)
+        if packed is None:
+            return [[], False, 0]
+        if len(packed) < ANSWER_BYTES_MAX:
+            return [[row_of(packed)], False, 1]
+    rows, more, count = finished(select(keys, wanted))
+    return [_listed(rows), more, count]
 
 
-def without_value(row: Row) -> Row:
-    """The version without its value."""
-    key, _, created, modified, version, lease = row
-    return key, b"", created, modified, version, lease
-
-
-def _within(rows: Iterable[Row], field: Revision, bounds: Sequence[int]) -> Iterator[Row]:
-    low, high = bounds
-    return (row for row in rows if low <= row[field] and (not high or row[field] <= high))
+def is_plain_key(wanted: Range) -> bool:
+    """Whether it reads one key, without options. Most reads do."""
+    return wanted.end is None and not (
+        wanted.revision
+        or wanted.keys_only
+        or wanted.count_only
+        or any(wanted.modified)
+        or any(wanted.created)
+    )
 
 
 def holds(keys: Keyspace, condition: Compare) -> bool:
     """Whether the condition is true. A missing key has 0 in all fields, but no value."""
-    rows = list(keys.rows(condition.key, condition.end))
-    if not rows:
-        if condition.field == VALUE:
-            return False
-        rows = [deleted(condition.key, 0)]
-    return all(_compare(row[condition.field], condition) for row in rows)
+    field = condition.field
+    if condition.end is None:
+        batches = [() if (packed := keys.packed(condition.key)) is None else (packed,)]
+    else:
+        batches = list(keys.batches(condition.key, condition.end))  # type: ignore[arg-type]
+    if not any(batches):
+        return field != VALUE and _compare(deleted(condition.key, 0)[field], condition)
+    rows = map(row_of if field == VALUE else bare_row_of, chain.from_iterable(batches))
+    return all(_compare(row[field], condition) for row in rows)
 
 
 def _compare(found: Any, condition: Compare) -> bool:

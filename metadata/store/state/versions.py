@@ -1,88 +1,120 @@
-"""Storage of key versions: numbered in write order, and packed as bytes.
-
-Python's garbage collector does not track bytes and numbers, nor dictionaries that contain only
-those. Rows as tuples would trigger a collection every few hundred writes, which pauses the process
-while it scans all objects.
-"""
+"""All packed versions, numbered in the order of their writes; in tuples, as `index` explains."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import chain
-from struct import Struct
+from array import array
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from metadata.store.state.rows import Row
+from metadata.store.state.index import Batch
 
-BLOCK: Final = 170
-"""Versions per block: as many as a dictionary of 256 slots can hold."""
-_HEAD: Final = Struct("<6QI")
-"""Number, number of the version before, created, modified, version, lease; bytes of the key."""
-_LINKS: Final = Struct("<2Q")
-
-
-def row_of(packed: bytes) -> Row:
-    """Unpack a version into a new tuple."""
-    _, _, created, modified, version, lease, length = _HEAD.unpack_from(packed)
-    value = _HEAD.size + length
-    return (packed[_HEAD.size : value], packed[value:], created, modified, version, lease)
-
-
-def links_of(packed: bytes) -> tuple[int, int]:
-    """The numbers of a packed version and of its predecessor; 0: there was none."""
-    return _LINKS.unpack_from(packed)
-
-
-def content_bytes(packed: bytes) -> int:
-    """The size of key and value of a packed version."""
-    return len(packed) - _HEAD.size
+CHUNK_MAX: Final = 56
 
 
 class Versions:
     """Packed versions by number, starting from 1."""
 
-    __slots__ = ("_blocks", "next")
+    __slots__ = ("_chunks", "_firsts", "_frozen", "_numbers", "_tail", "_tail_first", "next")
 
     def __init__(self) -> None:
         self.next = 1
-        self._blocks: dict[int, dict[int, bytes]] = {}
+        self._chunks: list[Batch] = []
+        self._numbers: list[Sequence[int]] = []
+        """Those of each chunk's versions."""
+        self._firsts = array("Q")
+        """The lowest number that belongs to each chunk."""
+        self._tail: list[bytes] = []
+        """The newest versions, without gaps, until they become a chunk."""
+        self._tail_first = 1
+        self._frozen: Versions | None = None
 
-    def add(self, row: Row, before: int) -> bytes:
-        """Pack and store the next version."""
-        key, value, *numbers = row
-        number = self.next
-        packed = b"".join((_HEAD.pack(number, before, *numbers, len(key)), key, value))
-        block, place = divmod(number, BLOCK)
-        self._blocks.setdefault(block, {})[place] = packed
-        self.next = number + 1
-        return packed
+    def add(self, packed: bytes) -> None:
+        """Store the version with the number `next`."""
+        self._tail.append(packed)
+        self.next += 1
+        if len(self._tail) == CHUNK_MAX:
+            self._seal()
+
+    def _seal(self) -> None:
+        self._chunks.append(tuple(self._tail))
+        self._numbers.append(range(self._tail_first, self.next))
+        self._firsts.append(self._tail_first)
+        self._tail, self._tail_first, self._frozen = [], self.next, None
 
     def get(self, number: int) -> bytes | None:
-        """The packed version; None if it was removed, or `number` is 0."""
-        block, place = divmod(number, BLOCK)
-        found = self._blocks.get(block)
-        return None if found is None else found.get(place)
+        """The version with a number below `next`; None if it was removed, or `number` is 0."""
+        if number >= self._tail_first:
+            return self._tail[number - self._tail_first]
+        chunk = bisect_right(self._firsts, number) - 1
+        if chunk < 0:
+            return None
+        numbers = self._numbers[chunk]
+        at = number - numbers.start if type(numbers) is range else bisect_left(numbers, number)
+        return self._chunks[chunk][at] if at < len(numbers) and numbers[at] == number else None
 
-    def remove(self, numbers: Iterable[int]) -> None:
-        """Remove versions. Their blocks are replaced, not modified, because `captured` may read
-        them."""
-        places: dict[int, set[int]] = {}
-        for number in numbers:
-            block, place = divmod(number, BLOCK)
-            places.setdefault(block, set()).add(place)
-        for block, gone in places.items():
-            old = self._blocks[block]
-            left = {place: packed for place, packed in old.items() if place not in gone}
-            if left:
-                self._blocks[block] = left
-            else:
-                del self._blocks[block]
+    def between(self, start: int, stop: int) -> list[Batch]:
+        """The versions from number `start` to before `stop`, as they are now."""
+        tail = self._tail_first
+        if start >= tail:
+            return [tuple(self._tail[start - tail : stop - tail])]
+        first = max(0, bisect_right(self._firsts, start) - 1)
+        found = self._chunks[first : bisect_left(self._firsts, stop)]
+        if found:
+            found[-1] = found[-1][: bisect_left(self._numbers[first + len(found) - 1], stop)]
+            found[0] = found[0][bisect_left(self._numbers[first], start) :]
+        if stop > tail:
+            found.append(tuple(self._tail[: stop - tail]))
+        return found
 
-    def captured(self) -> Iterator[bytes]:
-        """A consistent iteration over the current versions, in order, while others are added and
-        removed. It refers to the blocks, and only copies the last one, which still grows.
-        """
-        blocks = list(self._blocks.values())
-        if blocks:
-            blocks[-1] = dict(blocks[-1])
-        return chain.from_iterable(map(dict[int, bytes].values, blocks))
+    def remove(self, numbers: list[int]) -> list[bytes]:
+        """Remove the versions with these sorted numbers; returns those that still existed."""
+        if numbers and numbers[-1] >= self._tail_first:
+            self._seal()
+        self._frozen, removed, end = None, list[bytes](), len(numbers)
+        while end and (chunk := bisect_right(self._firsts, numbers[end - 1]) - 1) >= 0:
+            start = bisect_left(numbers, self._firsts[chunk], 0, end)
+            own, versions = array("Q", self._numbers[chunk]), list(self._chunks[chunk])
+            for number in numbers[start:end]:
+                at = bisect_left(own, number)
+                if at < len(own) and own[at] == number:
+                    del own[at]
+                    removed.append(versions.pop(at))
+            self._store(chunk, own, tuple(versions))
+            end = start
+        return removed
+
+    def _store(self, chunk: int, numbers: array[int], versions: Batch) -> None:
+        """Replace a chunk, and merge it with its neighbors if they are short."""
+        if versions:
+            self._chunks[chunk], self._numbers[chunk] = versions, numbers
+            self._merge(chunk + 1)
+        else:
+            del self._chunks[chunk], self._numbers[chunk], self._firsts[chunk]
+        self._merge(chunk)
+
+    def _merge(self, right: int) -> None:
+        chunks, numbers, left = self._chunks, self._numbers, right - 1
+        if 0 < right < len(chunks) and len(chunks[left]) + len(chunks[right]) <= CHUNK_MAX:
+            chunks[left] += chunks[right]
+            numbers[left] = array("Q", [*numbers[left], *numbers[right]])
+            del chunks[right], numbers[right], self._firsts[right]
+
+    def frozen(self) -> Versions:
+        """A copy to read from, which keeps the present versions when they are removed here."""
+        if self._frozen is None:
+            copy = self._frozen = Versions()
+            copy._chunks, copy._numbers = self._chunks[:], self._numbers[:]
+            copy._firsts, copy._tail, copy._tail_first = (
+                self._firsts[:],
+                self._tail,
+                self._tail_first,
+            )
+        return self._frozen
+
+    def release(self) -> Iterator[None]:
+        """Free everything, in steps. These versions cannot be used any more."""
+        self._frozen = None
+        while self._chunks:
+            del self._chunks[-1], self._numbers[-1]
+            yield

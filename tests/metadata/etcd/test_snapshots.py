@@ -50,7 +50,7 @@ def test_what_is_written_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
         found = read(file_of(keys)).keys
         assert list(found.rows(b"\0", b"")) == list(keys.rows(b"\0", b""))
         assert found.revision == keys.revision
-        assert found.leases.captured() == [(7, 60)]
+        assert list(found.leases.captured()) == [(7, 60)]
         assert found.leases.keys(7) == keys.leases.keys(7)
 
 

@@ -13,7 +13,6 @@ from metadata.host.client import connect
 from metadata.host.opening import open_store
 from metadata.host.protection import Protection
 from metadata.rpc import UNREACHABLE, Answer, Rpc
-from metadata.store.operations import VALUE_BYTES_MAX
 from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.errors import Misconfigured
@@ -110,10 +109,10 @@ def test_a_call_over_a_closed_connection_fails_at_once() -> None:
 async def test_many_large_writes_at_once(tmp_path: Path) -> None:
     """In sum they are more than may wait in a connection, which would end it, and again."""
     address = f"127.0.0.1:{free_ports.pick(1)[0]}"
-    count = client_connections.PENDING_BYTES_MAX // VALUE_BYTES_MAX + 16
+    count = client_connections.PENDING_BYTES_MAX // 2**20 + 16
     async with open_store(tmp_path / "store", address):
         async with connect(address, timeout=60) as store, trio.open_nursery() as nursery:
             for number in range(count):
-                nursery.start_soon(store.put, f"key-{number}", bytes(VALUE_BYTES_MAX))
+                nursery.start_soon(store.put, f"key-{number}", bytes(2**20))
         async with connect(address) as store:
             assert await store.count() == count

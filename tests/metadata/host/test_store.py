@@ -78,9 +78,9 @@ async def test_transactions_compare_and_answer(tmp_path: Path, address: str) -> 
 
 async def test_what_is_too_large_is_refused_by_name(tmp_path: Path, address: str) -> None:
     async with open_store(tmp_path / "store" / "1", address) as store:
-        with pytest.raises(TooLarge, match="1048576"):
-            await store.put("a", b"x" * (1024 * 1024 + 1))
-        await store.put("a", b"x" * (1024 * 1024))
+        with pytest.raises(TooLarge, match="1572864"):
+            await store.put("a" * 100, b"x" * (1572864 - 100))
+        await store.put("a", b"x" * (1572864 - 30))
         with pytest.raises(TooLarge, match="1572864"):
             await store.txn([], [put("a", b"x" * 800_000), put("b", b"x" * 800_000)])
         assert await store.count() == 1

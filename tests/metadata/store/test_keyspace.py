@@ -122,20 +122,18 @@ def test_compaction_looks_once_at_each_key_however_often_it_changed() -> None:
 
 
 def test_the_garbage_collector_has_nothing_to_look_at() -> None:
-    """Its passes stop everything, and come with the number of objects that it knows."""
+    """Its passes stop everything, and take as long as there are references in what it knows."""
+
+    def references() -> int:
+        return sum(len(each) for each in gc.get_objects() if type(each) in (list, tuple, dict))
+
     keys = Keyspace()
     gc.collect()
-    gc.disable()
-    try:
-        before = len(gc.get_objects())
-        for number in range(20_000):
-            keys.put(b"%d" % (number % 5_000), b"value", 0)
-            keys.commit()
-        made = len(gc.get_objects()) - before
-    finally:
-        gc.enable()
-    assert made < 100
-    assert not any(map(gc.is_tracked, (keys._newest, *keys._versions._blocks.values())))
+    before = references()
+    for number in range(30_000):
+        keys.put(b"%d" % (number % 20_000), b"value", 0)
+        keys.commit()
+    assert references() - before < 10_000
 
 
 def test_what_is_captured_stays_though_it_is_compacted_meanwhile() -> None:

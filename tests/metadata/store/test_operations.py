@@ -118,9 +118,9 @@ def test_a_nested_transaction_has_the_operations_that_are_left() -> None:
 
 
 def test_a_transaction_has_so_many_parts_with_the_nested_ones() -> None:
-    inner = Txn((), (Range(b"k"),) * 63)
-    checked(as_lists(encode(Txn((), (inner,) * 6))))
-    assert str(PARTS_MAX) in str(refused(Txn((), (*(inner,) * 6, Range(b"k")))))
+    branch = (Txn((), (Range(b"k"),) * 64),) * 64
+    checked(as_lists(encode(Txn((), branch))))
+    assert str(PARTS_MAX) in str(refused(Txn((), branch, branch)))
 
 
 def test_transactions_are_nested_only_so_deep() -> None:

@@ -169,7 +169,7 @@ def test_a_state_that_cannot_be_saved_is_saved_when_it_can(at: int) -> None:
     assert kept.replica.snapshot_failed == ""
 
 
-def test_a_snapshot_is_read_in_parts_and_checked_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_snapshot_is_read_once_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     data = bytes(range(256)) * 400
     kept = Kept(data)
     reads: list[int] = []
@@ -189,18 +189,19 @@ def test_a_snapshot_is_read_in_parts_and_checked_twice(monkeypatch: pytest.Monke
         received += part
     assert (bytes(received), meta) == (data, kept.log.snapshot())
     headers = 100 * (len(data) // CHUNK + 4)
-    assert sum(reads) < 3 * len(data) + headers, "not the whole for every part"
+    assert sum(reads) < len(data) + headers, "not the whole for every part"
     assert kept.replica.read_snapshot(len(data) + 1, CHUNK) == (meta, b"", True)
 
 
 def test_bytes_that_changed_on_the_disk_are_not_sent() -> None:
     kept = Kept(b"abc" * CHUNK)
     file = kept.disk.open("group/snapshot")
-    file.pwrite([b"X"], file.size() - 1)
+    file.pwrite([b"X"], file.size() - 2 * CHUNK - 1)
+    kept.replica.read_snapshot(0, CHUNK)
+    file.pwrite([b"a"], file.size() - 2 * CHUNK - 1)  # only what was sent is damaged
+    kept.replica.read_snapshot(CHUNK, CHUNK)
     with pytest.raises(CorruptLog, match="checksum is wrong"):
-        kept.replica.read_snapshot(0, CHUNK)
-    with pytest.raises(CorruptLog, match="checksum is wrong"):
-        kept.replica.read_snapshot(2 * CHUNK, CHUNK)  # changed since the transfer began
+        kept.replica.read_snapshot(2 * CHUNK, CHUNK)
     file.truncate(file.size() - 1)
     with pytest.raises(CorruptLog):
         kept.replica.read_snapshot(CHUNK, CHUNK)

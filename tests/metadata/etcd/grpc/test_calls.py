@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import gzip
 from functools import partial
 
 import pytest
@@ -182,7 +183,7 @@ LARGER = PutRequest(value=b"x" * REQUEST_BYTES_MAX)
             f"grpc: received message larger than max ({LARGER.ByteSize()} vs. {REQUEST_BYTES_MAX})",
         ),
         (headers(1) + data(1, b"\xff", last=True), INTERNAL, "grpc: failed to unmarshal"),
-        (headers(1) + frame(DATA, 1, 1, b"\1\0\0\0\0"), INTERNAL, "grpc: compressed flag set"),
+        (headers(1) + frame(DATA, 1, 1, b"\1\0\0\0\0"), INTERNAL, "grpc: failed to decompress"),
         (headers(1) + frame(DATA, 1, 1, b"\0\0\0"), INTERNAL, "the last request is incomplete"),
         (headers(1, last=True), INTERNAL, "there is no request"),
         (headers(1) + data(1, REQUEST, REQUEST, last=True), INTERNAL, "more than one request"),
@@ -194,7 +195,7 @@ LARGER = PutRequest(value=b"x" * REQUEST_BYTES_MAX)
         ),
         (headers(1, "/KV"), UNIMPLEMENTED, 'malformed method name: "/KV"'),
         (
-            headers(1, PUT, ("grpc-encoding", "gzip")),
+            headers(1, PUT, ("grpc-encoding", "snappy")),
             UNIMPLEMENTED,
             "grpc: Decompressor is not installed",
         ),
@@ -214,9 +215,20 @@ def test_errors_of_the_client_end_only_the_call(sent: bytes, code: int, text: st
 
 def test_the_answer_to_a_compressed_call_names_what_is_accepted() -> None:
     client = GrpcClient()
-    client.send(START + headers(1, PUT, ("grpc-encoding", "gzip")))
+    client.send(START + headers(1, PUT, ("grpc-encoding", "snappy")))
     answer = next(each.payload for each in client.frames if each.kind == HEADERS)
-    assert b"grpc-accept-encoding\x08identity" in answer
+    assert b"grpc-accept-encoding\x04gzip" in answer
+
+
+def test_a_request_may_be_compressed_but_not_beyond_the_limit() -> None:
+    client = GrpcClient(reply)
+    client.send(START)
+    for stream, request in ((1, REQUEST), (3, LARGER)):
+        body = gzip.compress(request.SerializeToString())
+        message = frame(DATA, 1, stream, b"\1" + len(body).to_bytes(4) + body)
+        client.send(headers(stream, PUT, ("grpc-encoding", "gzip")) + message)
+    assert [each.request for each in client.started] == [REQUEST]
+    assert (client.answer(1).status, client.answer(3).status) == (0, RESOURCE_EXHAUSTED)
 
 
 def test_unfinished_requests_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from metadata.etcd import messages
 from metadata.etcd.call import OK, Call, Method, Status
 from metadata.etcd.client_urls import ClientUrls
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.table import methods_of
+from raftlog.types import Buffer
 from tests.metadata.store.virtual import VirtualStore
 
 
@@ -32,6 +34,19 @@ class VirtualCall(Call):
         if not self.ended:
             self.responses.append(response)
             self.unread += 0 if self.reads else response.ByteSize()
+
+    def announce(self, size: int) -> None:
+        self._missing, self._pieces = size, []
+
+    def send_pieces(self, pieces: list[Buffer]) -> None:
+        data = b"".join(pieces)
+        self._pieces.append(data)
+        self._missing -= len(data)
+        self.unread += 0 if self.reads else len(data)
+        assert self._missing >= 0
+        if data and not self._missing:
+            name = self.method.request.DESCRIPTOR.name.replace("Request", "Response")
+            self.responses.append(getattr(messages, name).FromString(b"".join(self._pieces)))
 
     def end(self, status: Status = OK) -> None:
         if not self.ended:
@@ -68,7 +83,8 @@ class EtcdClient:
         member = self.store.members[number]
         urls = ClientUrls(member, f"http://member:{2379 + number}")
         methods = methods_of(Backend(member, "cluster"), urls)
-        self._methods[number] = {method.path.split("/")[-1]: method for method in methods}
+        named = {method.path.split("/")[-1]: method for method in methods if method.routes}
+        self._methods[number] = {method.path: method for method in methods} | named
 
     def call(self, method: str, member: int = 1) -> VirtualCall:
         """Begin a call, without a request yet."""

@@ -30,8 +30,8 @@ def test_a_lock_with_a_huge_name_is_refused() -> None:
     store = VirtualStore(12)
     store.leader()
     client = EtcdClient(store)
-    assert client.ask("Lock", name=bytes(70_000)) == errors.REQUEST_TOO_LARGE
-    assert client.ask("Campaign", name=bytes(70_000)) == errors.REQUEST_TOO_LARGE
+    assert client.ask("Lock", name=bytes(2_000_000)) == errors.REQUEST_TOO_LARGE
+    assert client.ask("Campaign", name=bytes(2_000_000)) == errors.REQUEST_TOO_LARGE
     assert not client.ask("LeaseLeases").leases, "none was granted for it"
 
 

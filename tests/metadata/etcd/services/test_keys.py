@@ -15,13 +15,7 @@ from metadata.etcd.messages import (
     RequestOp,
     TxnRequest,
 )
-from metadata.etcd.services import long_reads
-from metadata.etcd.services.long_reads import PART_ROWS
-from metadata.etcd.services.requests import range_of
-from metadata.etcd.services.responses import range_response
-from metadata.store.member import StoreLimits
 from metadata.store.operations import KEY_BYTES_MAX, NESTED_MAX, VALUE_BYTES_MAX
-from metadata.store.state.transactions import read
 from tests.metadata.etcd.services.client import EtcdClient
 from tests.metadata.store.virtual import VirtualStore
 
@@ -158,7 +152,7 @@ PUT = RequestOp(request_put=PutRequest(key=b"a"))
         ("Put", {"key": b"a", "lease": 99}, errors.LEASE_NOT_FOUND),
         ("Put", {"key": b"a", "lease": -1}, errors.LEASE_NOT_FOUND),
         ("DeleteRange", {}, errors.EMPTY_KEY),
-        ("DeleteRange", {"key": b"a", "range_end": bytes(70_000)}, errors.REQUEST_TOO_LARGE),
+        ("DeleteRange", {"key": b"a", "range_end": bytes(KEY_BYTES_MAX)}, errors.REQUEST_TOO_LARGE),
         ("Txn", {"compare": [Compare()]}, errors.EMPTY_KEY),
         ("Txn", {"compare": [Compare(key=b"a", target=9)]}, errors.INVALID_COMPARE),
         ("Txn", {"compare": [Compare(key=b"a", result=9)]}, errors.INVALID_COMPARE),
@@ -185,52 +179,3 @@ def test_without_a_majority_requests_time_out() -> None:
     assert client.ask("Range", member=leader, key=b"a") == errors.TIMED_OUT
     assert client.ask("Range", member=leader, key=b"a", serializable=True).count == 0
     assert not len(store.members[leader].pending)
-
-
-@pytest.fixture(scope="module")
-def many() -> EtcdClient:
-    """A store with more keys than are read in one step, and older revisions with other keys."""
-    store = VirtualStore(10, StoreLimits(history_revisions=100_000))
-    store.leader()
-    client = EtcdClient(store)
-    names = [b"m%05d" % number for number in range(3_000)]
-    for first in range(0, len(names), 100):
-        puts = [PutRequest(key=name, value=name) for name in names[first : first + 100]]
-        client.ask("Txn", success=[RequestOp(request_put=put) for put in puts])
-    client.ask("DeleteRange", key=b"m00000", range_end=b"m01500")
-    return client
-
-
-@pytest.mark.parametrize("limit", [0, 1, PART_ROWS, PART_ROWS + 1, 2 * PART_ROWS, 9 * PART_ROWS])
-@pytest.mark.parametrize("back", [0, 1])
-@pytest.mark.parametrize("flag", ["", "keys_only", "count_only"])
-def test_long_reads_have_the_same_answer_as_short_ones(
-    many: EtcdClient, limit: int, back: int, flag: str
-) -> None:
-    member = many.store.members[1]
-    revision = member.machine.keys.revision - back if back else 0
-    fields: dict[str, Any] = {"key": b"m", "range_end": b"n", "limit": limit, "revision": revision}
-    fields |= {flag: True} if flag else {}
-    request = RangeRequest(**fields)
-    answer = many.ask("Range", **fields)
-    expected = range_response(request, read(member.machine.keys, range_of(request)), answer.header)
-    assert answer == expected
-
-
-def test_other_requests_are_answered_during_a_long_read(many: EtcdClient) -> None:
-    call = many.call("Range").request(key=b"m", range_end=b"n", serializable=True)
-    other = many.call("Range").request(key=b"m01600", serializable=True)
-    assert (call.ended, other.ended) == (False, True)
-    many.ask("Put", key=b"m09999", value=b"")
-    many.store.run_until(lambda: call.ended)
-    assert call.responses[0].count == len(call.responses[0].kvs) == 1500
-    many.ask("DeleteRange", key=b"m09999")
-
-
-def test_responses_are_limited(many: EtcdClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(long_reads, "RESPONSE_BYTES_MAX", 5_000)
-    monkeypatch.setattr(long_reads, "SORTED_ROWS_MAX", 1_200)
-    span: dict[str, Any] = {"key": b"m", "range_end": b"n"}
-    assert many.ask("Range", **span) == errors.RESPONSE_TOO_LARGE
-    assert many.ask("Range", sort_order="DESCEND", limit=1, **span) == errors.RESPONSE_TOO_LARGE
-    assert len(many.ask("Range", limit=10, **span).kvs) == 10

@@ -106,8 +106,7 @@ def test_a_slow_reader_gets_the_rest_when_it_has_read(client: EtcdClient) -> Non
     value = bytes(600_000)
     for _ in range(6):
         client.ask("Put", member=2, key=b"s", value=value)
-    sent = len(call.responses) - 1
-    assert sent <= watches.QUEUED_BYTES_MAX // len(value) + 1
+    assert 0 < call.unread < len(value)
     call.read_on()
     assert len(events(client, call, 6)) == 6
 

@@ -1,0 +1,129 @@
+"""Probes, as etcd 3.6 answers them: `/health`, `/livez`, `/readyz`, and gRPC's service `Health`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, Final
+
+from metadata.etcd import messages
+from metadata.etcd.alarms import CORRUPT_ALARM, NO_SPACE_ALARM
+from metadata.etcd.call import NOT_FOUND, Call, Method, Status
+from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS
+from metadata.etcd.gateway.connection import Page, Probe, Query
+from metadata.etcd.gateway.responses import PLAIN
+from metadata.etcd.messages import HealthCheckResponse, HealthListResponse
+from metadata.etcd.services.backend import REQUEST_US, Backend
+from raftlog.core import voters_of
+
+CHECKS: Final = {
+    "/livez": ("serializable_read",),
+    "/readyz": ("data_corruption", "serializable_read", "linearizable_read", "non_learner"),
+}
+_ALARMS: Final = {NO_SPACE_ALARM: "NOSPACE", CORRUPT_ALARM: "CORRUPT"}
+
+Show = Callable[[Page], None]
+
+
+def probes_of(backend: Backend) -> dict[str, Probe]:
+    """The probes by path. Each check has a path of its own too."""
+    probes: dict[str, Probe] = {"/health": partial(_health, backend)}
+    for path, names in CHECKS.items():
+        probes[path] = partial(_all_but_excluded, backend, names)
+        probes |= {f"{path}/{name}": partial(_checks, backend, [name]) for name in names}
+    return probes
+
+
+def _health(backend: Backend, query: Query, show: Show) -> None:
+    def answer(reason: str) -> None:
+        fields = {"health": "false" if reason else "true", "reason": reason}
+        body = json.dumps(fields, separators=(",", ":")).encode()
+        show(Page(PLAIN, 503, body + b"\n") if reason else Page(PLAIN, 200, body))
+
+    raised = [_ALARMS[kind] for _, kind in backend.alarms.present()]
+    alarms = [name for name in raised if name not in query.get("exclude", ())]
+    if alarms:
+        answer(f"ALARM {alarms[0]}")
+    elif query.get("serializable", [""])[0] == "true":
+        answer("")
+    elif backend.member.replica.state.leader is None:
+        answer("RAFT NO LEADER")
+    else:
+        _read(backend, lambda problem: answer(problem and f"RANGE ERROR:{problem}"))
+
+
+def _all_but_excluded(backend: Backend, names: Sequence[str], query: Query, show: Show) -> None:
+    _checks(backend, [each for each in names if each not in query.get("exclude", ())], query, show)
+
+
+def _checks(backend: Backend, names: Sequence[str], query: Query, show: Show) -> None:
+    def answer(read_problem: str) -> None:
+        member = backend.member
+        corrupt = any(kind == CORRUPT_ALARM for _, kind in backend.alarms.present())
+        votes = member.me in voters_of(node.configuration)
+        problems = {
+            "data_corruption": "alarm activated: CORRUPT" if corrupt else "",
+            "serializable_read": "",  # of memory, by the loop that answers here
+            "linearizable_read": read_problem,
+            "non_learner": "" if votes else "not supported for learner",
+        }
+        lines = "".join(
+            f"[-]{name} failed: {problems[name]}\n" if problems[name] else f"[+]{name} ok\n"
+            for name in names
+        )
+        if any(problems[name] for name in names):
+            show(Page(PLAIN, 503, f"{lines}\n".encode()))
+        else:
+            show(Page(PLAIN, 200, f"{lines if 'verbose' in query else ''}ok\n".encode()))
+
+    if backend.member.replica.offline_reason:
+        show(Page(PLAIN, 503, f"{backend.member.replica.offline_reason}\n".encode()))
+        return
+    node = backend.member.replica.group.node
+    if "linearizable_read" in names:
+        _read(backend, answer)
+    else:
+        answer("")
+
+
+def _read(backend: Backend, then: Callable[[str], None]) -> None:
+    """Have a read confirmed by a majority; `then` gets the problem, or ""."""
+    pending, reads = backend.member.pending, backend.member.reads
+    if backend.overloaded:
+        then(TOO_MANY_REQUESTS.text)
+        return
+
+    def current() -> None:
+        if pending.end(number):
+            then("")
+
+    reads.confirm(current)
+    number = pending.add(
+        then, REQUEST_US, lambda: reads.forget(current), lambda: then(TIMED_OUT.text)
+    )
+
+
+def health_methods() -> list[Method]:
+    """A member that answers is serving, with or without a majority. The only service is that with
+    an empty name, which stands for all."""
+    serving = HealthCheckResponse(status="SERVING")
+
+    def check(call: Call, request: Any) -> None:
+        if request.service:
+            call.end(Status(NOT_FOUND, "unknown service"))
+        else:
+            call.reply(serving)
+
+    def watch(call: Call, request: Any) -> None:
+        call.send(HealthCheckResponse(status="SERVICE_UNKNOWN") if request.service else serving)
+
+    def list_all(call: Call, request: Any) -> None:
+        call.reply(HealthListResponse(statuses=[{"value": serving}]))
+
+    path = "/grpc.health.v1.Health/"
+    return [
+        Method(path + "Check", (), messages.HealthCheckRequest, check),
+        Method(path + "Watch", (), messages.HealthCheckRequest, watch, many_responses=True),
+        Method(path + "List", (), messages.HealthListRequest, list_all),
+    ]

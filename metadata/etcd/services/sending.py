@@ -1,0 +1,117 @@
+"""Sends large responses: in slices of time, and only as fast as the client takes them.
+
+Both transports tell the size first, so a response is encoded twice: to count, and to send.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from metadata.etcd.call import Call
+from metadata.etcd.errors import TIMED_OUT
+from metadata.etcd.pieces import Large
+from metadata.etcd.services.backend import Backend
+from raftlog.time_slices import slices
+from raftlog.types import Buffer
+
+WHOLE_BYTES: Final = 256 * 1024
+CONGESTED_WHOLE_BYTES: Final = 8 * 1024
+"""So much is queued for a call at once, without and with `Call.congested`."""
+STEP_PIECES: Final = 400
+"""Pieces that are encoded at once, which takes a millisecond or two."""
+STALLED_US: Final = 60_000_000
+"""A call ends if its client takes nothing for this long, and there was a compaction: its response
+keeps versions in memory that no longer count towards the quota."""
+
+
+def whole_bytes(call: Call) -> int:
+    """The size up to which a response is sent at once."""
+    return CONGESTED_WHOLE_BYTES if call.congested else WHOLE_BYTES
+
+
+def reply_in_pieces(backend: Backend, call: Call, responses: Iterable[Large | None]) -> None:
+    """Like `Call.reply`, for the only one of the `responses` that is not None."""
+    if not call.ended:
+        sender = Sender(backend, call, responses, call.end)
+        call.on_drained, call.on_ended = sender.resume, sender.stop
+
+
+class Sender:
+    """Sends responses to one call. Its owner calls `resume` and `stop` at the call's events."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        call: Call,
+        responses: Iterable[Large | None],
+        on_sent: Callable[[], None],
+    ) -> None:
+        """None among the `responses` ends a step of the work that makes them."""
+        self._backend = backend
+        self._call = call
+        self._on_sent = on_sent
+        self._steps: Iterator[None] | None = _steps(call, responses)
+        self._scheduled = self._proceeded = False
+        self._compacted = backend.keys.compacted
+        self._check_later()
+        self.resume()
+
+    def resume(self) -> None:
+        """Continue after other work."""
+        if not self._scheduled and self._steps is not None:
+            self._scheduled = True
+            self._backend.work.later(self._step)
+
+    def stop(self) -> None:
+        """Free the rows now: this object is in a cycle with its call."""
+        self._steps = None
+        self._timer.cancel()
+
+    def _step(self) -> None:
+        self._scheduled = False
+        if self._steps is None or self._call.queued_bytes:
+            return
+        self._proceeded = True
+        if next(self._steps, self) is not self:
+            self.resume()
+        elif not self._call.ended:
+            self.stop()
+            self._on_sent()
+
+    def _check_later(self) -> None:
+        reactor = self._backend.member.reactor
+        self._timer = reactor.call_at(reactor.now_us() + STALLED_US, self._check)
+
+    def _check(self) -> None:
+        if self._proceeded or self._backend.keys.compacted == self._compacted:
+            self._proceeded = False
+            self._check_later()
+        else:
+            self._call.end(TIMED_OUT)
+
+
+def _steps(call: Call, responses: Iterable[Large | None]) -> Iterator[None]:
+    for response in responses:
+        if response is None:
+            yield
+            continue
+        size = 0
+        for some in slices(map(len, call.encode(response)), STEP_PIECES):
+            size += sum(some)
+            yield
+        call.announce(size)
+        yield from _send(call, call.encode(response))
+
+
+def _send(call: Call, pieces: Iterator[Buffer]) -> Iterator[None]:
+    batch, room = list[Buffer](), whole_bytes(call)
+    for piece in pieces:
+        while len(piece) > room or len(batch) == STEP_PIECES:
+            view = memoryview(piece)
+            call.send_pieces([*batch, view[:room]])
+            yield
+            piece, batch, room = view[room:], [], whole_bytes(call)
+        batch.append(piece)
+        room -= len(piece)
+    call.send_pieces(batch)

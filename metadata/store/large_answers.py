@@ -1,0 +1,136 @@
+"""Large answers to a store's clients, in parts that the client asks for one by one.
+
+In place of the result, the client gets `{"number": n, "result": r}`. There, `{"rows": slot}` stands
+for a list of rows, and `{"row": slot}` for a single one. A part is `[[slot, row], ...]`, and
+whether it is the last. The rows are not copied before their part is sent.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from metadata.store.errors import Unavailable
+from metadata.store.operations import Delete, Operation, Range, Txn
+from metadata.store.state.keyspace import Keyspace
+from metadata.store.state.results import Rows
+from metadata.store.state.rows import KEY, VALUE, Row
+from metadata.store.state.sessions import size
+from raftlog.seams import Reactor, Timer
+
+WHOLE_BYTES_MAX: Final = 64 * 1024
+"""Larger results, as `sessions.size` counts, are sent in parts."""
+PART_BYTES: Final = 256 * 1024
+PART_ROWS: Final = 1_000
+OPEN_MAX: Final = 10_000
+IDLE_US: Final = 30_000_000
+"""An answer is dropped when its next part is not requested within this time: it keeps versions
+that were compacted since."""
+
+
+class LargeAnswers:
+    """The answers that the clients of one member are reading."""
+
+    def __init__(self, reactor: Reactor) -> None:
+        self._reactor = reactor
+        self._open: dict[tuple[int, int], tuple[Iterator[tuple[int, Row]], Timer]] = {}
+        self.clients: set[int] = set()
+        """Those that take parts. Clients of earlier releases do not."""
+
+    def offer(self, client: int, result: Any) -> Any:
+        """What to send for the result of a read or a write."""
+        if client not in self.clients or size([result]) <= WHOLE_BYTES_MAX:
+            return _plain(result)
+        if len(self._open) >= OPEN_MAX:
+            self._end(next(iter(self._open)))
+        slots = list[Iterable[Row]]()
+        outline, number = _outline(result, slots), self._reactor.random.getrandbits(63)
+        self._keep((client, number), ((n, row) for n, rows in enumerate(slots) for row in rows))
+        return {"number": number, "result": outline}
+
+    def part(self, client: int, number: int) -> list[Any]:
+        """The next part. Raises Unavailable."""
+        if (client, number) not in self._open:
+            raise Unavailable("the connection broke, or was silent, during a large response")
+        rows, part, taken = self._end((client, number)), [], 0
+        for slot, row in rows:
+            part.append((slot, row))
+            taken += len(row[KEY]) + len(row[VALUE])
+            if taken >= PART_BYTES or len(part) == PART_ROWS:
+                self._keep((client, number), rows)
+                return [part, False]
+        return [part, True]
+
+    def disconnected(self, client: int) -> None:
+        """Drop the client's answers."""
+        self.clients.discard(client)
+        for key in [key for key in self._open if key[0] == client]:
+            self._end(key)
+
+    def _keep(self, key: tuple[int, int], rows: Iterator[tuple[int, Row]]) -> None:
+        def expire() -> None:
+            self._end(key)
+
+        self._open[key] = rows, self._reactor.call_at(self._reactor.now_us() + IDLE_US, expire)
+
+    def _end(self, key: tuple[int, int]) -> Iterator[tuple[int, Row]]:
+        rows, timer = self._open.pop(key)
+        timer.cancel()
+        return rows
+
+
+def _is_row(value: Any) -> bool:
+    return isinstance(value, list | tuple) and bool(value) and type(value[0]) is bytes
+
+
+def _plain(value: Any) -> Any:
+    if type(value) is Rows:
+        return list(value)
+    return [_plain(each) for each in value] if type(value) is list else value
+
+
+def _outline(value: Any, slots: list[Iterable[Row]]) -> Any:
+    if _is_row(value):
+        slots.append([value])
+        return {"row": len(slots) - 1}
+    if type(value) is Rows or (
+        isinstance(value, list | tuple) and value and _is_row(value[0]) and all(map(_is_row, value))
+    ):
+        slots.append(value)
+        return {"rows": len(slots) - 1}
+    return [_outline(each, slots) for each in value] if isinstance(value, list | tuple) else value
+
+
+class Assembly:
+    """The client's side of one answer."""
+
+    def __init__(self) -> None:
+        self._slots = defaultdict[int, list[Any]](list)
+
+    def add(self, part: Iterable[Any]) -> None:
+        """Take the rows of a part."""
+        for slot, row in part:
+            self._slots[slot].append(row)
+
+    def whole(self, outline: Any) -> Any:
+        """The result, after the last part."""
+        if type(outline) is dict:
+            if "row" in outline:
+                return self._slots[outline["row"]][0]
+            return self._slots[outline["rows"]]
+        return [self.whole(each) for each in outline] if type(outline) is list else outline
+
+
+def read_bytes(keys: Keyspace, operation: Operation, most: int) -> int:
+    """The current size of a write's answer; counting stops above `most`."""
+    if type(operation) is Txn:
+        branches = operation.then, operation.otherwise
+        return max(sum(read_bytes(keys, each, most) for each in branch) for branch in branches)
+    if type(operation) is Range:
+        if operation.count_only:
+            return 0
+    elif type(operation) is not Delete or not operation.previous:
+        return 0
+    keys_only = type(operation) is Range and operation.keys_only
+    return Rows(list(keys.batches(operation.key, operation.end)), keys_only).size(most, 64)

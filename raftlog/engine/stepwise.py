@@ -1,0 +1,142 @@
+"""Applies entries and loads snapshots in slices of time, for states of gigabytes.
+
+The group goes on meanwhile: it stores entries, votes, and may be elected. `MachineReplica` holds
+back what needs the state until that is there.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from typing import Final, Protocol, runtime_checkable
+
+from raftlog.disk.segment_log import SegmentLog
+from raftlog.engine.engine import Engine
+from raftlog.engine.group import Group
+from raftlog.engine.snapshot_transfer import SNAPSHOT_CHUNK_BYTES
+from raftlog.errors import CorruptLog
+from raftlog.types import Entry
+
+SLICE_US: Final = 8_000
+SLICE_STEPS: Final = 16
+"""A slice also ends after so many steps, so that simulations have slices too."""
+READ_BYTES: Final = 256 * 1024
+
+
+@runtime_checkable
+class StepwiseMachine(Protocol):
+    """A `StateMachine` whose work may take long. Its snapshots are never in memory as a whole."""
+
+    in_steps: bool
+    """Set by the replica: from now on `apply` may leave work unfinished."""
+
+    def step(self) -> bool:
+        """Continue, for a millisecond or two, what `apply` or `begin_restore` has left unfinished.
+        Returns False if nothing was left. ValueError if a snapshot cannot be read."""
+
+    def begin_restore(self, chunks: Iterator[bytes]) -> None:
+        """Drop the state and its unfinished work; `step` then reads a snapshot."""
+
+
+class Stepper:
+    """Drives one machine."""
+
+    def __init__(
+        self,
+        machine: StepwiseMachine,
+        execute: Callable[[Entry], None],
+        on_reached: Callable[[int], None],
+    ) -> None:
+        """`execute` gives an entry to the machine. `on_reached` gets the applied index, at moments
+        when no work is unfinished."""
+        self.working = 0
+        """The index of the unfinished entry or snapshot, or 0."""
+        self._machine = machine
+        machine.in_steps = True
+        self._execute = execute
+        self._on_reached = on_reached
+        self._applied = self._commit = self._installed = 0
+        self._entries: deque[Entry] = deque()
+        """Committed entries that were read from the log."""
+        self._scheduled = False
+        self._log: SegmentLog
+        self._engine: Engine
+        self._group: Group
+
+    def adopt(self, log: SegmentLog) -> Iterator[None]:
+        """The steps that restore the snapshot of `log`."""
+        self._log = log
+        self._applied = self._commit = log.snapshot().position.index
+        if self._applied:
+            self._machine.begin_restore(self._chunks())
+            while self._machine.step():
+                yield
+
+    def start(self, engine: Engine, group: Group) -> None:
+        """The group runs in `engine` from now on."""
+        self._engine, self._group = engine, group
+
+    def committed(self, index: int) -> None:
+        """Apply everything up to `index`: now, as far as a slice allows."""
+        self._commit = max(self._commit, index)
+        if not self._scheduled:
+            self._slice()
+
+    def installed(self) -> None:
+        """The log was replaced by a snapshot: load it."""
+        self._entries.clear()
+        self.working = self._log.snapshot().position.index
+        self._installed = self.working
+        self._machine.begin_restore(self._chunks())
+        self.committed(self.working)
+
+    def _chunks(self) -> Iterator[bytes]:
+        cursor, done = 0, False
+        while not done:
+            _, chunk, done = self._log.read_snapshot(cursor, SNAPSHOT_CHUNK_BYTES)
+            cursor += len(chunk)
+            yield chunk
+
+    def _slice(self) -> None:
+        reactor = self._engine.reactor
+        until_us, steps, resumed = reactor.now_us() + SLICE_US, 0, self.working
+        while self._applied < self._commit:
+            if not self.working:
+                self._begin_entry()
+            if self._step():
+                steps += 1
+            else:
+                self._applied, self.working = self.working, 0
+                if steps or resumed:
+                    break  # the next entry may be as long: let those who wait have this state
+            if steps >= SLICE_STEPS or reactor.now_us() >= until_us:
+                break
+        if self._applied < self._commit:
+            self._scheduled = True
+            reactor.call_at(reactor.now_us() + 1, self._continue)
+        if not self.working:
+            self._on_reached(self._applied)
+
+    def _step(self) -> bool:
+        try:
+            return self._machine.step()
+        except ValueError as error:
+            if self.working != self._installed:
+                raise
+            raise CorruptLog(f"the leader's snapshot cannot be used: {error}") from error
+
+    def _begin_entry(self) -> None:
+        if not self._entries:
+            self._entries += self._log.read(self._applied + 1, self._commit + 1, READ_BYTES)
+        entry = self._entries.popleft()
+        self.working = entry.index
+        self._execute(entry)
+
+    def _continue(self) -> None:
+        self._scheduled = False
+        if not self._engine.runs(self._group):
+            return
+        try:
+            self._slice()
+        except CorruptLog as error:
+            self._group.take_offline(str(error))
