@@ -52,7 +52,7 @@ WITHIN: dict[ApiKey, str] = {
     ApiKey.INCREMENTAL_ALTER_CONFIGS: "of topics, brokers and groups",
     ApiKey.ADD_RAFT_VOTER: "always answered when the broker votes",
     ApiKey.UPDATE_FEATURES: "of `quorate.version` only; levels never fall",
-    ApiKey.DESCRIBE_QUORUM: "of `__cluster_metadata` only, in [our terms](differences.md)",
+    ApiKey.DESCRIBE_QUORUM: "of `__cluster_metadata` and `__store`, in [our terms](differences.md)",
 }
 """Differences from Kafka within the served versions."""
 

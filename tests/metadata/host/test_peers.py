@@ -30,13 +30,13 @@ def test_who_was_removed_is_forgotten_and_who_comes_later_is_not(tmp_path: Path)
     format_quorum(tmp_path / "store", "test", FOUNDERS)
     directory = tmp_path / "store" / "1"
     host = Host(directory)
-    peers = Peers(OsFileSystem(directory), host)
+    peers = Peers(OsFileSystem(directory), host, "127.0.0.1:9001")
     assert host.peers() == {1, 2, 3}
     peers.changed(listed(1, 2, 4, 5), last=5)
     assert host.peers() == {1, 2, 4, 5}
 
     host = Host(directory)
-    peers = Peers(OsFileSystem(directory), host)
+    peers = Peers(OsFileSystem(directory), host, "127.0.0.1:9001")
     assert host.peers() == host.dialled() == {1, 2, 4, 5}
     peers.changed(listed(1, 2, 3, 4), last=4)  # as it was: this member applies the log again
     assert host.peers() == {1, 2, 3, 4, 5}

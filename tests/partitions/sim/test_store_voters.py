@@ -17,6 +17,7 @@ from partitions.testing import SimCluster
 from partitions.testing.cluster import Stuck
 from tests.partitions.sim.test_store import member, value, write
 from tests.partitions.sim.test_voters import until_voters
+from tests.soak import first
 
 NEVER = 1_000
 """A feature level."""
@@ -163,9 +164,7 @@ def test_a_store_without_its_majority_is_not_created_anew(earlier_release, is_mu
             cluster.run(reading, limit_us=5_000_000)
 
 
-@pytest.mark.parametrize(
-    "seed", [1, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(2, 41))]
-)
+@pytest.mark.parametrize("seed", first(1, range(1, 41)))
 def test_it_is_linearizable_while_votes_move_and_brokers_die(seed: int) -> None:
     random = Random(seed)
     cluster = started(seed, random.sample(range(1, 6), random.randint(1, 5)))
