@@ -7,6 +7,8 @@ an operator moves others.
 A fenced broker keeps its replicas until it counts as lost, after
 auto.replica.rebalance.broker.failure.threshold.ms. Then others get them, and also those that are
 still on their way to it.
+
+With auto.replica.refill.enable, a broker that returns with a new directory gets its replicas again.
 """
 
 from __future__ import annotations
@@ -54,6 +56,7 @@ class BalancerSettings(NamedTuple):
     is_enabled: bool
     failure_threshold_us: int
     """Negative: replicas of dead brokers stay where they are."""
+    refills: bool = False
 
 
 class Balancer:
@@ -122,19 +125,20 @@ class Balancer:
         """Make a plan if one is wanted, on a storage thread: that may take a second."""
         if self._is_busy or not (self._is_active and self._is_wanted):
             return
-        if not self._settings().is_enabled:
+        settings = self._settings()
+        if not (settings.is_enabled or settings.refills):
             return
         self._is_busy, self._is_wanted = True, False
         image, plans = self._app.image, list[Mapping[Place, Nodes] | None]()
         members = self._members(image)
-        vote = next_vote(image, members)
+        vote = next_vote(image, members) if settings.is_enabled else None
         if vote is not None:
             self._is_wanted = True  # the partitions follow
             log.info("replacing a voter", **vote)
             self._call(REPLACE_VOTER, [vote])
             return
         self._reactor.offload(
-            lambda: plans.append(next_moves(image, members)),
+            lambda: plans.append(_plan(image, members, settings)),
             partial(self._planned, image, plans),
             background=True,
         )
@@ -198,6 +202,30 @@ class Balancer:
         else:
             log.warning("balancing refused", error=refused)
             self._wait_until(self._reactor.now_us() + RETRY_US)
+
+
+def _plan(
+    image: MetadataImage, members: list[Member], settings: BalancerSettings
+) -> Mapping[Place, Nodes] | None:
+    refills = next_refills(image) if settings.refills else {}
+    return refills or (next_moves(image, members) if settings.is_enabled else {})
+
+
+def next_refills(image: MetadataImage) -> dict[Place, Nodes]:
+    """Partitions with a replica in a former directory of a live broker, with their present brokers.
+
+    Those without a majority stay as they are: only the former directory can bring them back.
+    """
+    live = {broker.replica for broker in image.unfenced()}
+    nodes = {replica.node for replica in live}
+    found = (
+        ((topic.name, number), tuple([replica.node for replica in partition.replicas]))
+        for topic in image.topics.values()
+        for number, partition in enumerate(topic.partitions)
+        if any(each.node in nodes and each not in live for each in partition.replicas)
+        and has_majority(partition.former or partition.replicas, live)
+    )
+    return dict(islice(found, ITEMS_MAX))
 
 
 def next_vote(image: MetadataImage, members: list[Member]) -> dict[str, int] | None:

@@ -574,6 +574,17 @@ BALANCE: tuple[ConfigDef, ...] = (
         kafka=False,
     ),
     ConfigDef(
+        "auto.replica.refill.enable",
+        ConfigType.BOOLEAN,
+        "false",
+        Scope.BROKER,
+        Boolean(),
+        "Copy its partitions to a broker that returns with a new directory, as `quorate broker "
+        "refill` does. Use the same value on all brokers. The container image sets it.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
         "leader.imbalance.check.interval.seconds",
         ConfigType.LONG,
         "300",

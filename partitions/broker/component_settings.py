@@ -85,4 +85,5 @@ def balancer_settings(live: LiveSettings) -> BalancerSettings:
     return BalancerSettings(
         live.switch("auto.replica.rebalance.enable"),
         live.integer("auto.replica.rebalance.broker.failure.threshold.ms") * 1000,
+        live.switch("auto.replica.refill.enable"),
     )

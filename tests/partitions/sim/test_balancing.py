@@ -119,3 +119,28 @@ def test_it_is_off_by_default() -> None:
         assert held(cluster) == dict.fromkeys((1, 2, 3), 60)
 
     cluster.run(story())
+
+
+def test_a_broker_with_a_new_directory_is_refilled_where_a_majority_is_left() -> None:
+    cluster = SimCluster(3, 3, settings={"auto.replica.refill.enable": "true"})
+    cluster.start()
+    lost = cluster.brokers[3]
+
+    def with_new_directory(topic: str) -> int:
+        partitions = cluster.brokers[1].broker.metadata.image.topic(topic).partitions
+        return sum(lost.replica in each.replicas and not each.former for each in partitions)
+
+    async def story() -> None:
+        await cluster.all_alive()
+        await cluster.client().create_topic("three", 3, 3)
+        await cluster.client().create_topic("one", 3, 1)
+        lost.crash()
+        lost.lose_disk()
+        lost.format([cluster.brokers[1], cluster.brokers[2]])
+        lost.start()
+        while with_new_directory("three") < 3:
+            await cluster.sleep(STEP_US)
+        assert held(cluster) == {1: 4, 2: 4, 3: 4}
+        assert with_new_directory("one") == 0
+
+    cluster.run(story(), limit_us=120_000_000)
