@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -16,10 +17,11 @@ from cli.shared_options import output_option
 from cli.terminal.output import emit_record, emit_rows
 from cli.terminal.passwords import read_password
 from metadata.cluster.records import ScramCredentialSet
+from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import directory as worker_directory
 from metadata.settings.workers import id_problems
 from metadata.settings.workers import node_id as worker_id
-from raftlog.disk.properties import Properties, Voter
+from raftlog.disk.properties import FILE_NAME, Properties, Voter
 
 VOTER_FORM = "node@host:port:directory"
 SHOWN = ("data", "node_id", "directory_id", "voter")
@@ -78,6 +80,11 @@ def random_id(output: str) -> None:
     "none, only the setting controller.quorum.bootstrap.servers.",
 )
 @click.option(
+    "--standalone",
+    is_flag=True,
+    help="Found a cluster whose only voter is this broker; others can join it. Needs --config.",
+)
+@click.option(
     "--add-scram",
     "scram_texts",
     multiple=True,
@@ -107,6 +114,7 @@ def format_(
     cluster_id: str,
     directory_id: str | None,
     voter_texts: tuple[str, ...],
+    standalone: bool,
     scram_texts: tuple[str, ...],
     recovery: str,
     ignore_formatted: bool,
@@ -120,19 +128,21 @@ def format_(
     """
     if config is None and (data is None or node_id is None):
         raise CommandFailed("give --config, or both --data and --node-id", ExitCode.USAGE)
+    if standalone and (config is None or voter_texts or directory_id):
+        raise CommandFailed("--standalone needs --config, and no voters or ids", ExitCode.USAGE)
     voters, joins = parse_voters(",".join(voter_texts)) if voter_texts else (), False
     if config is not None:
         settings = load(config, (), workers)
         workers = settings.integer("broker.workers")
         data = data or Path(settings.text("log.dirs"))
         node_id = settings.integer("node.id") if node_id is None else node_id
-        voters = voters or _configured(settings.static.get("controller.quorum.voters"))
+        voters = voters or _configured(settings, data, node_id, standalone)
         joins = bool(settings.bootstrap)
     if not voters and not joins:
         raise CommandFailed(
             "neither voters nor an existing cluster are given. For a new cluster, give --voter for "
-            "each voter (or controller.quorum.voters) on every broker. To join an existing one, "
-            "set controller.quorum.bootstrap.servers in the settings file",
+            "each voter (or controller.quorum.voters) on every broker, or --standalone. To join "
+            "one, set controller.quorum.bootstrap.servers in the settings file",
             ExitCode.USAGE,
         )
     assert data is not None
@@ -140,21 +150,8 @@ def format_(
     for problem in id_problems(workers or 1, node_id, [voter.node_id for voter in voters]):
         raise CommandFailed(problem, ExitCode.USAGE)
     users = _first_users(scram_texts, cluster_id, node_id, voters)
-    made = []
-    for number in range(workers or 1):
-        given = directory_id if number == 0 or directory_id == "new" else None
-        node, directory = worker_id(node_id, number), Path(worker_directory(str(data), number))
-        own = own_directory(given, node, voters)
-        wanted = Properties(cluster_id, node, own, voters, recovery)
-        drawn = given is None and own not in {voter.directory_id for voter in voters}
-        format_directory(
-            directory,
-            wanted,
-            ignore_formatted=ignore_formatted,
-            any_id=drawn,
-            users=users if number == 0 else (),
-        )
-        made.append(describe_directory(directory))
+    first = Properties(cluster_id, node_id, b"", voters, recovery)
+    made = _format_all(data, first, directory_id, workers or 1, users, ignore_formatted)
     if len(made) == 1:
         emit_record(output, made[0])
     else:
@@ -169,6 +166,35 @@ def show(data: Path, output: str) -> None:
     emit_record(output, describe_directory(data))
 
 
+def _format_all(
+    data: Path,
+    first: Properties,
+    directory_id: str | None,
+    workers: int,
+    users: tuple[ScramCredentialSet, ...],
+    ignore_formatted: bool,
+) -> list[dict[str, Any]]:
+    """Format the directory of each worker, and describe them. `first` has no directory id yet."""
+    made = []
+    for number in range(workers):
+        given = directory_id if number == 0 or directory_id == "new" else None
+        node, directory = (
+            worker_id(first.node_id, number),
+            Path(worker_directory(str(data), number)),
+        )
+        own = own_directory(given, node, first.voters)
+        drawn = given is None and own not in {voter.directory_id for voter in first.voters}
+        format_directory(
+            directory,
+            first._replace(node_id=node, directory_id=own),
+            ignore_formatted=ignore_formatted,
+            any_id=drawn,
+            users=users if number == 0 else (),
+        )
+        made.append(describe_directory(directory))
+    return made
+
+
 def _first_users(
     texts: tuple[str, ...], cluster_id: str, node: int, voters: tuple[Voter, ...]
 ) -> tuple[ScramCredentialSet, ...]:
@@ -181,8 +207,19 @@ def _first_users(
     return first_users(texts, cluster_id, lambda user: read_password(f"Password of {user}"))
 
 
-def _configured(text: str | None) -> tuple[Voter, ...]:
-    return () if text is None else parse_voters(text)
+def _configured(
+    settings: BrokerSettings, data: Path, node: int, standalone: bool
+) -> tuple[Voter, ...]:
+    """The voters of the settings. If this broker is the only one, it needs no directory id."""
+    given = settings.voters
+    alone = [(voter.node, voter.directory) for voter in given] == [(node, None)]
+    if standalone and given and not alone:
+        raise CommandFailed("--standalone contradicts controller.quorum.voters", ExitCode.USAGE)
+    if not standalone and not alone:
+        return parse_voters(settings.static["controller.quorum.voters"]) if given else ()
+    _, host, port = given[0][:3] if given else settings.peer_advertised_listener
+    present = describe_directory(data)["directory_id"] if (data / FILE_NAME).exists() else ""
+    return (Voter(node, bytes.fromhex(present) or secrets.token_bytes(16), host, port),)
 
 
 def own_directory(given: str | None, node: int, voters: tuple[Voter, ...]) -> bytes:
