@@ -54,6 +54,9 @@ COMMANDS = {
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
     "broker": Entry("cli.commands.broker", "broker", "Run, drain, empty or remove a broker."),
     "storage": Entry("cli.commands.storage", "storage", "Prepare a broker's data directory."),
+    "container": Entry(
+        "cli.commands.container", "container", "Run a broker in a container; found a cluster."
+    ),
     "meta": Entry("cli.commands.meta", "meta", "Use a key-value store with locks and watches."),
     "jepsen": Entry("cli.commands.jepsen", "jepsen", "Test consistency under faults."),
     "debug": Entry("cli.commands.debug", "debug", "Collect diagnostics for a problem report."),

@@ -11,6 +11,7 @@ import click
 
 from cli import parent_exit
 from cli.commands.reassign import decommission, refill, remove, replace
+from cli.container import variables as container_variables
 from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile
 from cli.logs import FORMATS, configure
@@ -33,10 +34,20 @@ LOG_FORMAT_VARIABLE = "QUORATE_LOG_FORMAT"
 COMMAND_LINE_VARIABLES = (
     *("QUORATE_BOOTSTRAP", "QUORATE_CLIENT_CONFIG", "QUORATE_OUTPUT", LOG_FORMAT_VARIABLE),
     *("QUORATE_META", *META_VARIABLES, "QUORATE_LOCK_TOKEN", "QUORATE_PROFILE"),
+    *container_variables.ALL,
 )
 """Variables with the prefix of settings that belong to other commands."""
 
 
+log_format_option = click.option(
+    "--log-format",
+    type=click.Choice(FORMATS),
+    default=FORMATS[0],
+    envvar=LOG_FORMAT_VARIABLE,
+    show_default=True,
+    show_envvar=True,
+    help="Format of the log; json: one object per line.",
+)
 workers_option = click.option(
     "--workers",
     type=click.IntRange(1, 64),
@@ -71,15 +82,7 @@ broker.add_command(replace)
     shell_complete=complete_assignments,
     help="A setting that overrides file and environment. May be repeated.",
 )
-@click.option(
-    "--log-format",
-    type=click.Choice(FORMATS),
-    default=FORMATS[0],
-    envvar=LOG_FORMAT_VARIABLE,
-    show_default=True,
-    show_envvar=True,
-    help="Format of the log; json: one object per line.",
-)
+@log_format_option
 @workers_option
 @click.option("--stop-with-stdin", is_flag=True, hidden=True)
 def start(
@@ -195,7 +198,10 @@ def may_stay_open(directory: str) -> bool:
 
 
 def load(
-    config: Path | None, overrides: tuple[tuple[str, str], ...], workers: int | None = None
+    config: Path | None,
+    overrides: tuple[tuple[str, str], ...],
+    workers: int | None = None,
+    environment: dict[str, str] | None = None,
 ) -> BrokerSettings:
     """Load the settings from file, environment and flags, and check them together. `workers`: as in
     `workers_option`."""
@@ -208,7 +214,7 @@ def load(
     try:
         return load_settings(
             None if config is None else read_settings(config),
-            dict(os.environ),
+            dict(os.environ) if environment is None else environment,
             dict(overrides) | ({} if workers is None else {"broker.workers": str(workers)}),
             file_name=str(config or "no file"),
             ignored_environment=COMMAND_LINE_VARIABLES,

@@ -279,12 +279,13 @@ def _lint(file: Path, environment: bool) -> dict[str, Any]:
 
     from cli.commands.broker import COMMAND_LINE_VARIABLES, may_stay_open
     from metadata.input.settings_files import read_settings
+    from metadata.settings.environment import kafka_variables
     from metadata.settings.loading import InvalidSettings, load_settings
 
     try:
         settings = load_settings(
             read_settings(file),
-            dict(os.environ) if environment else {},
+            dict(os.environ) if environment else kafka_variables(os.environ),
             file_name=str(file),
             ignored_environment=COMMAND_LINE_VARIABLES,
             may_stay_open=may_stay_open,

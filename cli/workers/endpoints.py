@@ -7,6 +7,7 @@ for longer than WORKER_S, which is less than Prometheus' usual time-out.
 from __future__ import annotations
 
 import json
+import ssl
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -40,6 +41,10 @@ class MachineEndpoints:
             return _readiness(await self._reasons(), as_json=http.JSON in request.accept)
         if request.path == "/metrics":
             return await self._metrics(openmetrics="application/openmetrics-text" in request.accept)
+        if request.path == "/cluster":
+            first = self._workers[0].admin
+            body = b"" if first is None else await get(first, request.path, http.JSON)
+            return Answer(200 if body else 503, http.JSON, iter((body,)))
         return text_answer(404, f"there are {', '.join(PATHS)}\n")
 
     async def _metrics(self, *, openmetrics: bool) -> Answer:
@@ -92,13 +97,21 @@ def _readiness(reasons: list[str], *, as_json: bool) -> Answer:
     return text_answer(status, health.as_text(found))
 
 
-async def get(address: Endpoint, path: str, accept: str, timeout_s: float = WORKER_S) -> bytes:
+async def get(
+    address: Endpoint,
+    path: str,
+    accept: str,
+    timeout_s: float = WORKER_S,
+    tls: ssl.SSLContext | None = None,
+) -> bytes:
     """The body of a complete response, whatever its status; empty if there is none in time."""
     request = f"GET {path} HTTP/1.1\r\nHost: {address.address}\r\nAccept: {accept}\r\n\r\n"
     data = bytearray()
     with trio.move_on_after(timeout_s) as scope:
         try:
-            async with await trio.open_tcp_stream(address.host, address.port) as stream:
+            plain = await trio.open_tcp_stream(address.host, address.port)
+            secured = tls and trio.SSLStream(plain, tls, https_compatible=True)
+            async with secured or plain as stream:
                 await stream.send_all(request.encode("ascii"))
                 while len(data) <= BODY_BYTES_MAX and (
                     more := await stream.receive_some(_READ_BYTES)

@@ -20,6 +20,8 @@ Every setting, generated from `metadata/settings` by
 
 A broker reads a TOML file, then the environment, then flags; the later one wins. A setting's
 variable is `QUORATE_` and its name in capitals with `_` for `.`: `log.dirs` is `QUORATE_LOG_DIRS`.
+In a listener's name, `__` stands for `_` and `___` for `-`. The variables that Kubernetes sets for
+Services are ignored, and `KAFKA_*` are applied only by the [image](../operate/containers.md).
 In TOML `log.dirs = "/var/lib/quorate"` may also be written as `dirs` in a table `[log]`; a name
 that another name begins with needs quotes (`"max.connections" = 100`). Unknown names are refused.
 

@@ -1,4 +1,4 @@
-"""Variables in a broker's environment that look like settings, and are none."""
+"""Names of variables in a broker's environment, and those that only look like settings."""
 
 from __future__ import annotations
 
@@ -39,3 +39,15 @@ def unused_variables(environment: Mapping[str, str]) -> str:
         f"ignored: {', '.join(names[:_NAMES_SHOWN])}{more}. Only the container image applies "
         "KAFKA_* variables; here those of settings begin with QUORATE_"
     )
+
+
+def variable_part(name: str) -> str:
+    """A setting's name as the part of a variable after the prefix, as in Kafka's images: `_` stands
+    for a dot, `__` for an underscore and `___` for a hyphen."""
+    return name.upper().replace("_", "__").replace("-", "___").replace(".", "_")
+
+
+def setting_name(part: str) -> str:
+    """The reverse of `variable_part`."""
+    name = part.lower().replace("_", ".").replace("...", "-").replace("..", "_")
+    return name.replace(".scram.sha.", ".scram-sha-")

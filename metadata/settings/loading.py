@@ -18,7 +18,7 @@ from metadata.input.units import is_bare
 from metadata.settings.addresses import Endpoint, Voter, parse_address
 from metadata.settings.consistency import inconsistencies
 from metadata.settings.definition import ConfigValue
-from metadata.settings.environment import is_injected
+from metadata.settings.environment import is_injected, setting_name, unused_variables, variable_part
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.security import LISTENER_PREFIX, listener_value, protocols_of
 from metadata.settings.table import (
@@ -77,7 +77,7 @@ class BrokerSettings:
     values: Mapping[str, ConfigValue]
     """The value at start-up of every setting that the broker reads."""
     warnings: tuple[str, ...] = ()
-    """Sentences on what the file has and the broker does not do."""
+    """Sentences on what the file or the environment has and the broker does not do."""
     count_in_file: int = 0
     """The number of settings that are written in the file."""
 
@@ -195,7 +195,7 @@ def load_settings(
     Raises InvalidSettings with everything that is wrong.
     """
     problems: list[str] = []
-    warnings: list[str] = []
+    warnings = [*filter(None, [unused_variables(environment)])]
     file = _parsed(file_text or "", file_name)
     above = _resolve(_from_environment(environment, ignored_environment, problems), problems)
     above |= _resolve(_from_flags(flags), problems)
@@ -220,7 +220,7 @@ def load_settings(
 
 def environment_name(name: str) -> str:
     """The environment variable of a setting: `log.dirs` is QUORATE_LOG_DIRS."""
-    return ENVIRONMENT_PREFIX + name.upper().replace(".", "_")
+    return ENVIRONMENT_PREFIX + variable_part(name)
 
 
 def _by_variable(names: Iterable[str]) -> dict[str, str]:
@@ -278,6 +278,8 @@ def _from_environment(
         if is_injected(variable, text):
             continue
         name = _BY_VARIABLE.get(variable)
+        if name is None and setting_name(_own_part(variable)).startswith(LISTENER_PREFIX):
+            name = setting_name(_own_part(variable))
         if name is None:
             known = _by_variable((*every_broker_config(), *ALIASES))
             name = known.get(variable)

@@ -111,7 +111,7 @@ class Broker:
         capacity: Capacity | None = None,
     ) -> None:
         """Recover the data directory (blocking)."""
-        self.me = properties.replica
+        self.me, self.properties = properties.replica, properties
         self._settings = settings
         self._reactor = reactor
         self._fail = fail

@@ -31,6 +31,7 @@ def sources_of(
         clients,
         lambda: facts_of(broker),
         lambda: broker.services.quotas.throttles(broker.services.reactor.now_us()),
+        broker.properties,
     )
 
 

@@ -22,6 +22,8 @@ broker) serves GET requests there:
   Accept header names `application/json`. A broker is ready if it is registered, not fenced and not
   draining, is connected to the controller, and has enough disk space and no offline or postponed
   replicas.
+- `/cluster`: the ids of the broker, its directory, its cluster and its controller, and the first
+  voters, as JSON. [Containers](../operate/containers.md) with empty volumes read it.
 
 By default the port shows topic names and metrics to every client, so bind it to an address that
 only your monitoring can reach. It has no passwords, but it can [use TLS and require client

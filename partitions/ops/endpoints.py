@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from partitions.ops import exposition, health, http
+from partitions.ops import exposition, health, http, membership
 from partitions.ops.sources import Sources
 
-PATHS = ("/metrics", "/livez", "/readyz")
+PATHS = ("/metrics", "/livez", "/readyz", "/cluster")
 
 
 class Answer(NamedTuple):
@@ -37,6 +37,9 @@ def answer(sources: Sources, request: http.Request) -> Answer:
         if http.JSON in request.accept:
             return Answer(status, http.JSON, iter((health.as_json(found).encode(),)))
         return text_answer(status, health.as_text(found))
+    if request.path == "/cluster" and sources.properties is not None:
+        own = membership.of_broker(sources.properties, sources.facts().controller)
+        return Answer(200, http.JSON, iter((membership.encode(own),)))
     return text_answer(404, f"there are {', '.join(PATHS)}\n")
 
 

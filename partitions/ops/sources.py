@@ -20,6 +20,7 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.security.quotas import Throttle
 from raftlog.core.progress import ProgressState
+from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Group
 from raftlog.types import ReplicaId
 
@@ -71,6 +72,8 @@ class Sources:
     facts: Callable[[], ReadinessFacts]
     throttles: Callable[[], Iterable[Throttle]]
     """The clients that are over their quotas."""
+    properties: Properties | None = None
+    """Of the broker's directory."""
 
 
 class ReplicaStatistics(NamedTuple):

@@ -100,6 +100,7 @@ def test_every_command_with_a_result_takes_output(
     options = {option for parameter in command.params for option in parameter.opts}
     has_none = path in (
         *(("broker", "start"), ("completion",), ("jepsen", "serve")),
+        ("container", "start"),
         ("queue", "work"),  # its commands have the output
     )
     assert ("--output" in options) is not has_none

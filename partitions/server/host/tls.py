@@ -133,6 +133,14 @@ def _port_tls(
     return TlsContext(_options(settings, name), _client_auth(settings, name), alpn=alpn)
 
 
+def admin_client_context(settings: BrokerSettings) -> ssl.SSLContext | None:
+    """For connections to the admin ports of brokers with these settings; None if they have no TLS.
+    Raises Misconfigured."""
+    if settings.security_protocols.get(ADMIN) != "SSL":
+        return None
+    return TlsContext(_options(settings, ADMIN), ssl.CERT_REQUIRED, server=False).current
+
+
 def _peers_tls(settings: BrokerSettings) -> PeersTls | None:
     """TLS between brokers. Without `security.inter.broker.protocol=SSL` it is optional, and None if
     there are no certificates for it. Raises Misconfigured."""

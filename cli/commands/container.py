@@ -1,0 +1,124 @@
+"""`quorate container`: the entry point of the image, founding a cluster, and the health check."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+
+from cli.commands.broker import log_format_option
+from cli.container.variables import CONFIG
+from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile
+from cli.logs import configure
+from cli.shared_options import output_option, wait_option
+from cli.terminal.output import emit_record, note
+
+config_option = click.option(
+    "--config",
+    type=InputFile(),
+    envvar=CONFIG,
+    show_envvar=True,
+    help="A file with settings, which variables override.",
+)
+
+
+@click.group()
+def container() -> None:
+    """Run a broker in a container, and found a cluster of them.
+
+    These commands run inside of the container. They read KAFKA_* variables as Kafka's images do,
+    and QUORATE_* variables, which win.
+    """
+
+
+@container.command(epilog="Example: quorate container start")
+@config_option
+@log_format_option
+def start(config: Path | None, log_format: str) -> None:
+    """Run a broker; the entry point of the image.
+
+    With an empty volume it waits until the cluster has a controller, and joins it under a new
+    directory id. It founds no cluster, unless it is alone and QUORATE_FOUND_IF_EMPTY is true.
+    """
+    configure(log_format)
+    from cli.container import volume
+    from cli.container.settings import read_container
+    from raftlog import launcher
+    from raftlog.logs import get_logger
+
+    here = read_container(config, os.environ)
+    for warning in here.warnings:
+        get_logger().warning(warning)
+    with _preconditions():
+        properties = volume.formatted(here)
+        if properties is None:
+            import trio
+
+            from cli.container.waiting import Waiting
+
+            properties = trio.run(Waiting(here).run)
+            if properties is None:
+                return
+            role = "founder" if properties.replica in properties.founders else "new replica"
+            get_logger().info("volume formatted", cluster=properties.cluster_id, role=role)
+        volume.format_workers(here, properties)
+    file = () if here.config is None else ("--config", str(here.config))
+    command = launcher.quorate("broker", "start", *file, "--log-format", log_format)
+    os.execve(command[0], command, here.environment)
+
+
+@container.command(epilog="Example: kubectl exec quorate-0 -- quorate container found")
+@config_option
+@wait_option("How long to wait for the voters.", 300.0)
+@output_option
+def found(config: Path | None, wait_s: float, output: str) -> None:
+    """Found a new, empty cluster. Run it once, in the container of a voter.
+
+    All voters must be waiting with empty volumes. Exits with 5 if a broker of an existing cluster
+    responds, and with 4 if a voter does not.
+    """
+    import trio
+
+    from cli.container import waiting
+    from cli.container.settings import read_container
+
+    here = read_container(config, os.environ)
+    with _preconditions():
+        made = trio.run(waiting.found, here, wait_s, lambda text: note(f"quorate: {text}"))
+    voters = [voter.node_id for voter in made.voters]
+    emit_record(output, {"cluster_id": made.cluster_id, "voters": voters})
+
+
+@container.command(epilog="Example: quorate container ready")
+@config_option
+@output_option
+def ready(config: Path | None, output: str) -> None:
+    """Exit with 0 if this container's broker is ready for clients, else with 1; a health check."""
+    import json
+
+    import trio
+
+    from cli.container.settings import read_container
+    from cli.container.survey import Survey
+
+    with _preconditions():
+        body = trio.run(Survey(read_container(config, os.environ)).own, "/readyz")
+    is_json = body.startswith(b"{")
+    reasons = json.loads(body)["reasons"] if is_json else ["the admin port does not respond"]
+    emit_record(output, {"ready": not reasons, "reasons": reasons})
+    if reasons:
+        raise CommandFailed("the broker is not ready")
+
+
+@contextmanager
+def _preconditions() -> Iterator[None]:
+    from raftlog.errors import Misconfigured
+
+    try:
+        yield
+    except Misconfigured as error:
+        raise CommandFailed(str(error), ExitCode.PRECONDITION) from error

@@ -1,0 +1,108 @@
+"""When an empty volume is formatted, and as what; pure.
+
+A waiting container draws a directory id and keeps it in memory only. Founding needs the ids of all
+voters, so all of them must be waiting; the cluster's first voters are those ids. A volume that is
+emptied later gets another id, which is no founder's: it cannot elect a controller, only be admitted
+by one.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from cli.offline.formatting import parse_voters
+from partitions.ops.membership import Membership
+from raftlog.disk.properties import Properties, Voter
+
+PAGE: Final = "docs/operate/containers.md"
+
+
+class Seat(NamedTuple):
+    """A first voter as the settings describe it, and its response."""
+
+    node: int | None
+    """None: whichever broker is at this address."""
+    host: str
+    port: int
+    """Of its peer listener."""
+    response: Membership | None = None
+
+
+class Wait(NamedTuple):
+    """Not now, but perhaps later."""
+
+    reason: str
+
+
+class Refusal(NamedTuple):
+    """Not until the operator has changed something."""
+
+    reason: str
+
+
+def join(me: Membership, responses: Iterable[Membership], cluster_id: str) -> Properties | Wait:
+    """What the waiting container `me` does. `cluster_id`: the expected one, or empty."""
+    members = [each for each in responses if each.cluster_id]
+    ids = sorted({str(each.cluster_id) for each in members} | {cluster_id} - {""})
+    if len(ids) > 1:
+        return Wait(
+            f"the brokers that respond, and CLUSTER_ID if it is set, name different clusters: "
+            f"{', '.join(ids)}. Correct the addresses or the id"
+        )
+    directory = bytes.fromhex(me.directory_id)
+    for each in members:
+        founders = parse_voters(",".join(each.founders)) if each.founders else ()
+        is_founder = any(voter[:2] == (me.node_id, directory) for voter in founders)
+        if each.controller is not None or (is_founder and not each.recovery):
+            return Properties(ids[0], me.node_id, directory, founders, each.recovery)
+    if members:
+        return Wait(
+            f"cluster {ids[0]} exists on {_brokers(members)}, but has no controller, and an empty "
+            "volume cannot vote. Start the voters that still have their volumes. If a majority of "
+            f"the volumes is lost for good, recover from a survivor: see 'Lost volumes' in {PAGE}"
+        )
+    return Wait(
+        "no broker of a cluster responds. For a NEW cluster, run `quorate container found` once, "
+        "in the container of a voter. If there was a cluster, start its brokers with their "
+        f"volumes instead: founding makes an empty one. See {PAGE}"
+    )
+
+
+def found(
+    node: int, seats: Sequence[Seat], others: Iterable[Membership], cluster_id: str
+) -> Properties | Wait | Refusal:
+    """The directory of the voter `node` in a new cluster. `others`: all further responses.
+
+    The result is the same whenever the same containers wait, so two attempts agree.
+    """
+    responses = [*[seat.response for seat in seats if seat.response], *others]
+    if members := [each for each in responses if each.cluster_id]:
+        return Refusal(
+            f"cluster {members[0].cluster_id} exists on {_brokers(members)}, and a cluster is "
+            f"founded only once. Empty volumes join it when it has a controller: see {PAGE}"
+        )
+    voters = []
+    for seat in seats:
+        if seat.response is None:
+            silent = ", ".join([each.host for each in seats if each.response is None])
+            return Wait(f"all voters must be waiting, but there is no response from {silent}")
+        if seat.node not in (None, seat.response.node_id):
+            return Refusal(
+                f"{seat.host} should be voter {seat.node}, but its admin port is that of broker "
+                f"{seat.response.node_id}. Each container needs an address of its own"
+            )
+        directory = bytes.fromhex(seat.response.directory_id)
+        voters.append(Voter(seat.response.node_id, directory, seat.host, seat.port))
+    own = next((voter for voter in voters if voter.node_id == node), None)
+    if own is None:
+        return Refusal(f"broker {node} is no voter: run this in the container of one")
+    voters.sort()
+    drawn = hashlib.sha256(b"".join([voter.directory_id for voter in voters])).hexdigest()[:32]
+    return Properties(cluster_id or drawn, node, own.directory_id, tuple(voters))
+
+
+def _brokers(members: Iterable[Membership]) -> str:
+    nodes = sorted({each.node_id for each in members})
+    return f"broker{'s' * (len(nodes) > 1)} {', '.join(map(str, nodes))}"

@@ -1,0 +1,163 @@
+"""A container's settings: the image's defaults, a file, `KAFKA_*` and `QUORATE_*` variables, in
+rising precedence."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from cli.commands.broker import COMMAND_LINE_VARIABLES, load
+from cli.container.variables import FIRST_PASSWORD, FIRST_USER, FOUND_IF_EMPTY, HOSTS
+from cli.exits import CommandFailed, ExitCode
+from metadata.input.files import SETTINGS, read_text
+from metadata.input.settings_files import as_text, parse_settings, read_settings
+from metadata.settings.addresses import parse_voters
+from metadata.settings.environment import is_injected, kafka_variables, setting_name
+from metadata.settings.kafka.listeners import ADVERTISED, BOOTSTRAP, LISTENERS, VOTERS
+from metadata.settings.kafka.variables import read_variables
+from metadata.settings.loading import (
+    ENVIRONMENT_PREFIX,
+    BrokerSettings,
+    InvalidSettings,
+    environment_name,
+)
+from metadata.settings.table import ALIASES
+from raftlog.addresses import join
+
+DATA: Final = "/var/lib/quorate"
+KAFKAS_VOLUMES: Final = {
+    "/var/lib/kafka/data": "/var/lib/kafka/data",
+    "/bitnami/kafka": "/bitnami/kafka/data",
+    "/bitnami": "/bitnami/kafka/data",
+}
+"""Where the volumes of Kafka's images are mounted, and the data directory in each."""
+KAFKAS_FILES: Final = (
+    "/mnt/shared/config/server.properties",
+    "/bitnami/kafka/config/server.properties",
+)
+"""Where these images look for a mounted file."""
+PEER_PORT: Final = 9192
+
+
+class Container(NamedTuple):
+    """All that the entry point is told."""
+
+    settings: BrokerSettings
+    config: Path | None
+    environment: dict[str, str]
+    """From these two, `quorate broker start` gets the same settings."""
+    warnings: list[str]
+    cluster_id: str
+    """Empty if any will do."""
+    users: Mapping[str, str]
+    """Passwords by user, for a new cluster."""
+    hosts: tuple[str, ...]
+    """Names with the addresses of further brokers."""
+    founds_if_empty: bool
+
+    @property
+    def data(self) -> Path:
+        """The data directory."""
+        return Path(self.settings.text("log.dirs"))
+
+    @property
+    def node(self) -> int:
+        """The broker's id."""
+        return self.settings.integer("node.id")
+
+
+def read_container(config: Path | None, environment: Mapping[str, str]) -> Container:
+    """Raises CommandFailed if the settings cannot be used."""
+    host = socket.getfqdn()
+    own = {
+        setting_name(variable.removeprefix(ENVIRONMENT_PREFIX)): text
+        for variable, text in environment.items()
+        if variable.startswith(ENVIRONMENT_PREFIX)
+        and variable not in COMMAND_LINE_VARIABLES
+        and not is_injected(variable, text)
+    }
+    in_file, properties = _in_file(config)
+    config = None if properties else config
+    above = {name: text for name, text in in_file.items() if name == "peer.secret"} | own
+    kafkas = read_variables(environment, above, host, _read, properties)
+    if problems := kafkas.translation.problems(kafkas.spelled):
+        raise CommandFailed(str(InvalidSettings(tuple(problems))), ExitCode.USAGE)
+    taken = set(map(_canonical, own))
+    added = {
+        name: text
+        for name, text in kafkas.translation.settings.items()
+        if _canonical(name) not in taken
+    }
+    given = {_canonical(name): text for name, text in (in_file | added | own).items()}
+    added |= {name: text for name, text in _defaults(given, host).items() if name not in given}
+    dropped = kafka_variables(environment)
+    result = {name: text for name, text in environment.items() if name not in dropped}
+    result |= {environment_name(name): text for name, text in added.items()}
+    return Container(
+        load(config, (), environment=result),
+        config,
+        result,
+        kafkas.translation.warnings(kafkas.spelled),
+        kafkas.cluster_id,
+        {**kafkas.users, **_first_user(environment)},
+        tuple(environment.get(HOSTS, "").replace(",", " ").split()),
+        _switch(environment, FOUND_IF_EMPTY),
+    )
+
+
+def _canonical(name: str) -> str:
+    return ALIASES[name][0].broker_name if name in ALIASES else name
+
+
+def _in_file(config: Path | None) -> tuple[dict[str, str], dict[str, str]]:
+    """The settings of a file of quorate's, and those of one of Kafka's."""
+    config = config or next((path for path in map(Path, KAFKAS_FILES) if path.exists()), None)
+    if config is None:
+        return {}, {}
+    file = parse_settings(read_settings(config), str(config))
+    texts = {name: as_text(value, ",") or "" for name, value in file.values.items()}
+    return ({}, texts) if file.is_kafkas else (texts, {})
+
+
+def _read(path: str) -> str:
+    return read_text(Path(path), SETTINGS)
+
+
+def _defaults(given: Mapping[str, str], host: str) -> dict[str, str]:
+    mounted = [data for mount, data in KAFKAS_VOLUMES.items() if os.path.ismount(mount)]
+    found = {
+        "node.id": "1",
+        "log.dirs": next(iter(mounted), DATA),
+        "admin.listener": "0.0.0.0:9644",
+        "auto.replica.refill.enable": "true",
+    }
+    if LISTENERS not in given:
+        found[LISTENERS], found[ADVERTISED] = "PLAINTEXT://:9092", "PLAINTEXT://localhost:9092"
+    if "peer.listener" in given:
+        return found
+    if not given.get(VOTERS) and not given.get(BOOTSTRAP):
+        return found | {"peer.listener": f"127.0.0.1:{PEER_PORT}"}
+    port = PEER_PORT
+    with suppress(ValueError):  # loading reports it
+        for voter in parse_voters(given.get(VOTERS, "")):
+            if str(voter.node) == given.get("node.id", found["node.id"]):
+                host, port = voter.host, voter.port
+    return found | {"peer.listener": f":{port}", "peer.advertised.listener": join(host, port)}
+
+
+def _first_user(environment: Mapping[str, str]) -> dict[str, str]:
+    user, password = environment.get(FIRST_USER, ""), environment.get(FIRST_PASSWORD, "")
+    if bool(user) != bool(password):
+        raise CommandFailed(f"set both {FIRST_USER} and {FIRST_PASSWORD}", ExitCode.USAGE)
+    return {user: password} if user else {}
+
+
+def _switch(environment: Mapping[str, str], variable: str) -> bool:
+    text = environment.get(variable, "").lower() or "false"
+    if text not in ("true", "false"):
+        raise CommandFailed(f"{variable} = {text[:80]!r} is not true or false", ExitCode.USAGE)
+    return text == "true"

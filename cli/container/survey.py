@@ -1,0 +1,104 @@
+"""Asks the admin ports of the cluster's containers, which all have the same number."""
+
+from __future__ import annotations
+
+import re
+import socket
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+import trio
+
+from cli.container.decisions import Seat
+from cli.container.settings import Container
+from cli.exits import CommandFailed, ExitCode
+from cli.workers.endpoints import get
+from metadata.settings.addresses import Endpoint
+from metadata.settings.consistency import ADMIN
+from partitions.ops import http, membership
+from partitions.ops.membership import Membership
+from partitions.server.host.tls import admin_client_context
+from raftlog.addresses import split
+
+RESPONSE_S: Final = 30.0
+"""Includes the look-up of the name."""
+PAUSE_S: Final = 1.0
+"""Between two surveys."""
+
+
+class Responses(NamedTuple):
+    """The result of one survey."""
+
+    seats: list[Seat]
+    others: list[Membership]
+
+    @property
+    def all(self) -> list[Membership]:
+        """Those of voters and of others."""
+        return [*[seat.response for seat in self.seats if seat.response], *self.others]
+
+
+class Survey:
+    """Knows whom to ask."""
+
+    def __init__(self, container: Container) -> None:
+        """Raises CommandFailed and Misconfigured."""
+        settings, self._node = container.settings, container.node
+        if settings.admin_listener is None or not settings.admin_listener.port:
+            raise CommandFailed(
+                "admin.listener needs a port: containers find their cluster over it", ExitCode.USAGE
+            )
+        self.admin = settings.admin_listener
+        self._tls = admin_client_context(settings)
+        bootstrap = [Seat(None, *split(each)) for each in settings.bootstrap]
+        own = Seat(self._node, *settings.peer_advertised_listener[1:])
+        self.seats = [Seat(*voter[:3]) for voter in settings.voters] or bootstrap or [own]
+        """Without voters in the settings, those at the bootstrap addresses, or this one alone."""
+        self._hosts = {*container.hosts, *[each.host for each in bootstrap]}
+        self._hosts -= {seat.host for seat in self.seats}
+
+    async def own(self, path: str, accept: str = http.JSON) -> bytes:
+        """A page of this container; empty if there is no response."""
+        loopback = "::1" if ":" in self.admin.host else "127.0.0.1"
+        host = loopback if self.admin.wildcard else self.admin.host
+        return await get(self.admin._replace(host=host), path, accept, RESPONSE_S, self._tls)
+
+    async def take(self, *, until_controller: bool = False) -> Responses:
+        """Ask all at once. `until_controller`: one that has a controller is enough."""
+        found = Responses(list(self.seats), [])
+
+        def note(response: Membership | None) -> None:
+            if until_controller and response is not None and response.controller is not None:
+                nursery.cancel_scope.cancel()
+
+        async def ask_seat(number: int, seat: Seat) -> None:
+            response = await self._ask(None if seat.node == self._node else seat.host)
+            found.seats[number] = seat._replace(response=response)
+            note(response)
+
+        async def ask_address(address: str) -> None:
+            if response := await self._ask(address):
+                found.others.append(response)
+                note(response)
+
+        async def ask_host(host: str) -> None:
+            with suppress(OSError, UnicodeError), trio.move_on_after(RESPONSE_S):
+                places = await trio.socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+                for address in {str(place[4][0]) for place in places}:
+                    nursery.start_soon(ask_address, address)
+
+        async with trio.open_nursery() as nursery:
+            for number, seat in enumerate(self.seats):
+                nursery.start_soon(ask_seat, number, seat)
+            for host in self._hosts:
+                nursery.start_soon(ask_host, host)
+        return found
+
+    async def _ask(self, host: str | None) -> Membership | None:
+        if host is None:
+            body = await self.own("/cluster")
+        else:
+            address = Endpoint(ADMIN, host, self.admin.port)
+            body = await get(address, "/cluster", http.JSON, RESPONSE_S, self._tls)
+        found = membership.decode(body)
+        return found if found and re.fullmatch("[0-9a-f]{32}", found.directory_id) else None

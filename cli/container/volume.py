@@ -1,0 +1,87 @@
+"""The data directory of a container: whether it is empty, and formatting it."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from cli.container.settings import DATA, Container
+from cli.exits import CommandFailed, ExitCode
+from cli.offline.first_users import first_users
+from cli.offline.formatting import format_directory
+from metadata.cluster.records import ScramCredentialSet
+from metadata.settings import workers
+from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
+
+_OF_A_BROKER: Final = ("wal", "peers")
+"""What every directory has on which a broker has run."""
+
+
+def formatted(container: Container) -> Properties | None:
+    """The directory's properties; None if it is empty. Raises Misconfigured and CommandFailed."""
+    data = container.data
+    try:
+        data.mkdir(parents=True, exist_ok=True)
+        if not os.access(data, os.W_OK):
+            raise PermissionError(0, "Permission denied")
+    except OSError as error:
+        raise CommandFailed(
+            f"log.dirs {data}: {error.strerror}. Mount a volume there that user {os.getuid()} may "
+            f"write to; the image's own is {DATA}",
+            ExitCode.PRECONDITION,
+        ) from error
+    used = any((data / name).exists() for name in _OF_A_BROKER)
+    if not used and not (data / FILE_NAME).exists():
+        return None
+    if (data / "bootstrap.checkpoint").exists() or (
+        data / "replication-offset-checkpoint"
+    ).exists():
+        raise CommandFailed(
+            f"log.dirs {data} has the data of Apache Kafka, which quorate does not read: use an "
+            "empty volume",
+            ExitCode.PRECONDITION,
+        )
+    found = read_properties(OsFileSystem(data))
+    verify_properties(found, cluster_id=container.cluster_id or None, node_id=container.node)
+    return found
+
+
+def users(container: Container) -> tuple[ScramCredentialSet, ...]:
+    """The first users of a new cluster. Raises CommandFailed."""
+    texts = [f'SCRAM-SHA-{bits}=[name="{name}"]' for name in container.users for bits in (256, 512)]
+    return first_users(texts, "new", container.users.__getitem__)
+
+
+def format_once(container: Container, wanted: Properties) -> Properties:
+    """Format the directory, unless another process has just done that. Returns what it has."""
+    with _locked(container.data):
+        if formatted(container) is None:
+            first = users(container) if wanted.replica in wanted.founders else ()
+            format_directory(container.data, wanted, ignore_formatted=False, users=first)
+    return read_properties(OsFileSystem(container.data))
+
+
+def format_workers(container: Container, first: Properties) -> None:
+    """Give each further worker that has no directory a new one, with which it joins."""
+    for number in range(1, container.settings.integer("broker.workers")):
+        data = Path(workers.directory(str(container.data), number))
+        if not any((data / name).exists() for name in (FILE_NAME, *_OF_A_BROKER)):
+            own = workers.node_id(first.node_id, number), secrets.token_bytes(16)
+            wanted = Properties(first.cluster_id, *own, first.voters, first.recovery)
+            format_directory(data, wanted, ignore_formatted=False)
+
+
+@contextmanager
+def _locked(directory: Path) -> Iterator[None]:
+    fd = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(fd)

@@ -1,0 +1,144 @@
+"""Containers with empty volumes wait for a cluster, and `found` makes a new one of them."""
+
+from __future__ import annotations
+
+import secrets
+import signal
+from collections.abc import Callable
+from typing import Final
+
+import trio
+
+from cli.container import decisions, volume
+from cli.container.decisions import Refusal, Wait
+from cli.container.settings import Container
+from cli.container.survey import PAUSE_S, Survey
+from cli.container.variables import FOUND_IF_EMPTY
+from cli.exits import CommandFailed, ExitCode
+from partitions.ops import health, http, membership
+from partitions.ops.endpoints import Answer, text_answer
+from partitions.ops.membership import Membership
+from partitions.server.host.admin import AdminPort
+from partitions.server.host.tls import BrokerTls
+from raftlog.disk.properties import Properties
+from raftlog.errors import Misconfigured
+from raftlog.host import Complaints, TrioReactor
+from raftlog.host.peer_listener import bind
+from raftlog.logs import get_logger
+
+log = get_logger()
+
+REPEAT_S: Final = 60.0
+"""The reason is logged when it changes, and again after this time."""
+
+
+class Waiting:
+    """Serves the admin port in place of the broker: alive, and not ready."""
+
+    def __init__(self, container: Container) -> None:
+        """Raises what would keep the broker from starting later: Misconfigured, CommandFailed."""
+        self._container = container
+        self._survey = Survey(container)
+        self._tls = BrokerTls(container.settings).admin
+        self._me = Membership(container.node, secrets.token_hex(16))
+        self._reason = "looking for the cluster"
+        self._logged_at = 0.0
+        volume.users(container)
+        if container.founds_if_empty and (len(self._survey.seats) > 1 or container.hosts):
+            raise CommandFailed(
+                f"{FOUND_IF_EMPTY} is for a single broker. Several are founded once, with `quorate "
+                "container found`",
+                ExitCode.USAGE,
+            )
+
+    async def run(self) -> Properties | None:
+        """The directory's properties once it is formatted; None after SIGTERM or SIGINT."""
+        reactor, result, failures = TrioReactor(), None, list[Exception]()
+
+        async def stop_at_signal() -> None:
+            await anext(signals)
+            nursery.cancel_scope.cancel()
+
+        with (
+            trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals,
+            bind(self._survey.admin.host, self._survey.admin.port, "admin.listener") as sock,
+        ):
+            async with trio.open_nursery() as nursery:
+                await nursery.start(reactor.run)
+                port = AdminPort(sock, self._answer, Complaints(reactor), tls=self._tls)
+                nursery.start_soon(port.run)
+                nursery.start_soon(stop_at_signal)
+                try:
+                    result = await self._wait()
+                except (CommandFailed, Misconfigured) as error:
+                    failures.append(error)  # the nursery would wrap it
+                nursery.cancel_scope.cancel()
+        if failures:
+            raise failures[0]
+        return result
+
+    async def _wait(self) -> Properties:
+        container = self._container
+        while (present := volume.formatted(container)) is None:
+            responses = await self._survey.take(until_controller=True)
+            step = decisions.join(self._me, responses.all, container.cluster_id)
+            if isinstance(step, Wait) and container.founds_if_empty:
+                new = decisions.found(container.node, *responses, container.cluster_id)
+                step = new if isinstance(new, Properties) else Wait(new.reason)
+            if isinstance(step, Properties):
+                return volume.format_once(container, step)
+            self._say(step.reason)
+            await trio.sleep(PAUSE_S)
+        return present
+
+    def _say(self, reason: str) -> None:
+        if reason != self._reason or trio.current_time() > self._logged_at + REPEAT_S:
+            log.warning("waiting with an empty volume", reason=reason)
+            self._reason, self._logged_at = reason, trio.current_time()
+
+    async def _answer(self, request: http.Request) -> Answer:
+        if request.path == "/livez":
+            return text_answer(200, "alive\n")
+        if request.path == "/cluster":
+            return Answer(200, http.JSON, iter((membership.encode(self._me),)))
+        found = health.Readiness((f"the volume is empty: {self._reason}",))
+        if http.JSON in request.accept:
+            return Answer(503, http.JSON, iter((health.as_json(found).encode(),)))
+        return text_answer(503, health.as_text(found))
+
+
+async def found(container: Container, wait_s: float, note: Callable[[str], None]) -> Properties:
+    """Found a cluster, and wait for its controller. Raises CommandFailed and Misconfigured.
+
+    This formats the directory here. Its broker then starts, and the other voters find their ids
+    among its founders.
+    """
+    survey, deadline = Survey(container), trio.current_time() + wait_s
+    said = ""
+
+    async def pause(reason: str) -> None:
+        nonlocal said
+        if trio.current_time() >= deadline:
+            raise CommandFailed(f"after {wait_s:g} s: {reason}", ExitCode.TIMED_OUT)
+        if reason != said:
+            note(said := reason)
+        await trio.sleep(PAUSE_S)
+
+    while (present := volume.formatted(container)) is None:
+        step = decisions.found(container.node, *await survey.take(), container.cluster_id)
+        if isinstance(step, Refusal):
+            raise CommandFailed(step.reason, ExitCode.PRECONDITION)
+        if isinstance(step, Properties):
+            made = volume.format_once(container, step)
+            while not _have_controller((await survey.take()).seats):
+                await pause("the cluster is founded, and its voters are starting")
+            return made
+        await pause(step.reason)
+    raise CommandFailed(
+        f"this broker belongs to cluster {present.cluster_id}, and a cluster is founded only once",
+        ExitCode.PRECONDITION,
+    )
+
+
+def _have_controller(seats: list[decisions.Seat]) -> bool:
+    return all(seat.response and seat.response.controller is not None for seat in seats)

@@ -1,0 +1,82 @@
+{{/* At most 52 characters, or the StatefulSet cannot label its pods. */}}
+{{- define "quorate.name" -}}
+{{- $joined := ternary .Release.Name (printf "%s-quorate" .Release.Name) (contains "quorate" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $joined | trunc 48 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "quorate.selector" -}}
+app.kubernetes.io/name: quorate
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "quorate.labels" -}}
+{{ include "quorate.selector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end -}}
+
+{{/* A broker is POD.DOMAIN. */}}
+{{- define "quorate.domain" -}}
+{{ include "quorate.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "quorate.bootstrap" -}}
+{{ include "quorate.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "quorate.voters" -}}
+{{- $voters := list -}}
+{{- range until (int (min .Values.voters .Values.replicas)) -}}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9192" . (include "quorate.name" $) . (include "quorate.domain" $)) -}}
+{{- end -}}
+{{- join "," $voters -}}
+{{- end -}}
+
+{{- define "quorate.protocol" -}}
+{{- if .Values.logins.enabled }}SASL_{{ end }}{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled -}}
+{{- end -}}
+
+{{- define "quorate.secret" -}}
+{{ .Values.existingSecret | default (include "quorate.name" .) }}
+{{- end -}}
+
+{{- define "quorate.tlsSecret" -}}
+{{- if not (or .Values.tls.existingSecret .Values.tls.issuerRef) -}}
+{{- fail "tls.enabled needs tls.existingSecret or tls.issuerRef" -}}
+{{- end -}}
+{{ .Values.tls.existingSecret | default (printf "%s-tls" (include "quorate.name" .)) }}
+{{- end -}}
+
+{{/* For commands in the pods. */}}
+{{- define "quorate.clientProperties" -}}
+security.protocol={{ include "quorate.protocol" . }}
+{{- if .Values.tls.enabled }}
+ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
+{{- end }}
+{{- end -}}
+
+{{/* The settings that all brokers share, as TOML. */}}
+{{- define "quorate.settings" -}}
+{{- $own := list "node.id" "broker.id" "log.dirs" "log.dir" "listeners" "advertised.listeners" "peer.listener" "peer.advertised.listener" "admin.listener" "controller.quorum.voters" "peer.secret" -}}
+{{- $protocol := include "quorate.protocol" . -}}
+{{- $all := dict "listener.security.protocol.map" (printf "CLIENTS:%s,EXTERNAL:%s" $protocol $protocol) -}}
+{{- $_ := set $all "default.replication.factor" (max 1 (min 3 .Values.replicas)) -}}
+{{- if .Values.tls.enabled -}}
+{{- $_ := set $all "ssl.keystore.location" (printf "/etc/quorate/tls/%s" .Values.tls.keyAndChain) -}}
+{{- $_ := set $all "ssl.truststore.location" (printf "/etc/quorate/tls/%s" .Values.tls.ca) -}}
+{{- $_ := set $all "security.inter.broker.protocol" (ternary "SSL" "PLAINTEXT" .Values.tls.betweenBrokers) -}}
+{{- end -}}
+{{- if and .Values.logins.enabled .Values.logins.accessRules -}}
+{{- $_ := set $all "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
+{{- $_ := set $all "super.users" (printf "User:%s" .Values.logins.admin) -}}
+{{- end -}}
+{{- range $name, $value := .Values.settings -}}
+{{- if has $name $own -}}
+{{- fail (printf "settings: %s is set by the chart" $name) -}}
+{{- end -}}
+{{- $_ := set $all $name $value -}}
+{{- end -}}
+{{- range $name, $value := $all -}}
+{{ toJson $name }} = {{ toJson $value }}
+{{ end -}}
+{{- end -}}

@@ -1,0 +1,27 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "quorate.name" . }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+    - ports: [{port: 9092}]
+      {{- with .Values.networkPolicy.clientsFrom }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    - ports: [{port: 9644}]
+      {{- with .Values.networkPolicy.metricsFrom }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- if .Values.external.enabled }}
+    - ports: [{port: 9094}]
+    {{- end }}
+{{- end }}

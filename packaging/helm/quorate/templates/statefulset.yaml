@@ -1,0 +1,194 @@
+{{- $name := include "quorate.name" . }}
+{{- $domain := include "quorate.domain" . }}
+{{- $host := .Values.listenHost }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-headless
+  replicas: {{ .Values.replicas }}
+  # No broker is ready before a majority runs.
+  podManagementPolicy: Parallel
+  updateStrategy: {{- toYaml .Values.updateStrategy | nindent 4 }}
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "quorate.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations:
+        checksum/settings: {{ include "quorate.settings" . | sha256sum | quote }}
+        {{- if .Values.metrics.annotations }}
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "9644"
+        prometheus.io/path: /metrics
+        {{- end }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- if .Values.affinity }}
+      affinity: {{- toYaml .Values.affinity | nindent 8 }}
+      {{- else if eq .Values.antiAffinity "required" }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "quorate.selector" . | nindent 18 }}
+      {{- else if eq .Values.antiAffinity "preferred" }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "quorate.selector" . | nindent 20 }}
+      {{- end }}
+      topologySpreadConstraints:
+        {{- if .Values.topologySpreadConstraints }}
+        {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
+        {{- else }}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+        {{- end }}
+      containers:
+        - name: broker
+          {{- $repository := required "image.repository: build packaging/Containerfile, and push it to a registry of yours" .Values.image.repository }}
+          image: {{ printf "%s:%s" $repository (required "image.tag is not set" .Values.image.tag) | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          ports:
+            - {name: clients, containerPort: 9092}
+            - {name: peers, containerPort: 9192}
+            - {name: admin, containerPort: 9644}
+            {{- if .Values.external.enabled }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
+          {{- if .Values.maintenance }}
+          command: [tini, --, sleep, infinity]
+          {{- else }}
+          startupProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: {{ div .Values.startupSeconds 2 }}
+          livenessProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: QUORATE_NODE_ID
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - name: QUORATE_CONFIG
+              value: /etc/quorate/settings/broker.toml
+            - name: QUORATE_LOG_FORMAT
+              value: {{ .Values.logFormat }}
+            - name: QUORATE_LOG_DIRS
+              value: /var/lib/quorate
+            - name: QUORATE_LISTENERS
+              value: "CLIENTS://{{ $host }}:9092{{ if .Values.external.enabled }},EXTERNAL://{{ $host }}:9094{{ end }}"
+            - name: QUORATE_ADVERTISED_LISTENERS
+              value: "CLIENTS://$(POD_NAME).{{ $domain }}:9092{{ if .Values.external.enabled }},EXTERNAL://$(POD_NAME).{{ .Values.external.domain }}:9094{{ end }}"
+            - name: QUORATE_PEER_LISTENER
+              value: "{{ $host }}:9192"
+            - name: QUORATE_PEER_ADVERTISED_LISTENER
+              value: "$(POD_NAME).{{ $domain }}:9192"
+            - name: QUORATE_ADMIN_LISTENER
+              value: "{{ $host }}:9644"
+            - name: QUORATE_CONTROLLER_QUORUM_VOTERS
+              value: {{ include "quorate.voters" . | quote }}
+            - name: QUORATE_CLUSTER_HOSTS
+              value: {{ $domain }}
+            - name: QUORATE_PEER_SECRET
+              valueFrom:
+                secretKeyRef: {name: {{ include "quorate.secret" . }}, key: peer-secret}
+            - name: QUORATE_FIRST_USER
+              value: {{ .Values.logins.admin | quote }}
+            - name: QUORATE_FIRST_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: {{ include "quorate.secret" . }}, key: admin-password}
+            - name: QUORATE_BOOTSTRAP
+              value: "$(POD_NAME).{{ $domain }}:9092"
+            - name: QUORATE_CLIENT_CONFIG
+              value: /etc/quorate/{{ ternary "login" "settings" .Values.logins.enabled }}/client.properties
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: tmp, mountPath: /tmp}
+            - {name: settings, mountPath: /etc/quorate/settings, readOnly: true}
+            {{- if .Values.logins.enabled }}
+            - {name: login, mountPath: /etc/quorate/login, readOnly: true}
+            {{- end }}
+            {{- if .Values.tls.enabled }}
+            - {name: tls, mountPath: /etc/quorate/tls, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - name: tmp
+          emptyDir: {sizeLimit: 1Gi}
+        - name: settings
+          configMap: {name: {{ $name }}}
+        {{- if .Values.logins.enabled }}
+        - name: login
+          secret:
+            secretName: {{ include "quorate.secret" . }}
+            defaultMode: 0440
+            items:
+              - {key: client.properties, path: client.properties}
+        {{- end }}
+        {{- if .Values.tls.enabled }}
+        - name: tls
+          secret:
+            secretName: {{ include "quorate.tlsSecret" . }}
+            defaultMode: 0440
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size | quote }}

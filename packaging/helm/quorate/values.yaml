@@ -1,0 +1,133 @@
+# docs/operate/containers.md describes founding, scaling, upgrades and lost volumes.
+
+image:
+  # Build packaging/Containerfile, and push it to a registry of yours. Both are required.
+  repository: ""
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Brokers. Their ids are those of their pods: 0, 1, 2, ...
+replicas: 3
+# How many of them vote in the metadata quorum when the cluster is founded; at most `replicas`.
+voters: 3
+
+# Settings of the brokers (docs/reference/configuration.md), such as `log.retention.ms: 3d`. The chart
+# sets ids, listeners and directories itself. default.replication.factor is 3 unless there are fewer
+# brokers.
+settings: {}
+# Further variables. Use them for settings that are secret, with valueFrom.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+# text or json
+logFormat: text
+
+# A Secret of yours with the keys peer-secret, admin-password, and with logins client.properties.
+# Empty: the chart generates one and keeps it. Tools that only render the chart (Argo CD,
+# `helm template`) would generate another each time, and need this.
+existingSecret: ""
+
+logins:
+  # Clients log in with SCRAM. The user below is created when the cluster is founded, in any case.
+  enabled: false
+  admin: admin
+  # With logins, others than the admin may do only what access rules allow (`quorate acl`).
+  accessRules: true
+
+tls:
+  # TLS for clients and between brokers.
+  enabled: false
+  # A Secret with the key and the certificate chain in one file, and the CA's certificate. The
+  # certificate names all brokers, and has the URI quorate:node:ID of each.
+  existingSecret: ""
+  keyAndChain: tls-combined.pem
+  ca: ca.crt
+  # Or let cert-manager make it, with an issuer such as {name: my-ca, kind: ClusterIssuer}.
+  issuerRef: {}
+  # Brokers require certificates of each other. See docs/operate/tls.md to change a running cluster.
+  betweenBrokers: true
+
+# Clients outside of Kubernetes: a load balancer for each broker, as POD.DOMAIN:9094. They have the
+# same TLS and logins as others.
+external:
+  enabled: false
+  domain: ""
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+persistence:
+  # Empty: the default class. Its disks must really write on fsync. Neither value can be changed by
+  # an upgrade.
+  storageClass: ""
+  size: 20Gi
+
+# A broker uses one core, and adapts to its memory limit.
+resources:
+  requests:
+    cpu: "1"
+    memory: 2Gi
+  limits:
+    memory: 2Gi
+
+# required: never two brokers on one node. preferred: only if there are too few nodes. none.
+antiAffinity: required
+# Replaces the above.
+affinity: {}
+# By default, brokers are spread over zones where that is possible.
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities:
+    drop: [ALL]
+
+# RollingUpdate, or OnDelete to restart each broker yourself.
+updateStrategy:
+  type: RollingUpdate
+# Time for a restarted broker to catch up, and for clients to find it, before the next one stops.
+minReadySeconds: 30
+terminationGracePeriodSeconds: 60
+# How long a broker may take to open its data.
+startupSeconds: 900
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+networkPolicy:
+  # Only brokers reach the peer port. The two lists have NetworkPolicy peers; empty: everybody.
+  enabled: false
+  clientsFrom: []
+  metricsFrom: []
+
+metrics:
+  # The prometheus.io annotations on pods.
+  annotations: true
+  # For the Prometheus operator.
+  podMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}
+
+# Pods run no broker and keep their volumes, for `quorate cluster recover`.
+maintenance: false
+
+# "[::]" in a cluster with IPv6.
+listenHost: 0.0.0.0
+clusterDomain: cluster.local
+fullnameOverride: ""

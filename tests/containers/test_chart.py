@@ -1,0 +1,215 @@
+"""The chart's pods from founding to the loss of all volumes, and its values."""
+
+from __future__ import annotations
+
+import http.client
+import json
+
+import pytest
+import trustme
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+
+from tests.containers.engine import PATIENCE_S, open_engine, wait_until_healthy
+from tests.containers.release import Release, control_plane
+from tests.live.waiting import wait_for
+
+pytestmark = pytest.mark.soak
+
+FOUND = "quorate container found"
+READ = "quorate consume words --until-end"
+WORDS = "one\ntwo\n"
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with control_plane(tmp_path_factory.mktemp("kubernetes")) as found:
+        yield found
+
+
+class Pods:
+    """Those of one release, which run when the test says so."""
+
+    def __init__(self, release, engine):
+        self.release, self.engine, self.running = release, engine, {}
+
+    def __getitem__(self, index):
+        return self.running[index]
+
+    def restart(self, *indices, wipe=False):
+        for index in indices:
+            if index in self.running:
+                self.running[index].stop(9 if wipe or self[index].spec.command else 15)
+            if wipe:
+                self.engine.wipe(f"data-quorate-{index}")
+        for index in indices:
+            self.running[index] = self.engine.start(self.release.spec(index))
+
+    def get(self, index, path):
+        """0 if there is no response."""
+        connection = http.client.HTTPConnection(self.engine.address(f"quorate-{index}"), 9644, 60)
+        try:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        except OSError:
+            return 0, ""
+        finally:
+            connection.close()
+
+    def wait_until_ready(self, *indices):
+        for index in indices:
+            wait_for(lambda at=index: self.get(at, "/readyz")[0] == 200, PATIENCE_S, "readiness")
+
+    def directory(self, index):
+        return json.loads(self.get(index, "/cluster")[1])["directory_id"]
+
+    def is_formatted(self, index):
+        return (self.engine.volume(f"data-quorate-{index}") / "meta.properties").exists()
+
+
+@pytest.fixture
+def pods(server, tmp_path):
+    namespace = tmp_path.name.replace("_", "-")
+    domain = f"quorate-headless.{namespace}.svc.cluster.local"
+    hosts = [[f"quorate-{index}", f"quorate-{index}.{domain}", domain] for index in range(4)]
+    with open_engine(tmp_path, hosts) as engine:
+        found = Pods(Release(server, namespace), engine)
+        found.domain = domain
+        yield found
+
+
+def found_and_write(pods):
+    pods.restart(0, 1, 2)
+    pods[0].wait_for_log(FOUND)
+    assert (pods.get(0, "/livez")[0], pods.get(0, "/readyz")[0]) == (200, 503)
+    pods[0].run(FOUND)
+    pods.wait_until_ready(0, 1, 2)
+    pods[0].run("quorate topic create words")
+    pods[0].run("quorate produce words", WORDS)
+
+
+def certificates(domain):
+    """As cert-manager makes them for the chart's Certificate."""
+    ca = trustme.CA()
+    leaf = ca.issue_cert(f"*.{domain}")
+    model = x509.load_pem_x509_certificate(leaf.cert_chain_pems[0].bytes())
+    uris = [x509.UniformResourceIdentifier(f"quorate:node:{index}") for index in range(4)]
+    names = x509.SubjectAlternativeName([x509.DNSName(f"*.{domain}"), *uris])
+    validity = model.not_valid_before_utc, model.not_valid_after_utc
+    builder = x509.CertificateBuilder(model.issuer, model.subject, model.public_key(), 1, *validity)
+    for each in model.extensions:
+        value = names if each.oid == names.oid else each.value
+        builder = builder.add_extension(value, each.critical)
+    key = serialization.load_pem_private_key(ca.private_key_pem.bytes(), None)
+    own = builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+    combined = leaf.private_key_pem.bytes() + own
+    return {"tls-combined.pem": combined.decode(), "ca.crt": ca.cert_pem.bytes().decode()}
+
+
+def test_secure_cluster_heals_grows_and_is_upgraded(pods):
+    secret = {"metadata": {"name": "mine"}, "stringData": certificates(pods.domain)}
+    pods.release.request("POST", "secrets", secret)
+    values = {"tls": {"enabled": True, "existingSecret": "mine"}, "logins": {"enabled": True}}
+    assert FOUND in pods.release.apply(values)
+    found_and_write(pods)
+    assert pods[0].exec("quorate topic list -X sasl.password=other").returncode
+    assert "quorate_ready 1" in pods.get(1, "/metrics")[1]
+
+    for index in (0, 1):  # each has to be whole again, or the second loss is that of the majority
+        former = pods.directory(index)
+        pods.restart(index, wipe=True)
+        pods.wait_until_ready(index)
+        assert wait_until_healthy(pods[2])["voters"] == [0, 1, 2]
+        assert pods.directory(index) != former
+    assert pods[0].run(READ) == WORDS
+
+    secrets = pods.release.secret("quorate")
+    values |= {"replicas": 4, "settings": {"log.retention.ms": 6048000000, "num.partitions": 2}}
+    assert FOUND not in pods.release.apply(values)
+    assert pods.release.secret("quorate") == secrets
+    for index in (3, 2, 1, 0):
+        pods.restart(index)
+        pods.wait_until_ready(index)
+    before = wait_until_healthy(pods[3])["partitions"]
+    pods[3].run("quorate topic create more --replication-factor 4")
+    status = wait_until_healthy(pods[3])
+    assert (status["voters"], status["partitions"]) == ([0, 1, 2], before + 2)
+    assert pods[3].run(READ) == WORDS
+
+    pods.restart(0, 1, 2, wipe=True)
+    refused = pods[0].exec(FOUND)
+    assert refused.returncode == 5 and "exists on broker 3" in refused.stderr
+
+
+def test_lost_volumes_found_no_second_cluster(pods):
+    pods.release.apply({})
+    found_and_write(pods)
+    cluster = wait_until_healthy(pods[2])["cluster_id"]
+
+    pods[0].stop(9)
+    pods[1].stop(9)
+    wait_for(lambda: pods.get(2, "/readyz")[0] == 503, PATIENCE_S, "the loss of the controller")
+    pods.restart(0, 1, wipe=True)
+    for index in (0, 1):
+        pods[index].wait_for_log("recover from a survivor")
+    assert pods[0].exec(FOUND).returncode == 5
+    assert not pods.is_formatted(0) and not pods.is_formatted(1)
+
+    pods.release.apply({"maintenance": True})
+    pods.restart(2)
+    pods[2].run(
+        "quorate cluster recover --data-dir /var/lib/quorate --metadata --all-partitions-of words "
+        "--force-unclean-recovery"
+    )
+    pods.release.apply({})
+    pods.restart(2)
+    pods.wait_until_ready(0, 1, 2)
+    for index in (0, 1):
+        pods[2].run(f"quorate broker refill {index}")
+    assert wait_until_healthy(pods[2])["cluster_id"] == cluster
+    assert pods[0].run(READ) == WORDS
+
+    pods.release.apply({"podLabels": {"a": "b"}})
+    pods.restart(0, 1, 2, wipe=True)
+    for index in range(3):
+        pods[index].wait_for_log("no broker of a cluster responds")
+    assert not any(map(pods.is_formatted, range(3)))
+
+
+def test_the_server_accepts_the_optional_objects(server):
+    release = Release(server, "options")
+    release.apply(
+        {
+            "external": {"enabled": True, "domain": "kafka.example"},
+            "networkPolicy": {"enabled": True, "clientsFrom": [{"podSelector": {}}]},
+            "antiAffinity": "preferred",
+            "persistence": {"storageClass": "fast", "size": "1Ti"},
+            "tolerations": [{"key": "brokers", "operator": "Exists"}],
+            "extraEnv": [{"name": "QUORATE_BROKER_RACK", "value": "a"}],
+            "podAnnotations": {"a": "b"},
+        }
+    )
+    advertised = release.spec(2).environment["QUORATE_ADVERTISED_LISTENERS"]
+    assert advertised.endswith(",EXTERNAL://quorate-2.kafka.example:9094")
+    assert release.request("GET", "services/quorate-2-external")
+    assert release.request("GET", "services/quorate-headless")["spec"]["publishNotReadyAddresses"]
+    budget = release.request("GET", "poddisruptionbudgets/quorate", group="apis/policy/v1")
+    labels = release.pod(0)["metadata"]["labels"]
+    assert budget["spec"]["selector"]["matchLabels"].items() <= labels.items()
+    claim = release.request("GET", "persistentvolumeclaims/data-quorate-0")
+    assert claim["spec"]["storageClassName"] == "fast"
+
+    operators = {"tls": {"enabled": True, "issuerRef": {"name": "ca"}}}
+    rendered = release.helm("template", operators | {"metrics": {"podMonitor": {"enabled": True}}})
+    assert "quorate:node:2" in rendered.stdout and "kind: PodMonitor" in rendered.stdout
+
+    for values, reason in (
+        ({"replica": 3}, "replica"),
+        ({"voters": 2}, "voters"),
+        ({"tls": {"enabled": True}}, "tls.existingSecret"),
+        ({"settings": {"node.id": 1}}, "set by the chart"),
+        ({"image": {"tag": "1"}}, "image.repository"),
+    ):
+        done = release.helm("template", values)
+        assert done.returncode and reason in done.stderr

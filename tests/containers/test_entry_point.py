@@ -1,0 +1,171 @@
+"""The entry point's settings and decisions."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.container import decisions, volume
+from cli.container.decisions import Refusal, Seat, Wait
+from cli.container.settings import read_container
+from cli.container.waiting import Waiting
+from cli.exits import CommandFailed
+from cli.main import main
+from metadata.settings import load_settings
+from metadata.settings.logins import plain_passwords
+from partitions.ops.membership import Membership, of_broker
+from raftlog.errors import Misconfigured
+
+WAITING = [Membership(node, f"{node:032x}") for node in (1, 2, 3)]
+WIPED = Membership(1, "f" * 32)
+
+
+def seats(*responses):
+    return [Seat(node, f"host{node}", 9192, each) for node, each in enumerate(responses, 1)]
+
+
+FOUNDED = decisions.found(3, seats(*WAITING), [], "")
+
+
+def test_all_voters_found_the_same_cluster():
+    assert decisions.found(1, seats(*WAITING), [], "").cluster_id == FOUNDED.cluster_id
+    assert decisions.found(1, seats(WIPED, *WAITING[1:]), [], "").cluster_id != FOUNDED.cluster_id
+    follower = decisions.join(WAITING[0], [of_broker(FOUNDED, None)], "")
+    assert follower.voters == FOUNDED.voters and follower.replica in follower.founders
+
+
+def test_founding_needs_every_voter_and_no_trace_of_a_cluster():
+    survivor = of_broker(FOUNDED, None)
+    assert isinstance(decisions.found(1, seats(*WAITING[:2], None), [], ""), Wait)
+    assert isinstance(decisions.found(1, seats(*WAITING[:2], survivor), [], ""), Refusal)
+    assert isinstance(decisions.found(1, seats(*WAITING), [survivor], ""), Refusal)
+    assert isinstance(decisions.found(4, seats(*WAITING), [], ""), Refusal)
+    assert isinstance(decisions.found(1, seats(*WAITING[:1] * 3), [], ""), Refusal)
+
+
+def test_an_empty_volume_joins_only_a_cluster_with_a_controller():
+    assert "container found" in decisions.join(WIPED, WAITING[1:], "").reason
+    assert "recover" in decisions.join(WIPED, [of_broker(FOUNDED, None)], "").reason
+    recovered = FOUNDED._replace(recovery="1." + "0" * 16)
+    joined = decisions.join(WIPED, [of_broker(recovered, 3)], "")
+    assert (joined.cluster_id, joined.recovery) == (FOUNDED.cluster_id, recovered.recovery)
+    assert joined.replica not in joined.founders
+    assert isinstance(decisions.join(WIPED, [of_broker(FOUNDED, 3)], "another"), Wait)
+
+
+def test_without_variables_it_is_one_broker_for_this_machine():
+    settings = read_container(None, {}).settings
+    assert settings.advertised_listeners[0].address == "localhost:9092"
+    assert settings.peer_listener.host == "127.0.0.1"
+
+
+def test_later_layers_win_and_the_broker_gets_the_same_settings(tmp_path):
+    file = tmp_path / "broker.toml"
+    file.write_text("broker.id = 7\nnum.partitions = 2\ndefault.replication.factor = 2\n")
+    variables = {
+        "KAFKA_NUM_PARTITIONS": "3",
+        "KAFKA_LOG_RETENTION_HOURS": "1",
+        "QUORATE_LOG_RETENTION_MS": "5000",
+        "KAFKA_LISTENER_NAME_MY__OWN___ONE_SCRAM_SHA_256_CONNECTIONS_MAX_REAUTH_MS": "9",
+        "KAFKA_PORT": "tcp://10.0.0.1:9092",
+    }
+    found = read_container(file, variables)
+    names = ("node.id", "default.replication.factor", "num.partitions", "log.retention.ms")
+    assert [found.settings.integer(name) for name in names] == [7, 2, 3, 5000]
+    assert (
+        found.settings.of_listener("MY_OWN-ONE", "connections.max.reauth.ms", "SCRAM-SHA-256") == 9
+    )
+    again = load_settings(file.read_text(), found.environment)
+    assert again.values == found.settings.values and not again.warnings and not found.warnings
+
+
+def test_a_file_of_kafka_and_its_variables_are_read_together(tmp_path):
+    file = tmp_path / "server.properties"
+    file.write_text("process.roles=broker,controller\nlisteners=PLAINTEXT://:1,CONTROLLER://:2\n")
+    found = read_container(file, {"KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER"})
+    assert found.settings.peer_listener.port == 2
+
+
+def test_variables_from_the_time_of_zookeeper():
+    found = read_container(
+        None,
+        {
+            "KAFKA_BROKER_ID": "5",
+            "KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181",
+            "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://broker:9093,PLAINTEXT_HOST://[::1]:9092",
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
+            "KAFKA_METRIC_REPORTERS": "io.example.Reporter",
+            "CLUSTER_ID": "c2Vjb25kLWNsdXN0ZXItaQ==",
+        },
+    )
+    assert [each.address for each in found.settings.listeners] == [":9093", ":9092"]
+    assert (found.node, found.cluster_id) == (5, "c2Vjb25kLWNsdXN0ZXItaQ")
+    assert found.warnings[0].endswith("KAFKA_METRIC_REPORTERS, KAFKA_ZOOKEEPER_CONNECT")
+    assert "a cluster of its own" in found.warnings[1]
+
+
+def test_the_users_of_a_jaas_file(tmp_path):
+    file = tmp_path / "jaas.conf"
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+    file.write_text(f'Client {{ x required; }};\nKafkaServer {{\n {module}\n user_a="}}b";\n}};\n')
+    found = read_container(None, {"KAFKA_OPTS": f"-Djava.security.auth.login.config={file}"})
+    assert plain_passwords(found.settings.text("sasl.jaas.config")) == {"a": "}b"}
+
+
+@pytest.mark.parametrize(
+    "variable, text",
+    [
+        ("KAFKA_OPTS", "-Djava.security.krb5.conf=/etc/krb5.conf"),
+        ("KAFKA_TLS_CLIENT_AUTH", "required"),
+        ("KAFKA_CLIENT_USERS", "alice"),
+        ("KAFKA_CLIENT_PASSWORDS_FILE", "/run/secrets/passwords"),
+        ("KAFKA_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH", "required"),
+        ("QUORATE_FIRST_USER", "alice"),
+        ("QUORATE_FOUND_IF_EMPTY", "perhaps"),
+    ],
+)
+def test_a_variable_that_cannot_be_honoured_stops_the_start(variable, text):
+    with pytest.raises(CommandFailed, match=variable):
+        read_container(None, {variable: text})
+
+
+def test_several_voters_do_not_found_themselves():
+    variables = {"QUORATE_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1", "QUORATE_PEER_SECRET": "word"}
+    with pytest.raises(CommandFailed, match="single broker"):
+        Waiting(read_container(None, variables | {"QUORATE_FOUND_IF_EMPTY": "true"}))
+
+
+def test_a_volume_with_other_data_is_not_empty(tmp_path):
+    container = read_container(None, {"QUORATE_LOG_DIRS": str(tmp_path)})
+    assert volume.formatted(container) is None
+    (tmp_path / "wal").mkdir()
+    with pytest.raises(Misconfigured, match=r"no meta\.properties"):
+        volume.formatted(container)
+    (tmp_path / "bootstrap.checkpoint").touch()
+    with pytest.raises(CommandFailed, match="Apache Kafka"):
+        volume.formatted(container)
+
+
+def test_elsewhere_the_variables_of_kafka_are_named_and_not_applied(tmp_path, monkeypatch, capsys):
+    file = tmp_path / "broker.toml"
+    file.write_text('node.id = 1\nlog.dirs = "data"\n')
+    monkeypatch.setenv("KAFKA_NUM_PARTITIONS", "abc")
+    assert main(["config", "lint", str(file)]) == 0
+    assert "ignored: KAFKA_NUM_PARTITIONS" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "line, flags",
+    [
+        ("controller.quorum.voters=1@localhost:9093", []),
+        ("controller.quorum.bootstrap.servers=localhost:9093", ["--standalone"]),
+    ],
+)
+def test_the_only_voter_is_formatted_without_a_directory_id(line, flags, tmp_path, capsys):
+    file = tmp_path / "server.properties"
+    file.write_text(f"node.id=1\nlog.dirs={tmp_path}/data\n{line}\n")
+    command = ["storage", "format", "--config", str(file), "--cluster-id", "c", "-o", "json"]
+    for _ in range(2):
+        assert main([*command, "--ignore-formatted", *flags]) == 0
+        assert json.loads(capsys.readouterr().out)["voter"]
