@@ -100,8 +100,9 @@ class User:
         git = [shutil.which("git"), "-C", repository, "-c", "user.name=t", "-c", "user.email=t@t"]
         for arguments in (["init"], ["add", "."], ["commit", "-m", "test"]):
             self.run(*git, *arguments)
-        self.run(self.python, "-m", "venv", "tools")
-        self.run("tools/bin/pip", "install", "pipx", "uv")
+        for tool in ("pipx", "uv"):  # apart, or pipx would leave the work to uv
+            self.run(self.python, "-m", "venv", f"tools/{tool}")
+            self.run(f"tools/{tool}/bin/pip", "install", tool)
 
     def where(self, in_project: bool) -> dict:
         """Arguments of Popen."""
@@ -130,7 +131,7 @@ def with_pip(user: User, source: str) -> None:
 
 
 def with_pipx(user: User, source: str) -> None:
-    pipx = user.home / "tools/bin/pipx"
+    pipx = user.home / "tools/pipx/bin/pipx"
     user.run(pipx, "install", source)
     try:
         user.run(pipx, "inject", "quorate", "pytest")
@@ -140,7 +141,7 @@ def with_pipx(user: User, source: str) -> None:
 
 
 def with_uv(user: User, source: str) -> None:
-    uv = user.home / "tools/bin/uv"
+    uv = user.home / "tools/uv/bin/uv"
     user.run(uv, "tool", "install", "--python", user.python, "--with", "pytest", source)
     try:
         use_tool(user)
