@@ -21,3 +21,10 @@ Rules:
 
 Start reading at `cli/main.py`.
 """
+
+from __future__ import annotations
+
+import sys
+
+if sys.platform == "win32":  # before any module that cannot be imported there
+    sys.exit("On Windows, quorate needs WSL: install and run it there.")

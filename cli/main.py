@@ -146,8 +146,6 @@ def cli() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command; returns the exit code (see ExitCode)."""
-    if sys.platform == "win32":
-        sys.exit("On Windows, quorate needs WSL: install and run it there.")
     code = _run(arguments)
     problem = flush_stdout()
     if problem is not None and code == ExitCode.OK:

@@ -83,6 +83,29 @@ class Target:
         """The addresses as Kafka clients write them."""
         return ",".join(map(str, self.bootstrap))
 
+    def step_s(self, usual_s: float) -> float:
+        """The time for one of several questions; see `step_s`."""
+        return step_s(usual_s, self.timeout_s)
+
+
+def step_s(usual_s: float, timeout_s: float) -> float:
+    """The time for a step that gets `usual_s` with the default `--timeout`: it grows with that."""
+    return min(timeout_s, usual_s * max(1.0, timeout_s / DEFAULT_TIMEOUT_S))
+
+
+_timeouts_s: list[float] = []
+
+
+def command_timeout_s() -> float:
+    """The `--timeout` of the running command, on any thread; 0 if it has none."""
+    return max(_timeouts_s, default=0.0)
+
+
+def _in_force(timeout_s: float) -> float:
+    _timeouts_s.append(timeout_s)
+    click.get_current_context().call_on_close(_timeouts_s.pop)
+    return timeout_s
+
 
 def output_option(command: Command) -> Command:
     """Add `--output`, passed on as `output`."""
@@ -145,7 +168,7 @@ def target_options(command: Command) -> Command:
         settings = tuple(found.settings.items())
         ctx.with_resource(client_settings(settings))
         ctx.with_resource(destination.announced(ctx, found, "cluster"))
-        return Target(found.addresses, given.pop("timeout_s"), settings)
+        return Target(found.addresses, _in_force(given.pop("timeout_s")), settings)
 
     return passed_as("target", target, _target_options(), command)
 
@@ -159,7 +182,7 @@ def members_options(command: Command) -> Command:
         found = destination.store_of(ctx)
         ctx.with_resource(destination.announced(ctx, found, "store"))
         credentials = Credentials.take(given, found.settings)
-        return Members(found.addresses, given.pop("timeout_s"), credentials)
+        return Members(found.addresses, _in_force(given.pop("timeout_s")), credentials)
 
     options = [_address_option(), _timeout_option(), _profile_option(), *credential_options()]
     return passed_as("members", members, options, command)

@@ -25,19 +25,28 @@ def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:
     match = _ADDRESS.fullmatch(address)
     if match is not None:
         host, port = match[1] or match[2], int(match[3])
-        if (to_bind or (host and port)) and port < 65_536 and (match[1] or _is_name(host)):
+        if (to_bind or (host and port)) and port < 65_536 and (match[1] or _is_valid(host)):
             return host, port
     is_ipv6 = address.count(":") > 1 and "/" not in address
     brackets = ", with an IPv6 host in brackets" if is_ipv6 else ""
     raise InvalidAddress(f"{address!r} is not an address: write host:port{brackets}")
 
 
-def _is_name(host: str) -> bool:
+def _is_valid(host: str) -> bool:
     try:
         host.encode("idna")
     except UnicodeError:  # for example, two dots in a row
         return False
     return True
+
+
+def is_name(host: str) -> bool:
+    """Whether the host has to be resolved: it is neither an IP address nor empty."""
+    try:
+        ip_address(host)
+    except ValueError:
+        return bool(host)
+    return False
 
 
 def is_loopback(host: str) -> bool:

@@ -355,7 +355,7 @@ def is_own_address(host: str) -> bool:
     """Whether one can listen there. Of 127.0.0.0/8, macOS has only 127.0.0.1."""
     try:
         with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as sock:
-            sock.bind((host, 0))
+            sock.bind(socket.getaddrinfo(host, 0)[0][4] if "%" in host else (host, 0))
     except OSError:
         return False
     return True

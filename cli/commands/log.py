@@ -64,7 +64,7 @@ def dirs(
     from cli.kafka.log_dirs import collect, without_copies
     from cli.kafka.survey import ASK_S
 
-    rows = collect(first_answer(target, brokers), topics, min(ASK_S, target.timeout_s))
+    rows = collect(first_answer(target, brokers), topics, target.step_s(ASK_S))
     if output == "json":
         emit_json(rows)
     else:

@@ -71,7 +71,7 @@ def collect(contents: Contents, wish: BundleRequest) -> Found:
 
 def _brokers(contents: Contents, target: Target, here: list[Place]) -> Found:
     known = [*target.bootstrap, *(place.kafka for place in here if place.kafka is not None)]
-    step_s, all_s = min(ASK_S, target.timeout_s), ALL_BROKERS_TIMES * target.timeout_s
+    step_s, all_s = target.step_s(ASK_S), ALL_BROKERS_TIMES * target.timeout_s
     until = time.monotonic() + all_s
     found, unasked = asked_only(survey(known, step_s, BROKERS_MAX, until))
     _miss_silent(contents, found)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka.clients import WHY_SILENT
-from cli.kafka.dialing import dial, left_s, reason_of
+from cli.kafka.dialing import dial, left_s, reason_of, resolve
 from cli.kafka.error_codes import code_name
 from cli.kafka.security import Refused
 from cli.kafka.security.logins import log_in, why_silent
@@ -71,8 +71,10 @@ def attempt(address: Address, limit_s: float, work: Callable[[Connection], T]) -
     The connection has TLS and is logged in as the command's client settings say.
     """
     security = current()
-    deadline, connected = time.monotonic() + limit_s, False
+    connected = False
     try:
+        resolve(address.host, limit_s)
+        deadline = time.monotonic() + limit_s
         with dial(address, limit_s) as plain:
             connected = True
             with encrypted(plain, address.host, security.tls) as opened:

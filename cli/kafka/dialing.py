@@ -1,16 +1,27 @@
-"""Connections with a time limit that includes name resolution."""
+"""Connections with a time limit.
+
+A slow name server is not the broker's fault: a look-up may take the command's whole `--timeout`,
+whatever the limit of the connection is, and its answer is kept, even if it comes later.
+"""
 
 from __future__ import annotations
 
+import math
 import socket
 import threading
 import time
-from concurrent.futures import Future, wait
+from contextlib import ExitStack
 from typing import Any
 
-from cli.shared_options import Address
+from cli.shared_options import Address, command_timeout_s
+from cli.terminal.output import note
 
 PORT_MAX = 65535
+KEPT_S = 30.0
+"""After this time a name is looked up again."""
+SLOW_S = 2.0
+_lock = threading.Lock()
+_lookups: dict[str, _Lookup] = {}
 
 
 def reason_of(error: OSError) -> str:
@@ -19,24 +30,27 @@ def reason_of(error: OSError) -> str:
 
 
 def dial(address: Address, limit_s: float) -> socket.socket:
-    """Connect within `limit_s`, including the name lookup and attempts for all its addresses.
+    """Connect within `limit_s`, including attempts for all addresses of the name.
 
     Raises OSError, for example TimeoutError, also for an invalid name or port.
     """
-    deadline = time.monotonic() + limit_s
     if not 0 < address.port <= PORT_MAX:
         raise OSError(f"no port: {address.port}")
+    found = resolve(address.host, limit_s)
+    deadline = time.monotonic() + limit_s
     failure = OSError("its name has no address")
-    for family, kind, protocol, _, where in _resolve(address, deadline):
-        connection = socket.socket(family, kind, protocol)
+    for number, (family, kind, protocol, _, (host, _, *rest)) in enumerate(found):
         try:
-            connection.settimeout(left_s(deadline))
-            connection.connect(where)
+            with ExitStack() as stack:
+                connection = stack.enter_context(socket.socket(family, kind, protocol))
+                # an address that never answers leaves time for the others
+                connection.settimeout(left_s(deadline) / (len(found) - number))
+                connection.connect((host, address.port, *rest))
+                connection.settimeout(left_s(deadline))
+                stack.pop_all()
+                return connection
         except OSError as error:
-            connection.close()
             failure = error
-        else:
-            return connection
     raise failure
 
 
@@ -48,33 +62,55 @@ def left_s(deadline: float) -> float:
     return left
 
 
-def _resolve(address: Address, deadline: float) -> list[Any]:
-    """The addresses of a name. A lookup cannot be cancelled: one that takes too long is
-    abandoned."""
-    limit_s = left_s(deadline)
+class _Lookup:
+    """One look-up of a name. It cannot be cancelled, so it is left running."""
+
+    def __init__(self, host: str, former: list[Any]) -> None:
+        self.found = former
+        self.error: OSError | None = None
+        self.ended = threading.Event()
+        self.expires = math.inf
+        self.is_told = False
+        # Not from a pool: the interpreter waits for a pool's threads at exit.
+        threading.Thread(target=self._run, args=[host], daemon=True).start()
+
+    def _run(self, host: str) -> None:
+        try:
+            self.found = _lookup(host, 0)
+        except OSError as error:
+            self.error = error
+        self.expires = 0.0 if self.error else time.monotonic() + KEPT_S
+        self.ended.set()
+
+
+def resolve(host: str, limit_s: float) -> list[Any]:
+    """The addresses of a host, with port 0; the former ones while they are looked up again.
+
+    It waits for `limit_s`, or for the running command's time-out if that is longer. Raises OSError.
+    """
     try:
-        return _lookup(address, socket.AI_NUMERICHOST)
+        return _lookup(host, socket.AI_NUMERICHOST)
     except OSError:
         pass  # not an IP address, so a name
-    future: Future[list[Any]] = Future()
+    with _lock:
+        lookup = _lookups.get(host)
+        if lookup is None or lookup.expires < time.monotonic():
+            lookup = _lookups[host] = _Lookup(host, lookup.found if lookup else [])
+    limit_s = max(limit_s, command_timeout_s())
+    if not lookup.found and not lookup.ended.wait(min(limit_s, SLOW_S)):
+        with _lock:
+            if limit_s > SLOW_S and not lookup.is_told:
+                lookup.is_told = True
+                note(f"quorate: waiting for the name server to resolve {host}")
+        if not lookup.ended.wait(max(0.0, limit_s - SLOW_S)):
+            raise OSError(f"the name server does not answer within {limit_s:g} s")
+    if lookup.error is not None and not lookup.found:
+        raise lookup.error
+    return lookup.found
 
-    def run() -> None:
-        try:
-            future.set_result(_lookup(address, 0))
-        except OSError as error:
-            future.set_exception(error)
 
-    # Not from a pool: the interpreter waits for a pool's threads at exit.
-    threading.Thread(target=run, daemon=True).start()
-    if not wait([future], limit_s).done:
-        raise TimeoutError
-    return future.result()
-
-
-def _lookup(address: Address, flags: int) -> list[Any]:
+def _lookup(host: str, flags: int) -> list[Any]:
     try:
-        return socket.getaddrinfo(
-            address.host, address.port, 0, socket.SOCK_STREAM, socket.IPPROTO_TCP, flags
-        )
+        return socket.getaddrinfo(host, 0, 0, socket.SOCK_STREAM, socket.IPPROTO_TCP, flags)
     except ValueError as error:
         raise OSError(f"invalid host name: {error}") from error

@@ -84,7 +84,7 @@ def wait_for_store(broker: int, target: Target, wait_s: float) -> None:
 
 
 def _store_obstacle(broker: int, target: Target) -> str:
-    found = survey(target.bootstrap, min(ASK_S, target.timeout_s))
+    found = survey(target.bootstrap, target.step_s(ASK_S))
     if not any(isinstance(answer, View) for answer in found.values()):
         raise nobody_answers(found)
     present = health.summarize(found)["voters"] or ()

@@ -46,7 +46,7 @@ def collect(target: Target) -> Facts:
     """Everything that the rules look at. Raises CommandFailed if a broker does not answer."""
     client = clients.admin(target)
     settings = _settings(client, target)
-    certificates = _certificates(settings, min(CONNECT_S, target.timeout_s))
+    certificates = _certificates(settings, target.step_s(CONNECT_S))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
     return Facts(
         datetime.now(UTC),

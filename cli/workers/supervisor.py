@@ -22,11 +22,12 @@ from metadata.settings.addresses import Endpoint, parse_address
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import worker_settings
 from partitions.server.host.admin import AdminPort
+from partitions.server.host.shutdown import unless_stopped
 from partitions.server.host.systemd import Notifier
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor
-from raftlog.host.peer_listener import bind
+from raftlog.host.peer_listener import listen
 
 log = structlog.get_logger()
 
@@ -111,8 +112,11 @@ class WorkerSupervisor:
 
     async def run(self) -> None:
         """Run until SIGTERM or SIGINT. CommandFailed when no worker is left."""
-        reactor = TrioReactor()
-        page = None if self._admin is None else self._page(self._admin, Complaints(reactor))
+        reactor, page = TrioReactor(), None
+        if self._admin is not None:
+            page = await unless_stopped(partial(self._page, self._admin, Complaints(reactor)))
+            if page is None:
+                return
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
             async with trio.open_nursery() as outer:
                 outer.start_soon(self._stop_at_signal, signals)
@@ -132,8 +136,8 @@ class WorkerSupervisor:
             raise CommandFailed(f"no worker is left: {reasons}", self._code())
         log.info("workers stopped", workers=len(self._workers))
 
-    def _page(self, admin: Endpoint, lines: Complaints) -> AdminPort:
-        sock = bind(admin.host, admin.port, "admin.listener")
+    async def _page(self, admin: Endpoint, lines: Complaints) -> AdminPort:
+        sock = await listen(admin.host, admin.port, "admin.listener", self._notifier.status)
         return AdminPort(sock, MachineEndpoints(self._workers).answer, lines)
 
     def _code(self) -> ExitCode:

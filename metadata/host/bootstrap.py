@@ -45,9 +45,10 @@ from raftlog.disk.properties import (
 )
 from raftlog.disk.properties import FILE_NAME as PROPERTIES
 from raftlog.errors import Misconfigured
+from raftlog.host.connecting import PATIENCE_MAX
 from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
-from raftlog.host.peer_listener import bind
+from raftlog.host.peer_listener import listen as listen_on
 from raftlog.host.reactor import TrioReactor
 from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
@@ -148,7 +149,7 @@ class _NewMember:
 
     async def meet(self) -> Founded:
         """Exchange introductions with the others until there is a store."""
-        with bind(*self._listen) as listener:
+        with await listen_on(*self._listen) as listener:
 
             async def begin(nursery: trio.Nursery) -> None:
                 reactor = TrioReactor()
@@ -171,7 +172,7 @@ class _NewMember:
 
     async def _serve(self, sock: socket.socket) -> None:
         """Answer one request, with a time limit."""
-        with trio.move_on_after(HELLO_S):
+        with trio.move_on_after(HELLO_S * PATIENCE_MAX):
             # others may be members of the store that connect to this one
             await self._guests.meet(sock, lambda: self._news.set())  # noqa: PLW0108
 

@@ -36,7 +36,7 @@ from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
 from raftlog.addresses import join, split
 from raftlog.errors import PeerFault
-from raftlog.host.connecting import Connector
+from raftlog.host.connecting import Patience
 from raftlog.host.reactor import TrioReactor
 from raftlog.types import ReplicaId
 
@@ -47,6 +47,8 @@ REPLY_US: Final = WAIT_US + 1_000_000
 LOOK_S: Final = 1.0
 SILENT_S: Final = 2.0
 """A member that does not answer for this long is replaced by another one."""
+SILENT_FACTOR_MAX: Final = 32
+"""On a slow link, the answer may be behind a large request or response, which leaving repeats."""
 PARTS_MAX: Final = 8
 """Parts of large answers that are asked for at the same time."""
 READS_MAX: Final = 3
@@ -118,6 +120,7 @@ class RemoteStore(Store):
         self._saving = 0
         """Stale snapshots that are being read: the member needs no leader for them."""
         self._parts = trio.Semaphore(PARTS_MAX)
+        self._silence = Patience(SILENT_FACTOR_MAX)
         self.problem = "no member could be reached yet"
         self.on_unreachable: Callable[[], None] = lambda: None
         """Called when no address is reachable, once per interruption."""
@@ -127,10 +130,17 @@ class RemoteStore(Store):
     async def run(self, nursery: trio.Nursery) -> None:
         """Keep a connection to one of the members."""
         self.nursery = nursery
-        connector, pause_s, lost = Connector(), RETRY_S, False
+        patience, pause_s, lost = Patience(), RETRY_S, False
         while True:
-            problems = [await self._connect(connector, *each) for each in self._addresses]
+            problems, took_s = [], []
+            for each in self._addresses:
+                self._connections.connector.look_up(*each)
+            for host, port in self._addresses:
+                began = trio.current_time()
+                problems.append(await self._connect(host, port, patience))
+                took_s.append(trio.current_time() - began)
             if all(problems):
+                patience.failed(min(took_s))
                 self.problem = ", ".join(problems)
                 if not lost:
                     self.on_unreachable()
@@ -140,13 +150,15 @@ class RemoteStore(Store):
             await trio.sleep(pause_s)
             pause_s = min(2 * pause_s, RETRY_MAX_S)
 
-    async def _connect(self, connector: Connector, host: str, port: int) -> str:
+    async def _connect(self, host: str, port: int, patience: Patience) -> str:
         """Connect, and return when the connection ends: the reason why there was none, or ""."""
-        address = join(host, port)
+        address, connections = join(host, port), self._connections
         try:
-            sock, _ = await dial(connector, host, port, self._connections.protection)
+            how = connections.protection, patience.factor
+            sock, _ = await dial(connections.connector, host, port, *how)
         except PeerFault as error:
             return str(error)
+        patience.succeeded()
         with sock:
             self.problem = f"{address} is connected: is a majority of the members running?"
             await self._use(sock, address)
@@ -174,17 +186,22 @@ class RemoteStore(Store):
         A stopped member keeps its connections, and so does one that is cut off from the others.
         """
         if not len(self._rpc):
+            self._silence.succeeded()
             return ""  # no pending requests
         call = Call()
         self._send("status", None, call)  # which does not wait for a login
-        with trio.move_on_after(SILENT_S), suppress(StoreError):
+        limit_s = SILENT_S * self._silence.factor
+        with trio.move_on_after(limit_s) as scope, suppress(StoreError):
             answer = await self.answer(call)
+            self._silence.succeeded()
             if answer.error is not None:
                 return "" if answer.error == REFUSED else "does not respond any more"
             status = Status(*answer.value)
             if status.leader is None and len(self._addresses) > 1 and not self._saving:
                 return "knows no leader: is a majority of the members running?"
             return ""
+        if scope.cancelled_caught:
+            self._silence.failed(limit_s)
         return "does not respond any more"
 
     def _connected(self, number: int) -> None:
@@ -308,7 +325,11 @@ class RemoteStore(Store):
         return self._session.give_up(call)
 
     def _late(self, what: str) -> str:
-        return f"no response within {self._timeout_s:g} s: {what}; {self.problem}"
+        names = (self._connections.connector.unresolved(*each) for each in self._addresses)
+        untold = [each for each in names if not self.connection and each not in self.problem]
+        return "; ".join(
+            [f"no response within {self._timeout_s:g} s: {what}", self.problem, *untold]
+        )
 
     async def status(self) -> Status:
         return Status(*await self.ask("status", len(Status._fields)))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import socket
 import ssl
+from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -30,7 +31,7 @@ from raftlog.errors import PeerFault
 from raftlog.framing import PREFIX, take_frames
 from raftlog.host.accepting import accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
-from raftlog.host.connecting import Connector
+from raftlog.host.connecting import Connector, Patience
 from raftlog.host.limited_log import Complaints
 from raftlog.host.stream import RunPass, Stream
 from raftlog.host.tls_session import explain
@@ -46,7 +47,7 @@ VERSION: Final = 2
 """Version of the protocol. Version 2 added reads by age, and changes in parts."""
 HELLO_S: Final = 3.0
 ANSWER_S: Final = 1.0
-"""Time limit of a single request with its own connection."""
+"""Time limit of a single request with its own connection, once that is made."""
 GUESTS_MAX: Final = 1_000
 STRANGERS_MAX: Final = 128
 """Maximum connections that have not sent their first frame yet."""
@@ -87,17 +88,17 @@ def _fields(body: bytes) -> dict[str, Any]:
 
 
 async def dial(
-    connector: Connector, host: str, port: int, protection: Protection
+    connector: Connector, host: str, port: int, protection: Protection, patience: int = 1
 ) -> tuple[socket.socket, dict[str, Any]]:
     """Connect to a member; returns the socket, and the fields of its hello. Raises PeerFault, with
     a sentence that begins with the address."""
     ways = [protection.dialling is not None, *([] if protection.required else [False])]
     for tls in ways:
-        sock = await connector.connect(host, port)
+        sock = await connector.connect(host, port, patience)
         if sock is None:
-            raise PeerFault(f"{join(host, port)} cannot be reached")
+            raise PeerFault(connector.why_not(host, port))
         try:
-            with trio.fail_after(HELLO_S):
+            with trio.fail_after(HELLO_S * patience):
                 if tls:
                     sock = await protection.dialled(sock, host)
                 return sock, await _greet(sock, protection)
@@ -139,6 +140,9 @@ class Connections:
     def __init__(self, run_pass: RunPass, protection: Protection) -> None:
         self.protection = protection
         self._run_pass = run_pass
+        self.connector = Connector()
+        self.patience: dict[str, Patience] = defaultdict(Patience)
+        """For `ask_once`, by address."""
         self._streams: dict[int, Stream] = {}
         self._last = 0
         self.rpc: Rpc
@@ -197,28 +201,31 @@ async def ask_once(
 ) -> Answer:
     """Connect to a member for a single request. UNREACHABLE has the reason as its message."""
     answers = list[Answer]()
-    problem = f"{address} does not respond"
-    with trio.move_on_after(ANSWER_S) as scope:
-        try:
-            sock, hello = await dial(Connector(), *split(address), connections.protection)
-        except PeerFault as error:
-            return Answer(error=UNREACHABLE, message=str(error))
-        with sock:
-            if hello.get("cluster"):
-                problem = f"{address} has a store, but no majority of its members responds"
+    patience, began = connections.patience[address], trio.current_time()
+    try:
+        how = connections.protection, patience.factor
+        sock, hello = await dial(connections.connector, *split(address), *how)
+    except PeerFault as error:
+        patience.failed(trio.current_time() - began)
+        return Answer(error=UNREACHABLE, message=str(error))
+    limit_s = ANSWER_S * patience.factor
+    with sock, trio.move_on_after(limit_s) as scope:
 
-            def answered(answer: Answer) -> None:
-                answers.append(answer)
-                scope.cancel()
+        def answered(answer: Answer) -> None:
+            answers.append(answer)
+            scope.cancel()
 
-            def ask(number: int) -> None:
-                rpc, timeout_us = connections.rpc, int(ANSWER_S * 1e6)
-                rpc.call(number, operation, arguments, answered, timeout_us, answer)
+        def ask(number: int) -> None:
+            connections.rpc.call(number, operation, arguments, answered, int(limit_s * 1e6), answer)
 
-            await connections.run(sock, ask)
+        await connections.run(sock, ask)
     if answers and answers[0].error != UNREACHABLE:
         return answers[0]
-    return Answer(error=UNREACHABLE, message=problem)
+    patience.failed(trio.current_time() - began)
+    if hello.get("cluster"):
+        problem = f"{address} has a store, but no majority of its members responds"
+        return Answer(error=UNREACHABLE, message=problem)
+    return Answer(error=UNREACHABLE, message=f"{address} does not respond")
 
 
 class Guests:

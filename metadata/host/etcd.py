@@ -36,7 +36,7 @@ from raftlog.addresses import is_loopback, join, split
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host import RaftHost
 from raftlog.host.limited_log import Complaints
-from raftlog.host.peer_listener import bind
+from raftlog.host.peer_listener import listen
 from raftlog.host.stream import RunPass, Stream
 from raftlog.host.tls_context import TlsContext, follow_files
 from raftlog.host.tls_session import NotTls
@@ -113,7 +113,7 @@ async def start(
             "this store has a secret, which clients of etcd's API do not present: serve the API on "
             f"{LOOPBACK}, require certificates, or give the members a peer_secret instead"
         )
-    listener, mesh = bind(name or LOOPBACK, port), host.mesh
+    listener, mesh = await listen(name or LOOPBACK, port), host.mesh
     assert mesh is not None
     cluster_id = host.properties.cluster_id
     complaints = Complaints(member.reactor)

@@ -62,7 +62,7 @@ def vote_durable(replica: Replica) -> None:
 def tick(replica: Replica, state: Candidate) -> None:
     """Resend requests to voters that have not answered, or start over."""
     if replica.now_us >= state.due_us and not replica.promise_open:
-        state.due_us = replica.now_us + replica.draw_timeout()  # a slow disk uses up no terms
+        state.due_us = replica.now_us + replica.draw_vote_timeout()  # a slow disk costs no terms
     elif replica.now_us >= state.due_us:
         if replica.may_campaign():
             campaign(replica)

@@ -25,6 +25,10 @@ from raftlog.storage import LogReader
 from raftlog.types import MAX_TERM, HardState, ReplicaId, Role, SnapshotMeta
 
 MAX_HELD_MESSAGES = 1024
+QUICK_TERMS = 2
+DOUBLINGS_MAX = 4
+"""After QUICK_TERMS terms in a row without a leader, each candidate waits twice as long for its
+votes as the last one, up to so many times."""
 """The most messages held until the term is durable; further ones are dropped, as by a network."""
 
 
@@ -60,6 +64,7 @@ class Replica:
         "outbound",
         "outbox",
         "pledged_until_us",
+        "terms_without_leader",
         "random",
         "reads",
         "role",
@@ -111,6 +116,7 @@ class Replica:
         self.installing: SnapshotMeta | None = None
         self.soft_dirty = True
         self.pledged_until_us = 0
+        self.terms_without_leader = 0
         """Until this time the replica votes for no candidate, even after a restart, because a
         leader may have a lease from it (lease reads only)."""
         self.joined_after = -1
@@ -178,6 +184,12 @@ class Replica:
         """Draw a random election time-out."""
         return self.random.randrange(self.timing.election_min_us, self.timing.election_max_us + 1)
 
+    def draw_vote_timeout(self) -> int:
+        """Draw a candidate's time-out. A vote needs a sync, which may take longer than an election
+        time-out: without a back-off, every vote would come too late."""
+        doublings = min(max(0, self.terms_without_leader - QUICK_TERMS), DOUBLINGS_MAX)
+        return self.draw_timeout() << doublings
+
     def promise(self, term: int, vote: ReplicaId | None) -> None:
         """Enter `term` and vote as given. No message is sent before both are durable."""
         if term < self.term or (term == self.term and self.vote not in (None, vote)):
@@ -185,6 +197,7 @@ class Replica:
                 f"group {self.group}: term {self.term} vote {self.vote} -> {term} {vote}"
             )
         if term > self.term:
+            self.terms_without_leader += 1
             self.outbox.clear()
             self.held.clear()
             self.confirmed = False
@@ -213,7 +226,9 @@ class Replica:
         if role is Role.CANDIDATE:
             self.promise(self.term + 1, self.me)
         patience = self.timing.heartbeat_us
-        due = self.now_us + self.draw_timeout()
+        due = self.now_us + (
+            self.draw_vote_timeout() if role is Role.CANDIDATE else self.draw_timeout()
+        )
         campaign = Candidate(due, self.now_us + patience, patience, forced=forced)
         self.state = campaign
         self._change(role, None)
@@ -231,6 +246,7 @@ class Replica:
         self.confirmed = False
         self.soft_dirty = True
         if leader is not None:
+            self.terms_without_leader = 0
             self.check_confirmed()
 
     def abandon_reads(self, state: Leader) -> None:

@@ -33,7 +33,7 @@ from raftlog.errors import PeerFault
 from raftlog.framing import take_frames
 from raftlog.host.accepting import Newcomers, accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
-from raftlog.host.connecting import Connector
+from raftlog.host.connecting import PATIENCE_MAX, Connector, Patience
 from raftlog.host.limited_log import Complaints
 from raftlog.host.stream import RunPass, Stream
 from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession, explain
@@ -50,6 +50,7 @@ OTHER_DIALS_WITHIN_S = 3.0
 """A node whose turn it is not dials after this time: the other one may not know its address yet, or
 was formatted with other voters."""
 HANDSHAKE_TIMEOUT_S = 3.0
+"""Longer after it has run out: see `Patience`."""
 ANYBODY = -1
 """In place of the node id of a dialled address, if that is unknown."""
 BREAK_GRACE_S = 2.0
@@ -191,6 +192,7 @@ class Mesh:
         self._max_pending_bytes = max_pending_bytes
         self._lines = complaints
         self._connector = Connector()
+        self._patience_with_accepted = 1
         self._links: dict[int, _Link] = {}
         self._dialling: dict[int, PeerAddress] = {}
         self._diallers: dict[int, trio.CancelScope] = {}
@@ -286,23 +288,38 @@ class Mesh:
     async def _find_peers(self) -> None:
         """Find a node of `bootstrap` whenever no other is connected: the known ones may all have
         moved. This node gets the addresses of the others from it."""
+        patience = Patience()
         while self.bootstrap:
             link = next((link for link in self._links.values() if link.up), None)
             if link is not None:
                 await link.down.wait()
                 await trio.sleep(OTHER_DIALS_WITHIN_S)
                 continue
+            for each in self.bootstrap:
+                self._connector.look_up(*each)
+            began = trio.current_time()
             for host, port in self.bootstrap:
-                sock = await self._connector.connect(host, port)
+                sock, peer = (
+                    await self._connector.connect(host, port, patience.factor),
+                    join(host, port),
+                )
                 if sock is None:
-                    self._log_refusal(ANYBODY, join(host, port), "no connection")
+                    reason = self._connector.unresolved(host, port) or "no connection"
+                    self._log_refusal(ANYBODY, peer, reason)
                     continue
-                met = await self._exchange_hellos(sock, ANYBODY, CONTROL, join(host, port))
+                met = await self._exchange_hellos(sock, ANYBODY, CONTROL, peer, patience.factor)
                 if met is not None:
                     met.sock.close()
                     if isinstance(met.theirs, Hello):
                         self.set_peers({met.theirs.replica.node: PeerAddress(host, port)})
+            patience.failed((trio.current_time() - began) / len(self.bootstrap))
             await trio.sleep(DIAL_BACKOFF_MAX_S)
+
+    def unresolved(self) -> list[str]:
+        """A sentence for each name of another node that has no address now."""
+        others = [each for node, each in self._dialling.items() if node not in self._links]
+        found = {self._connector.unresolved(*each) for each in (*others, *self.bootstrap)}
+        return sorted(found - {""})
 
     def connected(self) -> list[int]:
         """Nodes with both lanes up."""
@@ -324,7 +341,9 @@ class Mesh:
     async def _accepted(self, sock: socket.socket, peer: str) -> None:
         met = None
         with self._newcomers.one():
-            met = await self._exchange_hellos(sock, None, CONTROL, peer)
+            met = await self._exchange_hellos(
+                sock, None, CONTROL, peer, self._patience_with_accepted
+            )
         if met is None:
             return
         if isinstance(met.theirs, _ClientHello):
@@ -334,7 +353,7 @@ class Mesh:
             await self._serve(met.sock, met.theirs)
 
     async def _keep_connected(self, node: int, lane: int) -> None:
-        backoff = DIAL_BACKOFF_MIN_S
+        backoff, patience = DIAL_BACKOFF_MIN_S, Patience()
         while True:
             link = self._links.get(node)
             if link is not None and link.up:
@@ -344,32 +363,42 @@ class Mesh:
                 if node in self._links:
                     continue
             began, address = trio.current_time(), self._dialling[node]
-            sock = await self._connector.connect(address.host, address.port)
-            if (address.host, address.port) in self._connector.refused:
-                self._not_refusing.discard(node)
+            met = await self._meet(node, lane, address, patience.factor)
+            if met is not None and isinstance(met.theirs, Hello):
+                patience.succeeded()
+                await self._serve(met.sock, met.theirs)
+                began, backoff = trio.current_time(), DIAL_BACKOFF_MIN_S
             else:
-                self._not_refusing.add(node)
-            if sock is not None:
-                met = await self._exchange_hellos(
-                    sock, node, lane, join(address.host, address.port)
-                )
-                if met is not None and isinstance(met.theirs, Hello):
-                    await self._serve(met.sock, met.theirs)
-                    began, backoff = trio.current_time(), DIAL_BACKOFF_MIN_S
+                patience.failed(trio.current_time() - began)
             await trio.sleep_until(began + backoff)
             backoff = min(backoff * 2, DIAL_BACKOFF_MAX_S)
 
     # --- one connection
 
+    async def _meet(self, node: int, lane: int, address: PeerAddress, patience: int) -> _Met | None:
+        sock = await self._connector.connect(*address, patience)
+        if address in self._connector.refused:
+            self._not_refusing.discard(node)
+        else:
+            self._not_refusing.add(node)
+        if sock is not None:
+            return await self._exchange_hellos(sock, node, lane, join(*address), patience)
+        reason = self._connector.unresolved(*address)
+        if reason and self._logged_reasons.get(node) != reason:
+            self._logged_reasons[node] = reason
+            log.warning("waiting for the name of a peer", peer=node, reason=reason)
+        return None
+
     async def _exchange_hellos(
-        self, sock: socket.socket, node: int | None, lane: int, peer: str
+        self, sock: socket.socket, node: int | None, lane: int, peer: str, patience: int = 1
     ) -> _Met | None:
         """Exchange hellos, over TLS if that is wanted. Returns None, and logs the reason, if the
         other side is refused."""
         sock.setblocking(False)
         system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
+        limit_s = HANDSHAKE_TIMEOUT_S * patience
         try:
-            with trio.fail_after(HANDSHAKE_TIMEOUT_S):
+            with trio.fail_after(limit_s):
                 if self._tls is not None and await self._uses_tls(self._tls, sock, node):
                     context = self._tls.context(server=node is None)
                     sock = secured = TlsSocket(sock, context, server=node is None)
@@ -383,8 +412,10 @@ class Mesh:
                 self._refuse_plain.discard(node)
             elif node is not None:
                 self._refuse_plain.add(node)
+            elif isinstance(error, trio.TooSlowError):
+                self._patience_with_accepted = min(2 * patience, PATIENCE_MAX)
             if not (isinstance(error, OSError) and self._may_be_restarting(node)):
-                self._log_refusal(node, peer, _reason(error, self._tls))
+                self._log_refusal(node, peer, _reason(error, self._tls, limit_s))
             return None
         if isinstance(theirs, Hello):
             self._breaks_since.pop(theirs.replica.node, None)
@@ -527,10 +558,12 @@ class Mesh:
             return len(view), 0
 
 
-def _reason(error: trio.TooSlowError | PeerFault | OSError, tls: PeerTls | None) -> str:
+def _reason(
+    error: trio.TooSlowError | PeerFault | OSError, tls: PeerTls | None, limit_s: float
+) -> str:
     """Why a connection was refused, for the operator."""
     if isinstance(error, trio.TooSlowError):
-        return f"no whole hello within {HANDSHAKE_TIMEOUT_S:g} s: is this a quorate broker?"
+        return f"no whole hello within {limit_s:g} s: is this a quorate broker?"
     if isinstance(error, NotTls) and tls is not None:
         return f"this port needs TLS: {tls.advice}"
     if isinstance(error, ssl.SSLError):

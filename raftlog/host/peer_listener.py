@@ -3,33 +3,101 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
 
-from raftlog.addresses import join
+import trio
+
+from raftlog import system
+from raftlog.addresses import is_name, join
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties
 from raftlog.engine.network.handshake import hello_of
 from raftlog.errors import Misconfigured
+from raftlog.host.connecting import Found, Unresolved, resolve
 from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.reactor import TrioReactor
+from raftlog.logs import get_logger
 from raftlog.seams import FileSystem
 
+log = get_logger()
+
 BACKLOG = 512
+RETRY_MIN_S = 0.1
+RETRY_MAX_S = 2.0
+REMINDER_S = 30.0
 PENDING_BYTES_MAX = 64 * 1024 * 1024
 FRAME_HEADERS_BYTES_MAX = 1024 * 1024
 
 
+async def listen(
+    host: str, port: int, setting: str = "", on_wait: Callable[[str], None] = lambda reason: None
+) -> socket.socket:
+    """Make a listening socket. Raises Misconfigured, which names the setting.
+
+    A name may lead nowhere yet, or to the machine's former address. Then this waits, without a
+    time-out, and says why in the log and to `on_wait`.
+    """
+    if not is_name(host):
+        return bind(host, port, setting)
+    reason = f"the name server has not answered for {host} yet"
+    changed = trio.Event()
+
+    async def remind() -> None:
+        nonlocal changed
+        with trio.move_on_after(RETRY_MAX_S):
+            await changed.wait()
+        while True:
+            changed = trio.Event()
+            where = {"setting": setting} if setting else {}
+            log.warning("waiting for the name to listen on", **where, reason=reason)
+            on_wait(reason)
+            with trio.move_on_after(REMINDER_S):
+                await changed.wait()
+
+    pause_s = RETRY_MIN_S
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(remind)
+        while True:
+            try:
+                own = _own_address(host, await resolve(host, port))
+                break
+            except Unresolved as error:
+                if reason != (reason := str(error)):
+                    changed.set()
+            await trio.sleep(pause_s)
+            pause_s = min(2 * pause_s, RETRY_MAX_S)
+        nursery.cancel_scope.cancel()
+    return bind(own, port, setting)
+
+
+def _own_address(host: str, found: Found) -> str:
+    """The name's first address on this machine; IPv4 comes first. Raises Unresolved."""
+    ordered = [each[4] for each in sorted(found, key=lambda each: each[0] != socket.AF_INET)]
+    addresses = [f"{ip}%{rest[-1]}" if rest and rest[-1] else ip for ip, _, *rest in ordered]
+    for address in addresses:
+        if system.is_own_address(address):
+            return str(address)
+    raise Unresolved(f"{host} is {', '.join(addresses)}, which is not an address of this machine")
+
+
 def bind(host: str, port: int, setting: str = "") -> socket.socket:
-    """Bind a listening socket. Raises Misconfigured, which names the setting."""
-    sock = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
-    keep_from_children(sock)
+    """Listen on an IP address; an empty one means all, of IPv4 and IPv6. Raises Misconfigured."""
+    both = not host and socket.has_dualstack_ipv6()
+    family = socket.AF_INET6 if both or ":" in host else socket.AF_INET
+    sock = None
     try:
+        sock = keep_from_children(socket.socket(family))
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sock.bind((host, port))
+        if both:
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        # a link-local address only keeps its interface in the result of getaddrinfo
+        sock.bind(socket.getaddrinfo(host, port)[0][4] if "%" in host else (host, port))
         sock.listen(BACKLOG)
     except OSError as error:
-        sock.close()
+        if sock is not None:
+            sock.close()
         raise Misconfigured(
             f"{setting and f'{setting}: '}cannot listen on {join(host, port)}: {error.strerror}. "
             "Is this node already running, or does the address belong to another machine?"

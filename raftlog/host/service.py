@@ -46,10 +46,11 @@ from raftlog.engine import (
 from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAPSHOT_ENTRIES
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import Misconfigured, NotLeader, OutcomeUnknown, Overloaded, RaftError
+from raftlog.host import peer_listener
 from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
-from raftlog.host.peer_listener import bind, make_mesh
+from raftlog.host.peer_listener import make_mesh
 from raftlog.host.reactor import TrioReactor
 from raftlog.ready import SoftState
 from raftlog.types import METADATA_GROUP, Configuration, ReplicaId, Role
@@ -272,13 +273,14 @@ class RaftHost:
             self.mesh.forget(node)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run the node until cancelled or stopped. It has started once the directory is recovered.
+        """Run the node until cancelled or stopped. It has started once its own name has resolved,
+        and the directory is recovered.
 
         Before that it raises Misconfigured (the directory is in use, or holds other groups; the
         address is taken) and CorruptLog. DiskFailed and exceptions of a state machine end it at any
         time. The process should then end. No promise was sent that is not on the disk.
         """
-        with keep_from_children(DirectoryLock(self._fs.root)), self._bind() as listener:
+        with keep_from_children(DirectoryLock(self._fs.root)), await self._bind() as listener:
             reactor = TrioReactor()
             self.mesh = self._make_mesh(reactor, listener)
             clean = True
@@ -298,13 +300,13 @@ class RaftHost:
         if self._failure is not None:
             raise self._failure
 
-    def _bind(self) -> socket.socket:
+    async def _bind(self) -> socket.socket:
         address = self._listen or self._peers.get(self.me.node)
         if address is None:
             raise Misconfigured(
                 f"node {self.me.node} is not a founder: give its address as `listen`"
             )
-        return bind(*address)
+        return await peer_listener.listen(*address)
 
     def _make_mesh(self, reactor: TrioReactor, listener: socket.socket) -> Mesh:
         largest = max(self._timing.max_append_bytes, COMMAND_BYTES_MAX)

@@ -12,6 +12,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from unittest.mock import patch
@@ -22,7 +23,7 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
-from tests.interop import broker_batches, franz, installation, moving
+from tests.interop import broker_batches, franz, installation, moving, pythons
 from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
@@ -68,6 +69,12 @@ def installed_clients(only: str) -> list[Client]:
     """Those with `only` in the name of a row that can be run."""
     wanted = [each for each in (*OLD, *CURRENT) if any(only in row for row in rows_of(each))]
     return [each for each in wanted if is_installed(each.name, each.install)]
+
+
+def installed_pythons(only: str) -> list[str]:
+    """The rows with `only` in their names that can be run."""
+    wanted = [each for each in pythons.VERSIONS if only in each]
+    return [each for each in wanted if is_installed(each, partial(pythons.interpreter, each))]
 
 
 def call_tools(
@@ -172,6 +179,7 @@ def main() -> int:
     clients = installed_clients(given.only)
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
+    versions = installed_pythons(given.only)
     systems = (Quorate, Kafka) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
     passed = []
@@ -182,6 +190,7 @@ def main() -> int:
         old_rows.run(given.only, clients, systems),
         broker_batches.run(given.only, clients),
         installation.run(installs),
+        pythons.run(versions),
         table(stores, etcd_parts.run(for_etcd, stores)),
     ):
         show(called, results, given.verbose)
@@ -190,7 +199,7 @@ def main() -> int:
     if given.only:
         return 0
     not_run = {each.name for each in PROGRAMS if each not in programs}
-    not_run.update(installation.ROWS.keys() - installs)
+    not_run.update(installation.ROWS.keys() - installs, pythons.VERSIONS.keys() - versions)
     if not moves:
         not_run.add(moving.NAME)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])

@@ -48,7 +48,7 @@ def status(ctx: click.Context, output: str, target: Target) -> None:
     from cli.kafka.health import summarize
     from cli.kafka.survey import ASK_S, View, survey
 
-    found = survey(target.bootstrap, min(ASK_S, target.timeout_s))
+    found = survey(target.bootstrap, target.step_s(ASK_S))
     if not any(isinstance(answer, View) for answer in found.values()):
         raise nobody_answers(found)
     summary = summarize(found)
@@ -76,7 +76,7 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, summarize, verdict
     from cli.kafka.survey import ASK_S, View, survey
 
-    found = survey(target.bootstrap, min(ASK_S, target.timeout_s))
+    found = survey(target.bootstrap, target.step_s(ASK_S))
     code, reasons, word, store = ExitCode.OK, [], UNAVAILABLE, None
     if any(isinstance(answer, View) for answer in found.values()):
         summary = summarize(found)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -9,14 +10,14 @@ import click
 
 from cli.commands.meta.connecting import connected
 from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Address, Members, members_options, output_option
+from cli.shared_options import Address, Members, members_options, output_option, step_s
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
     from metadata import Store
 
 ASK_S = 3.0
-"""Time limit for one member, if --timeout is not less."""
+"""Time limit for one member with the default --timeout, after the look-up of its name."""
 _COLUMNS = {
     "address": "ADDRESS",
     "member": "MEMBER",
@@ -56,10 +57,16 @@ def status(ctx: click.Context, output: str, members: Members) -> None:
 async def _ask_all(members: Members) -> list[dict[str, Any]]:
     import trio
 
-    limit_s = min(ASK_S, members.timeout_s)
+    from raftlog.host.connecting import Unresolved, resolve
+
     rows: dict[Address, dict[str, Any]] = {}
 
     async def ask(address: Address) -> None:
+        began = trio.current_time()
+        with trio.move_on_after(members.timeout_s), suppress(Unresolved):
+            await resolve(address.host, address.port)  # to see how long it takes
+        lookup_s = round(trio.current_time() - began, 1)
+        limit_s = min(members.timeout_s, step_s(ASK_S, members.timeout_s) + lookup_s)
         rows[address] = await _ask(replace(members, addresses=(address,), timeout_s=limit_s))
 
     async with trio.open_nursery() as nursery:

@@ -101,7 +101,7 @@ def ask_all(target: Target) -> dict[int, Seen]:
         sizes = log_dirs.sizes(log_dirs.ask(connection))
         return Seen(own_settings(connection, [node]).get(DRAINING) == "true", sizes)
 
-    answers = attempt_all(places, min(ASK_S, target.timeout_s), ask)
+    answers = attempt_all(places, target.step_s(ASK_S), ask)
     return {node: each for node, each in answers.items() if not isinstance(each, NoAnswer)}
 
 

@@ -86,7 +86,7 @@ def leaders(connection: Connection) -> dict[Place, int]:
 
 def sample(adding: Mapping[Place, Iterable[int]], target: Target) -> Sample:
     """Ask the brokers. Those that do not answer have nothing."""
-    limit_s = min(ASK_S, target.timeout_s)
+    limit_s = target.step_s(ASK_S)
     places = first_answer(target, brokers)
     led = first_answer(target, leaders)
     answers = attempt_all(places, limit_s, lambda _, connection: log_dirs.ask(connection))

@@ -78,7 +78,7 @@ def record_counts(
     names = {_METRIC(name): name for name in (LOCKED, REDELIVERED)}
     for address, _ in ports.values():
         try:
-            told = samples(address, min(METRICS_S, target.timeout_s)) if address else ()
+            told = samples(address, target.step_s(METRICS_S)) if address else ()
         except OSError:
             continue
         for metric, labels, value in told:

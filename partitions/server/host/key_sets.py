@@ -25,7 +25,7 @@ READ_BYTES: Final = 65_536
 STEP_S: Final = 10.0
 """Time for connecting, and for each read."""
 FETCH_S: Final = 30.0
-"""Time for a whole answer."""
+"""Time for a whole answer, once it has begun."""
 HEADERS: Final = {"User-Agent": "quorate", "Accept": "application/json, application/jwk-set+json"}
 """Firewalls in front of some issuers refuse the User-Agent of Python's library."""
 
@@ -39,9 +39,9 @@ class _NoRedirects(HTTPRedirectHandler):
 
 def fetch(url: str) -> bytes:
     """The content of a URL (blocking). Raises OSError, HTTPException or ValueError."""
-    deadline = time.monotonic() + FETCH_S
     parts, size = [], 0
     with build_opener(_NoRedirects).open(Request(url, headers=HEADERS), timeout=STEP_S) as answer:
+        deadline = time.monotonic() + FETCH_S
         while part := _read(answer):
             parts.append(part)
             size += len(part)

@@ -38,7 +38,7 @@ from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.login_threads import run_checks
 from partitions.server.host.machine_limits import memory_limit, segment_bytes_max
-from partitions.server.host.shutdown import end, end_at_next
+from partitions.server.host.shutdown import end, end_at_next, unless_stopped
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import once_open, serve_store
 from partitions.server.host.systemd import Notifier
@@ -51,7 +51,7 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor
-from raftlog.host.peer_listener import bind, make_mesh
+from raftlog.host.peer_listener import listen, make_mesh
 from raftlog.host.tls_context import TlsContext
 
 log = structlog.get_logger()
@@ -111,11 +111,20 @@ class _Process:
         self._tls = BrokerTls(settings)
 
     async def run(self) -> None:
+        notifier = Notifier(os.environ, os.getpid())
+        bound = await unless_stopped(partial(_listen, self._settings, notifier))
+        if bound is not None:
+            await self._serve(*bound, notifier)
+        log.info("broker stopped", node=self._properties.node_id)
+
+    async def _serve(
+        self,
+        sockets: dict[str, socket.socket],
+        peer_socket: socket.socket,
+        optional: dict[str, socket.socket | None],
+        notifier: Notifier,
+    ) -> None:
         settings = self._settings
-        sockets = {e.name: bind(e.host, e.port, "listeners") for e in settings.listeners}
-        peer = settings.peer_listener
-        peer_socket = bind(peer.host, peer.port, "peer.listener")
-        optional = _optional_ports(settings)
         reactor = TrioReactor()
         properties = self._properties
         lines = Complaints(reactor)
@@ -133,7 +142,6 @@ class _Process:
         counters = RequestCounters()
         shared = Shared(room, Pump(reactor), connections, stalls, lines)
         sources = sources_of(broker, counters, lambda: _front(broker, room, connections))
-        notifier = Notifier(os.environ, os.getpid())
         listeners = [
             Listener(
                 name, sock, broker.services, limits, shared, counters, self._tls.clients.get(name)
@@ -163,7 +171,6 @@ class _Process:
                 await end(broker, listeners, connections, notifier)
                 nursery.cancel_scope.cancel()
         broker.close()
-        log.info("broker stopped", node=properties.node_id)
 
     def _make_broker(
         self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
@@ -337,7 +344,8 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
         await trio.sleep(wait_s)
         log.warning(
             "not serving clients yet: the metadata quorum does not respond",
-            reason="is a majority of the voters running and connected?",
+            reason="; ".join(mesh.unresolved())
+            or "is a majority of the voters running and connected?",
             controller=broker.services.controller.node(),
             connected=mesh.connected(),
         )
@@ -352,16 +360,24 @@ def _port(sock: socket.socket) -> int:
     return int(sock.getsockname()[1])
 
 
-def _optional_ports(settings: BrokerSettings) -> dict[str, socket.socket | None]:
-    return {
-        "admin": _bind_if_set(settings.admin_listener),
-        "store": _bind_if_set(settings.store_listener),
-        "etcd": _bind_if_set(settings.store_etcd_listener),
+async def _listen(
+    settings: BrokerSettings, notifier: Notifier
+) -> tuple[dict[str, socket.socket], socket.socket, dict[str, socket.socket | None]]:
+    """The sockets for clients, for peers, and the optional ones, once their names resolve."""
+
+    async def on(endpoint: Endpoint, setting: str) -> socket.socket:
+        return await listen(endpoint.host, endpoint.port, setting, notifier.status)
+
+    optional = {
+        "admin": settings.admin_listener,
+        "store": settings.store_listener,
+        "etcd": settings.store_etcd_listener,
     }
-
-
-def _bind_if_set(endpoint: Endpoint | None) -> socket.socket | None:
-    return None if endpoint is None else bind(endpoint.host, endpoint.port, endpoint.name)
+    return (
+        {each.name: await on(each, "listeners") for each in settings.listeners},
+        await on(settings.peer_listener, "peer.listener"),
+        {name: None if e is None else await on(e, e.name) for name, e in optional.items()},
+    )
 
 
 def _ports(sockets: Mapping[str, socket.socket | None]) -> dict[str, int]:

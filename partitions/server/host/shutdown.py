@@ -10,8 +10,8 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import AsyncIterator, Iterable
-from typing import NoReturn
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from typing import NoReturn, TypeVar
 
 import structlog
 import trio
@@ -20,8 +20,10 @@ from partitions.broker.broker import Broker
 from partitions.server.host.connections import Connections
 from partitions.server.host.listener import Listener
 from partitions.server.host.systemd import Notifier
+from raftlog.errors import Misconfigured
 
 log = structlog.get_logger()
+T = TypeVar("T")
 
 HAND_OVER_LIMIT_S = 5.0
 ANSWERS_LIMIT_S = 2.0
@@ -56,3 +58,27 @@ async def end_at_next(signals: AsyncIterator[int]) -> NoReturn:
     number = await anext(signals)
     log.warning("second signal: ending at once", signal=signal.Signals(number).name)
     os._exit(128 + number)
+
+
+async def unless_stopped(start: Callable[[], Awaitable[T]]) -> T | None:
+    """The result of a start that may wait for ever; None after SIGTERM or SIGINT."""
+    result: T | None = None
+    failure: Misconfigured | None = None
+    with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+        async with trio.open_nursery() as nursery:
+
+            async def run() -> None:
+                nonlocal result, failure
+                try:
+                    result = await start()
+                except Misconfigured as error:
+                    failure = error
+                nursery.cancel_scope.cancel()
+
+            nursery.start_soon(run)
+            await anext(signals)
+            nursery.cancel_scope.cancel()
+            result = None
+    if failure is not None:
+        raise failure
+    return result

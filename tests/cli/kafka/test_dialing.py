@@ -26,6 +26,7 @@ def stuck(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         return lookup(*question)
 
     monkeypatch.setattr("socket.getaddrinfo", getaddrinfo)
+    monkeypatch.setattr("cli.kafka.dialing._lookups", {})
     yield
     released.set()
 
@@ -34,7 +35,7 @@ def stuck(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_a_name_that_is_not_found_out_is_given_up() -> None:
     began = time.monotonic()
     answer = attempt(Address("localhost", 9092), 0.2, lambda connection: None)
-    assert answer == NoAnswer("no connection within 0.2 s", connected=False)
+    assert answer == NoAnswer("the name server does not answer within 0.2 s", connected=False)
     assert time.monotonic() - began < 30
 
 

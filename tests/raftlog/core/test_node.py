@@ -248,6 +248,20 @@ class TestElections:
         world.hosts["A"].sync()
         assert world["A"].role is Role.LEADER
 
+    def test_votes_that_take_longer_than_an_election_timeout_elect_a_leader(self) -> None:
+        world, since = voters(), {}
+        for host in world.hosts.values():
+            host.slow = True
+        while not any(world[name].confirmed for name in "ABC"):
+            assert max(world[name].term for name in "ABC") < 10
+            world.advance(TIMING.heartbeat_us)
+            for name, host in world.hosts.items():
+                if not host.writes:
+                    since[name] = world.now
+                elif world.now - since.get(name, 0) > 3 * TIMING.election_max_us:
+                    host.sync()
+                    since[name] = world.now
+
     def test_worse_log_gets_no_vote(self) -> None:
         world = follower([1, 1, 3])
         for last in ((9, 2), (2, 3)):
