@@ -65,7 +65,7 @@ jepsen: $(VENV)/.installed-dev      ## ten minutes of every workload under all f
 interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/internals/verification.md): ONLY=those with this in the name
 	@$(BIN)/python -m tests.interop $(if $(ONLY),--only "$(ONLY)" --verbose)
 
-bench: $(VENV)/.installed-dev       ## PARTS="start produce latency consume validation idle groups connections sessions members commits load assignments transactions compaction compaction-load storm kafka queues meta syncobj cycles histories commands workers scale tls rights"; figures beside a reference
+bench: $(VENV)/.installed-dev       ## PARTS="start produce latency consume validation idle groups connections sessions members commits load assignments transactions compaction compaction-load storm kafka queues meta store-memory syncobj cycles histories commands workers scale tls rights"; figures beside a reference
 	@$(BIN)/python -m bench.run $(PARTS)
 
 clean:                              ## remove what the tools left behind, .venv included

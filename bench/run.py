@@ -5,7 +5,8 @@ commits, load and assignments of groups; transactions, beside Kafka if Java is h
 and what it costs producers (compaction-load); storm, which starves the machine for up to four
 minutes; kafka: the same client against Apache Kafka (needs Java and Maven), queues: share groups
 beside those of Apache Kafka and RabbitMQ's queues, meta: the embeddable store against etcd (needs
-Go), syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
+Go), store-memory: members of a full store (QUOTA_MIB, VALUE_BYTES),
+syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
 judged, workers: one machine with several brokers, scale: thousands of partitions, tls and rights:
 what they cost, commands: `quorate produce` and `consume` with 1 GB and 10 GB, only when they are
 named. Each figure stands beside a reference from this run.
@@ -40,6 +41,7 @@ from bench.scale import bench_scale
 from bench.security.rights import bench_rights
 from bench.security.tls import bench_tls
 from bench.start import bench_start
+from bench.store.memory import bench_store_memory
 from bench.store.meta import bench_meta
 from bench.store.syncobj import bench_syncobj
 from bench.storm import bench_storm
@@ -242,6 +244,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "commands": bench_commands,
     "cycles": bench_cycles,
     "meta": bench_meta,
+    "store-memory": bench_store_memory,
     "syncobj": bench_syncobj,
     "histories": bench_histories,
     "workers": bench_workers,

@@ -39,15 +39,15 @@ SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024
 """The largest snapshot from a peer that is kept in memory."""
 PAUSE_US = 1_000
 """Pause between two parts, in which the loop does other work."""
-BATCH_BYTES = 2 * 1024 * 1024
+BATCH_BYTES = 1024 * 1024
 """Parts are written when they have this size. One batch is collected while one is written."""
 LEAD = 4
 """A snapshot is collected this many times as fast as commands are applied, because it keeps what
 they replace in memory..."""
 HURRY_US = 8_000
-"""...with turns of up to this length."""
+"""...with turns of up to this length. Where that is not enough, a `stepwise` machine waits."""
 LARGE_BYTES = 16 * 1024 * 1024
-GROWTH = 0.25
+GROWTH = 0.5
 """After a snapshot of LARGE_BYTES or more, the log grows by this part of its size..."""
 GROWTH_WHILE_SENT = 2.0
 SENT_US = 30_000_000
@@ -259,6 +259,14 @@ class Snapshots:
     def under_way(self) -> bool:
         """True while a snapshot is being collected or written."""
         return self._pending is not None
+
+    @property
+    def lags(self) -> bool:
+        """True while commands should wait for a large snapshot, which has lost its lead."""
+        pending = self._pending
+        if pending is None or pending.parts is None or self._size < LARGE_BYTES:
+            return False
+        return (LEAD - 1) * (self._unsaved_bytes - BATCH_BYTES) > pending.collected_bytes
 
     def forget(self) -> None:
         """Drop the snapshot under way, because a newer one is about to replace the state."""

@@ -104,7 +104,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._engine: Engine
         self._stepper: Stepper | None = None
         if isinstance(machine, StepwiseMachine):
-            self._stepper = Stepper(machine, self._execute, self._reached)
+            self._stepper = Stepper(machine, self._snapshots, self._execute, self._reached)
         self._reported = self.state
         """The engine's last word on the leadership, which `state` follows."""
         self._adopted = False
@@ -170,13 +170,13 @@ class MachineReplica(AppliedLog, Generic[R]):
             )
 
         def done(outcome: Outcome) -> None:
-            if outcome is Outcome.DONE and self.applied < entry.index:
-                self.when_applied(entry.index, partial(done, outcome))
+            if outcome is Outcome.DONE and self.applied < index:
+                self.when_applied(index, lambda: on_done(outcome, self._results.pop(index)))
             else:
-                on_done(outcome, self._results.pop(entry.index))
+                on_done(outcome, self._results.pop(index))
 
-        entry = self.group.propose(EntryKind.DATA, 1, command, done)
-        self._results[entry.index] = None
+        index = self.group.propose(EntryKind.DATA, 1, command, done).index
+        self._results[index] = None
 
     def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
         """Call back when `machine` holds all commands acknowledged before; see `Group.read`."""

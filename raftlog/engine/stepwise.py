@@ -14,6 +14,7 @@ from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group
 from raftlog.engine.snapshot_transfer import SNAPSHOT_CHUNK_BYTES
+from raftlog.engine.snapshots import PAUSE_US, Snapshots
 from raftlog.errors import CorruptLog
 from raftlog.types import Entry
 
@@ -44,6 +45,7 @@ class Stepper:
     def __init__(
         self,
         machine: StepwiseMachine,
+        snapshots: Snapshots,
         execute: Callable[[Entry], None],
         on_reached: Callable[[int], None],
     ) -> None:
@@ -53,6 +55,7 @@ class Stepper:
         """The index of the unfinished entry or snapshot, or 0."""
         self._machine = machine
         machine.in_steps = True
+        self._snapshots = snapshots
         self._execute = execute
         self._on_reached = on_reached
         self._applied = self._commit = self._installed = 0
@@ -100,8 +103,12 @@ class Stepper:
     def _slice(self) -> None:
         reactor = self._engine.reactor
         until_us, steps, resumed = reactor.now_us() + SLICE_US, 0, self.working
+        pause_us = 1
         while self._applied < self._commit:
             if not self.working:
+                if self._snapshots.lags:
+                    pause_us = PAUSE_US
+                    break
                 self._begin_entry()
             if self._step():
                 steps += 1
@@ -113,7 +120,7 @@ class Stepper:
                 break
         if self._applied < self._commit:
             self._scheduled = True
-            reactor.call_at(reactor.now_us() + 1, self._continue)
+            reactor.call_at(reactor.now_us() + pause_us, self._continue)
         if not self.working:
             self._on_reached(self._applied)
 

@@ -158,6 +158,7 @@ def test_no_password_or_token_is_logged_or_stored() -> None:
 def test_every_operation_needs_a_user_and_most_the_role_root() -> None:
     store = Secured()
     assert {name for name, need in NEEDS.items() if need.name == "NOTHING"} == {
+        *("in_parts", "part"),  # of answers that were allowed
         "introduce",
         "is_needed",
         "login",
