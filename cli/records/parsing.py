@@ -122,7 +122,8 @@ def _field(found: dict[str, Any], name: str, text: str, errors: str) -> bytes | 
 
 def _sources(text: str) -> dict[str, str]:
     """The text of each member of a valid JSON object."""
-    found, end = {}, 0
+    found: dict[str, str] = {}
+    end = 0
     while True:
         start = _BETWEEN.match(text, end).end()  # type: ignore[union-attr]
         if text[start] == "}":

@@ -53,9 +53,10 @@ def formatter(template: str, key: str = "text", value: str = "text") -> Printer:
         parts.append(part)
         position = match.end()
     parts.append(template[position:].encode())
+    parts = [part for part in parts if part]
 
     def render(message: Message) -> bytes:
-        return b"".join(part if isinstance(part, bytes) else part(message) for part in parts)
+        return b"".join([part if isinstance(part, bytes) else part(message) for part in parts])
 
     return render
 

@@ -85,7 +85,7 @@ def _is_data(row: list[str]) -> bool:
 
 def _parsed(titles: list[str], row: list[str]) -> tuple[str | None, Place, int]:
     if len(row) > len(titles) or not set(COLUMNS[1:]) <= set(titles[: len(row)]):
-        raise ValueError(f"this has {len(row)} columns, not {len(titles)}; {_ROWS}")
+        raise ValueError(f"{len(titles)} columns are expected, not {len(row)}; {_ROWS}")
     cells = dict.fromkeys(titles, "") | dict(zip(titles, row, strict=False))
     group, topic = cells.get("group"), cells["topic"].strip()
     if group == "" or not topic:

@@ -59,7 +59,7 @@ def test_offsets_from_a_spreadsheet(text: str) -> None:
         ("t,0,1\nt,1,1.23457E+11", "line 2: the offset '1.23457E"),
         ('t,0,"1,234"', "line 1: the offset"),
         ("t;0;1.000", "line 1: the offset"),
-        ("t,0,1\nt,1,1,234", "line 2: this has 4 columns"),
+        ("t,0,1\nt,1,1,234", "line 2: 3 columns are expected"),
         ("t,0,1\nt,0,2", "line 2: an earlier row"),
         ("t,0,1\ntopic,partition,offset\nt,1,1", "line 2: the partition"),
         ("t,0,-1", "the offset"),
