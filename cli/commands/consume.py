@@ -16,7 +16,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
 from cli.input.values import Amount, Moment
 from cli.kafka import clients
-from cli.kafka.group_reader import GroupReader
+from cli.kafka.group_reader import GroupReader, arrived
 from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
 from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
 from cli.records.rendering import (
@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Message
     from confluent_kafka.admin import ClusterMetadata
 
-POLL_S = 0.2
 RECORDS_PER_POLL = 1000
 FETCHING = {"fetch.queue.backoff.ms": 10}
 """librdkafka's default is to pause for a second whenever its queue is full."""
@@ -407,7 +406,7 @@ def batches(
     heard, told = time.monotonic(), False
     several = len({topic for topic, _ in ends or ()}) > 1
     while ends is None or ends:
-        events = client.consume(RECORDS_PER_POLL, POLL_S)
+        events = arrived(client, RECORDS_PER_POLL)
         silent_s = time.monotonic() - heard
         behind = "" if events or not ends else named(ends, several)
         if events:

@@ -20,6 +20,14 @@ COMMIT_S = 1.0
 RECORDS_PER_POLL = 1000
 
 
+def arrived(client: Consumer, most: int) -> list[Message]:
+    """What librdkafka has queued, which it limits in bytes, or else the next event.
+
+    Waiting for `most` events would collect any number of bytes.
+    """
+    return client.consume(most, 0) or client.consume(1, POLL_S)
+
+
 class GroupReader:
     """A member of a group. `batches` yields records, `settled` marks them as printed."""
 
@@ -75,7 +83,7 @@ class GroupReader:
             if self._left is not None:
                 wanted = min(wanted, self._left)
             batch = []
-            for event in client.consume(wanted, POLL_S):
+            for event in arrived(client, wanted):
                 place = (event.topic() or "", event.partition() or 0)
                 if is_record(event):
                     batch.append(event)
