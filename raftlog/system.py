@@ -435,6 +435,14 @@ def memory_used(root: Path = Path("/")) -> Memory | None:
     return Memory(*(int(pages[n]) * resource.getpagesize() for n in (0, 1, 5))) if pages else None
 
 
+def trim_heap() -> None:
+    """Give the free pages of the heap back. Allocators other than glibc's do so by themselves."""
+    with suppress(ImportError, OSError, AttributeError):
+        import ctypes  # few processes need it
+
+        ctypes.CDLL(None).malloc_trim(0)
+
+
 def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
     """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2."""
     for line in _read(root / "proc/self/cgroup").splitlines():

@@ -4,8 +4,8 @@
 
 One member fills the store, two join, all keys are rewritten while snapshots are taken, and one
 member restarts after it has missed so much that it needs a snapshot. Each reports its peak memory,
-and the longest turn of its loop since it began to open the store: by the clock, and in processor
-time, which a busy machine does not lengthen. The bounds are 1.3 x the quota + 60 MiB, and 50 ms.
+and the longest turn of its loop since it began to open the store: by the clock, without the time
+in which it waited for a core, and in processor time. The bounds are 1.3 x the quota + 60 MiB, and 50 ms.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from operator import sub
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -38,21 +39,27 @@ KEY = "/registry/objects/{:012}"
 TXN_BYTES = 200_000
 WRITERS = 4
 PATIENCE_S = 600.0
+PAUSES = "pause_ms", "with_a_core_ms", "processor_ms"
 
 
 class Turns(trio.abc.Instrument):
     """The longest time between two looks at the sockets."""
 
     def __init__(self) -> None:
-        self.wall_s = self.processor_s = 0.0
-        self.after_io_wait(0)
+        self.longest_ns = [0, 0, 0]
+        self._schedule = os.open("/proc/thread-self/schedstat", os.O_RDONLY)
+        self._began = self._now()
+
+    def _now(self) -> tuple[int, int, int]:
+        queued_ns, now_ns = int(os.pread(self._schedule, 100, 0).split()[1]), time.monotonic_ns()
+        return now_ns, now_ns - queued_ns, time.thread_time_ns()
 
     def after_io_wait(self, timeout: float) -> None:
-        self._began = time.perf_counter(), time.thread_time()
+        self._began = self._now()
 
     def before_io_wait(self, timeout: float) -> None:
-        self.wall_s = max(self.wall_s, time.perf_counter() - self._began[0])
-        self.processor_s = max(self.processor_s, time.thread_time() - self._began[1])
+        took = map(sub, self._now(), self._began)
+        self.longest_ns = list(map(max, self.longest_ns, took))
 
 
 class Measured:
@@ -97,11 +104,10 @@ class Measured:
         found = {
             "full": status.bytes_used / status.quota_bytes,
             "peak_mib": peak_kib / 1024,
-            "pause_ms": 1000 * turns.wall_s,
-            "processor_ms": 1000 * turns.processor_s,
+            **{name: ns / 1e6 for name, ns in zip(PAUSES, turns.longest_ns, strict=True)},
             "term": self._store.member.replica.state.term,
         }
-        turns.wall_s = turns.processor_s = 0.0
+        turns.longest_ns = [0, 0, 0]
         return found
 
 

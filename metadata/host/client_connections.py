@@ -302,10 +302,10 @@ def _says(hello: bytes, field: str) -> bool:
     return False
 
 
-def guests_max() -> int:
+def guests_max(most: int = GUESTS_MAX) -> int:
     """The maximum number of clients: half of the process's file descriptors."""
     files, _ = getrlimit(RLIMIT_NOFILE)
-    return GUESTS_MAX if files == RLIM_INFINITY else min(GUESTS_MAX, files // 2)
+    return most if files == RLIM_INFINITY else min(most, files // 2)
 
 
 def guests_of(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import sys
 from collections.abc import Callable, Mapping
 from functools import partial
 from ipaddress import ip_address
@@ -21,7 +22,6 @@ from metadata.etcd.services.table import methods_of
 from metadata.host.auth import hash_in_threads
 from metadata.host.client_connections import (
     ALL_PENDING_BYTES_MAX,
-    GUESTS_MAX,
     PENDING_BYTES_MAX,
     UNACKNOWLEDGED_S,
     guests_max,
@@ -138,14 +138,14 @@ async def serve_etcd(
     run_pass: RunPass,
     complaints: Complaints,
     tls: TlsContext | None = None,
-    connections_max: int = GUESTS_MAX,
+    connections_max: int = sys.maxsize,
 ) -> NoReturn:
     """Serve the API of one member until cancelled."""
     url = url_of(listener, member, "http" if tls is None else "https")
     hash_in_threads(member)
     port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls)
     with listener:
-        await port.serve(listener, min(connections_max, guests_max()))
+        await port.serve(listener, guests_max(connections_max))
 
 
 class EtcdPort:

@@ -23,6 +23,7 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.engine import Engine, MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.host import Complaints, RaftHost
+from raftlog.host.heap import Heap
 from raftlog.host.reactor import Wake
 from raftlog.logs import get_logger
 
@@ -53,7 +54,9 @@ class _Opened:
         self._peers = peers
         self._protection = protection
         self._limits = limits
-        self._replica = MachineReplica(StoreMachine(objects), command_bytes_max=ENTRY_BYTES_MAX)
+        machine = StoreMachine(objects)
+        machine.on_allocated = Heap().tidy
+        self._replica = MachineReplica(machine, command_bytes_max=ENTRY_BYTES_MAX)
         host.add_replica(GROUP, self._replica)
         self.member: Member
         self.connections: Connections

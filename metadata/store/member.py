@@ -221,7 +221,7 @@ class Member:
         quota = self.limits.quota_bytes
         large = history > 2 * HISTORY_MIN or keys.history_bytes > quota * HISTORY_SHARE
         if history and large and keys.bytes_used > quota * NEARLY_FULL:
-            return keys.revision - history // 2
+            return keys.revision - history // (8 if keys.bytes_used > quota else 2)
         return 0
 
 

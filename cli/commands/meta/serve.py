@@ -30,6 +30,8 @@ from raftlog.addresses import is_loopback
 if TYPE_CHECKING:
     from metadata import StoreLimits
 
+DESCRIPTORS_MAX = 2**20
+
 
 @click.command(
     epilog="Example: quorate meta serve --directory /var/lib/store --address 10.0.0.1:7001 "
@@ -112,10 +114,12 @@ def serve(
 
     from metadata.store.errors import MemberLost, NotAMember, Removed, StoreError
     from metadata.store.member import StoreLimits
+    from raftlog import system
     from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
 
     configure(log_format, "stderr")
     write_on_request()
+    system.raise_descriptor_limit(DESCRIPTORS_MAX)  # half of them are for clients
     limits = StoreLimits(history, int(quota_mib * 2**20))
     others = [str(each) for some in peers for each in some]
     try:

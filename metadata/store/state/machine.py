@@ -69,6 +69,7 @@ ENTRY_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * 1024
 SLICE_ITEMS: Final = 500
 SLICE_BYTES: Final = 512 * 1024
 """Maximum items and bytes of one part of a snapshot, which takes about a millisecond."""
+ALLOCATED_BYTES: Final = 2 * 1024 * 1024
 _WRITE: Final = tuple_of(session=Int(0), number=Int(0), arrived=Int(0), operation=ANYTHING)
 WRITE_HEAD_BYTES_MAX: Final = 32
 """Maximum overhead of a write beside its operation."""
@@ -192,6 +193,9 @@ class StoreMachine:
         self.on_lease: Callable[[int, bool], None] = lambda lease, granted: None
         """Called when a lease was granted (True) or has ended (False)."""
         self.on_restored: Callable[[], None] = lambda: None
+        self.on_allocated: Callable[[int], None] = lambda bytes_used: None
+        """Called after every few megabytes of entries or of a snapshot."""
+        self._allocated = 0
         self.in_steps = False
         """Whether `apply` only begins its work, and leaves the rest to `step`."""
         self._work: Iterator[None] | None = None
@@ -203,9 +207,16 @@ class StoreMachine:
             if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
                 raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
             self.level = max(self.level, command[0])
-        self._work = self._apply(cbor2.loads(command[1:]))
+        self._work = self._apply(cbor2.loads(self._counted(command)[1:]))
         while not self.in_steps and self.step():
             pass
+
+    def _counted(self, data: bytes) -> bytes:
+        self._allocated += len(data)
+        if self._allocated >= ALLOCATED_BYTES:
+            self._allocated = 0
+            self.on_allocated(self.keys.bytes_used)
+        return data
 
     def step(self) -> bool:
         """Continue what `apply` or `begin_restore` has begun; False if nothing was left."""
@@ -361,7 +372,7 @@ class StoreMachine:
 
     def begin_restore(self, chunks: Iterator[bytes]) -> None:
         """Drop the keys; `step` then frees them, and reads the snapshot. Raises ValueError."""
-        self._begin_restore(chunks, self.keys)
+        self._begin_restore(map(self._counted, chunks), self.keys)
 
     def _begin_restore(self, chunks: Iterator[bytes], replaced: Keyspace) -> None:
         parts = _read_parts(chunks)

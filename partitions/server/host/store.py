@@ -12,6 +12,7 @@ from metadata.settings import BrokerSettings
 from partitions.broker.store import BrokerStore
 from partitions.server.host.tls import BrokerTls
 from raftlog.host import Complaints, Mesh
+from raftlog.host.heap import Heap
 
 if TYPE_CHECKING:
     from metadata.store.member import Member
@@ -44,6 +45,7 @@ async def serve_store(
         for sock in filter(None, (own, etcd)):
             sock.close()
         return
+    store.machine.on_allocated = Heap().tidy
     async with trio.open_nursery() as nursery:
         if own is not None:
             from metadata.host.client_connections import (  # most brokers need none of this
