@@ -4,8 +4,9 @@
 
 One member fills the store, two join, all keys are rewritten while snapshots are taken, and one
 member restarts after it has missed so much that it needs a snapshot. Each reports its peak memory,
-and the longest turn of its loop since it began to open the store: by the clock, without the time
-in which it waited for a core, and in processor time. The bounds are 1.3 x the quota + 60 MiB, and 50 ms.
+and the longest turn of its loop since it began to open the store: by the clock, without the time in
+which it waited for a core, and in processor time. The bounds are 1.3 x the quota + 60 MiB, and 50
+ms.
 """
 
 from __future__ import annotations

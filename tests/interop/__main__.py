@@ -25,6 +25,7 @@ from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
 from tests.interop import broker_batches, franz, installation, moving, pythons
 from tests.interop.comparison import __main__ as comparison
+from tests.interop.etcd import apiserver
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
 from tests.interop.old_clients import rows as old_rows
@@ -176,6 +177,7 @@ def main() -> int:
     programs = [each for each in wanted if is_installed(each.name, each.install)]
     moves = given.only in moving.NAME and is_installed(moving.NAME, moving.install)
     for_etcd = installed(etcd_parts.PARTS, given.only)
+    kube = given.only in apiserver.NAME and is_installed(apiserver.NAME, apiserver.install)
     clients = installed_clients(given.only)
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
@@ -192,6 +194,7 @@ def main() -> int:
         installation.run(installs),
         pythons.run(versions),
         table(stores, etcd_parts.run(for_etcd, stores)),
+        apiserver.run() if kube else (),
     ):
         show(called, results, given.verbose)
         if results[0].state == PASSED:
@@ -207,6 +210,7 @@ def main() -> int:
         not_run.update(call.name for call in CALLS)
     listed = set(PASSING.read_text().splitlines()) - not_run
     left_out = [f"{each.name}:" for each in etcd_parts.PARTS if each not in for_etcd]
+    left_out += [] if kube else [f"{apiserver.NAME}:"]
     if not go:
         left_out.append("Test")  # only Go's tests have names that begin so
     before = [each for each in listed if not each.startswith(tuple(left_out))]

@@ -313,3 +313,32 @@ def test_a_sync_that_fails_is_final_even_for_lack_of_room() -> None:
     with pytest.raises(OSError, match="No space"):
         kept.commit(0)
     assert kept.node.taken == []
+
+
+def test_a_snapshot_is_written_in_batches_while_it_is_collected(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(snapshots, "BATCH_BYTES", 8)
+    kept = Kept(b"x" * 400)
+    kept.node.slowest_live_match = 100
+    kept.begin(EVERY)
+    while kept.step():
+        if (pending := kept.replica._snapshots._pending) is not None:
+            assert pending.collected_bytes - pending.writer.data_bytes <= 16
+    assert kept.log.snapshot_bytes() == kept.text.text
+
+
+@pytest.mark.parametrize(("sent", "entries"), [(False, 50), (True, 200)])
+def test_after_a_large_snapshot_the_log_grows_by_a_part_of_it(
+    monkeypatch: pytest.MonkeyPatch, sent: bool, entries: int
+) -> None:
+    monkeypatch.setattr(snapshots, "LARGE_BYTES", 100)
+    monkeypatch.setattr(snapshots, "ENTRY_BYTES", 7)  # with its payload, about 10
+    kept = Kept(b"x" * 1000)
+    kept.node.slowest_live_match = 1000
+    if sent:
+        kept.replica.read_snapshot(0, 1)
+    kept.commit(entries - 20)
+    assert kept.node.taken == []
+    kept.commit(30)
+    assert len(kept.node.taken) == 1

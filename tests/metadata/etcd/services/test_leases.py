@@ -65,3 +65,13 @@ def test_without_a_leader_keep_alives_end() -> None:
     store.run_until(lambda: store.members[follower].replica.state.leader is None)
     assert client.ask("LeaseKeepAlive", member=follower, ID=1) == errors.NO_LEADER
     assert client.ask("LeaseTimeToLive", member=follower, ID=1) == errors.TIMED_OUT
+
+
+def test_the_time_to_live_is_rounded_down_and_an_id_may_be_negative(client: EtcdClient) -> None:
+    assert client.ask("LeaseGrant", TTL=10, ID=-5).ID == -5
+    client.ask("Put", key=b"negative", lease=-5)
+    left = client.ask("LeaseTimeToLive", member=2, ID=-5, keys=True)
+    assert (left.TTL, left.keys) == (9, [b"negative"])
+    assert client.ask("Range", member=3, key=b"negative").kvs[0].lease == -5
+    client.ask("LeaseRevoke", ID=-5)
+    assert client.ask("Range", key=b"negative").count == 0

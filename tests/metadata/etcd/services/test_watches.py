@@ -166,3 +166,23 @@ def test_a_transaction_is_one_response(client: EtcdClient) -> None:
     client.ask("Txn", success=puts)
     events(client, call, 2)
     assert [event.kv.key for event in call.responses[1].events] == [b"t1", b"t2"]
+
+
+def test_there_is_no_progress_before_the_start_of_a_watch(
+    client: EtcdClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watches, "PROGRESS_US", 1_000_000)
+    start = client.ask("Put", member=2, key=b"other").header.revision + 2
+    call = watch(client, key=b"later", start_revision=start, progress_notify=True)
+    for _ in range(2):
+        call.request(progress_request=WatchProgressRequest())
+        client.store.service.run(3)
+        assert len(call.responses) == 1
+        client.ask("Put", member=2, key=b"other")
+    call.request(progress_request=WatchProgressRequest())
+    client.store.service.run(3)
+    assert {(each.watch_id, each.header.revision) for each in call.responses[1:]} == {
+        (-1, start),
+        (0, start),
+    }
+    call.cancel()
