@@ -45,6 +45,12 @@ class EtcdKeys:
     def __init__(self, host: str, port: int, limit_s: float = TIMEOUT_S) -> None:
         self._address = host, port
         self._connection = http.client.HTTPConnection(host, port, timeout=limit_s)
+        self._headers: dict[str, str] = {}
+
+    def log_in(self, name: str, password: str) -> None:
+        """Send the next requests as this user."""
+        found = self._ask({"name": name, "password": password}, "/v3/auth/authenticate")
+        self._headers = {"Authorization": found["token"]}
 
     def _ask(self, request: Mapping[str, Any], path: str = "/v3/kv/txn") -> Any:
         try:
@@ -52,7 +58,7 @@ class EtcdKeys:
         except OSError as error:
             raise Failed(str(error)) from error
         try:
-            self._connection.request("POST", path, json.dumps(request))
+            self._connection.request("POST", path, json.dumps(request), self._headers)
             answer = self._connection.getresponse()
             document = json.load(answer)
         except _BROKEN as error:

@@ -1,4 +1,5 @@
-"""Moves and kills PostgreSQL's leader, and the store's, while rows are written."""
+"""Moves and kills PostgreSQL's leader, and the store's, while rows are written. Patroni logs in
+with a password."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from threading import Event, Thread
 import psycopg2  # type: ignore[import-untyped]
 
 from jepsen.clients.client import Unsuitable
-from tests.interop.etcd.patroni import TTL_S, Patroni
+from tests.interop.etcd.patroni import TTL_S, Patroni, secure
 from tests.interop.etcd.servers import Servers
 from tests.interop.results import FAILED, PASSED, Result
 from tests.live.waiting import wait_for
@@ -164,6 +165,7 @@ STEPS = {
 def run(servers: Servers) -> dict[str, Result]:
     """Take the steps, as far as they succeed."""
     results = dict.fromkeys(STEPS, Result(FAILED, "not begun"))
+    secure(servers)
     with TemporaryDirectory(prefix="quorate-patroni-") as name, ExitStack() as stack:
         cluster = Patroni(Path(name), servers.endpoints)
         writer = Writer(cluster)

@@ -18,8 +18,10 @@ from jepsen.systems.kafka_jars import Missing
 from jepsen.systems.processes import Processes
 from tests.interop.etcd import environment
 from tests.interop.etcd.environment import PYTHON
+from tests.interop.etcd.servers import Servers, tools
 
 SCOPE = "orders"
+LOGIN, PASSWORD = "patroni", "one-for-the-store"
 USER = "postgres"
 """Neither Patroni nor PostgreSQL runs as root. Debian's package creates this user."""
 AS_USER: Final = (
@@ -65,6 +67,21 @@ def install() -> None:
         raise Missing(f"{' '.join(PATRONI)} fails: {done.stderr.strip()[-500:]}")
 
 
+def secure(servers: Servers) -> None:
+    """Enable authentication, with a user who only has Patroni's keys."""
+    for command in (
+        "user add root:root",
+        f"user add {LOGIN}:{PASSWORD}",
+        f"role add {LOGIN}",
+        f"role grant-permission {LOGIN} readwrite --prefix /service/",
+        f"user grant-role {LOGIN} {LOGIN}",
+        "auth enable",
+    ):
+        arguments = [tools() / "etcdctl", "--endpoints", servers.endpoints[0], *command.split()]
+        subprocess.run(arguments, capture_output=True, check=True)
+    servers.root_password = "root"
+
+
 class Patroni(Processes):
     """Each node is a process of Patroni, which starts PostgreSQL. `clients` are PostgreSQL's ports,
     and `peers` those of Patroni's own API."""
@@ -103,7 +120,7 @@ class Patroni(Processes):
             "scope": SCOPE,
             "name": str(node),
             "restapi": local,
-            "etcd3": {"hosts": list(self._endpoints)},
+            "etcd3": {"hosts": list(self._endpoints), "username": LOGIN, "password": PASSWORD},
             "bootstrap": {"dcs": SETTINGS, "initdb": ["data-checksums", {"encoding": "UTF8"}]},
             "postgresql": postgresql,
         }

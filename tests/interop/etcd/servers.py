@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from abc import abstractmethod
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -21,6 +21,9 @@ PORT = 2379
 
 class Servers(Processes):
     """`start`, `kill`, `heal` and `stop` are those of `Processes`."""
+
+    root_password = ""
+    """Set once authentication is enabled."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -55,7 +58,11 @@ class Servers(Processes):
             return False
 
     def _keys(self, node: int) -> EtcdKeys:
-        return EtcdKeys(self.links.address(node), self.ports[node])
+        keys = EtcdKeys(self.links.address(node), self.ports[node])
+        if self.root_password:
+            with suppress(Failed, Unknown):  # then its requests fail too
+                keys.log_in("root", self.root_password)
+        return keys
 
 
 class Etcd(Servers, etcd.Etcd):

@@ -100,7 +100,8 @@ class Etcd:
     def is_up(self) -> bool | None:
         """True when it leads itself and answers; else None."""
         try:
-            return True if "header" in self._post("/v3/kv/range", {"key": _text(b"a")}) else None
+            answer = self._post("/v3/kv/range", {"key": _text(b"a")})
+            return True if "header" in answer or "user name" in str(answer) else None
         except OSError:
             self.close()
             return None
@@ -111,7 +112,7 @@ class Etcd:
 
 
 @contextmanager
-def running(directory: Path) -> Iterator[Etcd]:
+def running(directory: Path, program: Path = PROGRAM, *flags: str) -> Iterator[Etcd]:
     """One of its own, on loopback, for as long as the block takes."""
     client, peer = free_ports.pick(2)
     peers = f"http://127.0.0.1:{peer}"
@@ -128,7 +129,10 @@ def running(directory: Path) -> Iterator[Etcd]:
     environment = {name: text for name, text in os.environ.items() if not name.startswith("ETCD")}
     with (directory / "log").open("wb") as log:
         process = subprocess.Popen(
-            [PROGRAM, "--unsafe-no-fsync", *arguments], env=environment, stdout=log, stderr=log
+            [program, "--unsafe-no-fsync", *arguments, *flags],
+            env=environment,
+            stdout=log,
+            stderr=log,
         )
         try:
             with closing(Etcd(client)) as etcd:
