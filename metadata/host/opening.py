@@ -131,13 +131,8 @@ async def open_store(
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
     protection = Protection.of_member(secret, peer_secret, tls)
     await ensure_founded(directory, address, peers, protection, where)
-    host = RaftHost(
-        directory,
-        listen=where,
-        secret=protection.peer_secret,
-        sync=sync,
-        tls=protection if tls else None,
-    )
+    peer_tls = protection if tls else None
+    host = RaftHost(directory, listen=where, secret=protection.peer_secret, sync=sync, tls=peer_tls)
     others = Peers(OsFileSystem(directory), host, address)
     opened = _Opened(
         host, others, limits or StoreLimits(), protection, objects, is_loopback(where[0])

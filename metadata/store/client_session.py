@@ -19,7 +19,7 @@ from metadata.store.errors import (
     StoreError,
 )
 from metadata.store.operations import OpenSession, Operation
-from metadata.store.state.machine import Answer, encode_write, with_actor
+from metadata.store.state.machine import Answer, encode_write
 from metadata.store.state.sessions import RANDOM_IDS
 
 UNDER_WAY_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -96,9 +96,9 @@ class Session:
             self._send()
 
         operation, actor = asked
-        write = encode_write(session, number, next(iter(unanswered)), operation)
-        if actor is not None and session >= RANDOM_IDS:  # else the store is at feature level 1
-            write = with_actor(write, actor)
+        if session < RANDOM_IDS:
+            actor = None  # the store is at feature level 1
+        write = encode_write(session, number, next(iter(unanswered)), operation, actor)
         self._sent[on_result] = (session, number, len(write))
         self._bytes += len(write)
         self._sender.submit((session, number), write, answered)

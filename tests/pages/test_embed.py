@@ -57,6 +57,17 @@ def test_recovery(site):
         page.start("member add")
 
 
+def test_security(site, desk):
+    site.environment["PATH"] = f"{etcd.PROGRAM.parent}:{site.environment['PATH']}"
+    members = [site.machine(number) for number in (1, 2, 3)]
+    with reading("embed/security.md", desk) as page:
+        page.follow("openssl")
+        for name in ("ca.pem", "member.pem"):
+            for machine in members:
+                machine.save(name, desk.run(f"cat {name}"))
+        page.start("meta serve", members)
+
+
 def test_pysyncobj(desk):
     with reading("embed/pysyncobj.md", desk):
         pass

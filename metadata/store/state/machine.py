@@ -89,13 +89,17 @@ Answer = Sequence[Any]
 OnAnswer = Callable[[int, int, Answer], None]
 
 
-def encode_write(session: int, number: int, arrived: int, operation: Operation) -> bytes:
+def encode_write(
+    session: int, number: int, arrived: int, operation: Operation, actor: Actor = None
+) -> bytes:
     """Encode one write. Session 0 is for operations that may be applied twice: opening a session,
     and those of the members.
 
     `arrived` is the lowest number of the session whose answer has not arrived yet.
     """
-    return cbor2.dumps((session, number, arrived, encode(operation)))
+    if actor is None:
+        return cbor2.dumps((session, number, arrived, encode(operation)))
+    return cbor2.dumps((session, number, arrived, encode(operation), actor))
 
 
 def with_actor(write: bytes, actor: Actor) -> bytes:
