@@ -8,6 +8,7 @@ import shlex
 import subprocess
 
 import pytest
+import trustme
 
 from jepsen.systems.kafka_jars import Missing
 from tests.containers.engine import PACKAGING, Spec, instruction, open_engine, wait_until_healthy
@@ -127,3 +128,29 @@ def test_a_single_broker_with_logins_and_workers_founds_itself_if_told_to(tmp_pa
         refused = variables | {"KAFKA_CFG_AUTHORIZER_CLASS_NAME": "io.example.Authorizer"}
         broker = engine.start(Spec("kafka", refused, {"/bitnami/kafka": "data"}))
         assert broker.wait() == 2 and "KAFKA_CFG_AUTHORIZER_CLASS_NAME" in broker.log
+
+
+def test_stores_that_are_named_as_files_serve_clients_and_the_admin_port(tmp_path):
+    ca = trustme.CA()
+    files = {
+        "/etc/kafka/secrets/own.pem": ca.issue_cert("kafka").private_key_and_cert_chain_pem,
+        "/etc/kafka/secrets/ca.pem": ca.cert_pem,
+    }
+    variables = {
+        "KAFKA_ADVERTISED_LISTENERS": "SSL://kafka:9093",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "SSL:SSL,ADMIN:SSL",
+        "KAFKA_SECURITY_INTER_BROKER_PROTOCOL": "SSL",
+        "KAFKA_SSL_KEYSTORE_FILENAME": "own.pem",
+        "KAFKA_SSL_TRUSTSTORE_FILENAME": "ca.pem",
+        "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "password",
+        "KAFKA_LISTENER_NAME_ADMIN_SSL_CLIENT_AUTH": "required",
+    }
+    texts = {path: pem.bytes().decode() for path, pem in files.items()}
+    texts["/etc/kafka/secrets/password"] = "word\n"
+    with open_engine(tmp_path, [["kafka"]]) as engine:
+        broker = engine.start(Spec("kafka", variables, {"/var/lib/quorate": "data"}, texts))
+        broker.run(FOUND)
+        broker.run(
+            "quorate topic list -b kafka:9093 -X security.protocol=SSL "
+            "-X ssl.ca.location=/etc/kafka/secrets/ca.pem"
+        )

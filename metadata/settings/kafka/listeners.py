@@ -22,6 +22,7 @@ BOOTSTRAP: Final = "controller.quorum.bootstrap.servers"
 _PEER_PORTS: Final = range(9192, 9292)
 """For a broker that has no listener of a controller: the first that it does not use otherwise."""
 _PROTECTED: Final = ("SSL", "SASL_PLAINTEXT", "SASL_SSL")
+_ENCRYPTED: Final = frozenset(["SSL", "SASL_SSL"])
 _TLS: Final = frozenset([definition.name for definition in TLS])
 _LOOPBACK: Final = "127.0.0.1"
 
@@ -45,12 +46,15 @@ def translate_listeners(
     shown = {name: each for name, each in advertised.items() if name not in controllers}
     _for_clients(clients, shown, host, rest, result)
     own = {**rest, **overrides}
-    if "peer.listener" in own and not controllers:
-        return
     node = own.get("node.id", own.get("broker.id"))
     voter = next((each for each in voters if str(each.node) == node), None)
     peer = next((bound[name] for name in controllers if name in bound), None)
-    if peer is None and (voters or BOOTSTRAP in rest) and inter in bound:
+    if (
+        peer is None
+        and "peer.listener" not in own
+        and (voters or BOOTSTRAP in rest)
+        and inter in bound
+    ):
         taken = {each.port for each in bound.values()}
         port = next((each for each in _PEER_PORTS if each not in taken), _PEER_PORTS[0])
         peer = Endpoint("PEER", bound[inter].host, port)
@@ -61,6 +65,8 @@ def translate_listeners(
         _for_peers(peer, address, needs, voters == (voter,), own, result)
         if VOTERS in result.settings:
             del rest[VOTERS]
+    elif needs & _ENCRYPTED and own.keys() & {"peer.listener", VOTERS, BOOTSTRAP}:
+        result.put(INTER_PROTOCOL, "SSL", PROTOCOLS if PROTOCOLS in own else INTER_PROTOCOL)
 
 
 def _endpoints(given: Mapping[str, str], name: str) -> dict[str, Endpoint]:
@@ -136,7 +142,7 @@ def _for_peers(
     """`needs`: the protocols with which Kafka protects this traffic. `alone`: the only voter."""
     source = PROTOCOLS if PROTOCOLS in own else INTER_PROTOCOL if needs else LISTENERS
     chosen = "peer.listener" in own or f"{LISTENER_PREFIX}peer.ssl.keystore.location" in own
-    has_secret, tls = "peer.secret" in own, bool(needs & {"SSL", "SASL_SSL"})
+    has_secret, tls = "peer.secret" in own, bool(needs & _ENCRYPTED)
     if needs and alone and not has_secret and not chosen:
         peer = address = peer._replace(host=_LOOPBACK)
         result.put(VOTERS, f"{own.get('node.id', own.get('broker.id'))}@{peer.address}")

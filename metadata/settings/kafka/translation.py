@@ -30,7 +30,7 @@ _AS_A_CLIENT: Final = re.compile(
     r"|ssl\.secure\.random\.implementation)"
 )
 """Those among them that only say how Kafka connects to others, or how Java reads its stores."""
-_PREFERRED: Final = (
+_PREFERRED: Final[tuple[tuple[str, ...], ...]] = (
     ("node.id", "broker.id"),
     ("log.dirs", "log.dir"),
     ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),

@@ -70,6 +70,13 @@ def test_what_kafka_encrypts_stays_encrypted(protocols):
     assert settings.of_listener("PEER", "ssl.truststore.location") == "ca.pem"
 
 
+@pytest.mark.parametrize("own", ["peer.listener", "controller.quorum.voters"])
+def test_also_without_a_listener_of_the_controller(own):
+    given = {"listeners": "SSL://:9093", "inter.broker.listener.name": "SSL"}
+    found = translate(given, overrides={own: "given"})
+    assert found.settings["security.inter.broker.protocol"] == "SSL"
+
+
 @pytest.mark.parametrize(
     "protocols", [("SASL_PLAINTEXT", "PLAINTEXT"), ("PLAINTEXT", "SASL_PLAINTEXT")]
 )
