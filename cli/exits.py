@@ -7,6 +7,8 @@ from typing import IO, Any
 
 import click
 
+from metadata.input.text import printable
+
 
 class ExitCode(IntEnum):
     """The exit codes of every `quorate` command; scripts may rely on them."""
@@ -44,4 +46,13 @@ class CommandFailed(click.ClickException):
 
     def show(self, file: IO[Any] | None = None) -> None:
         """Print the line to stderr."""
-        click.echo(f"quorate: {self.format_message()}", file=file, err=file is None)
+        click.echo(f"quorate: {printable(self.format_message())}", file=file, err=file is None)
+
+
+class SettingsRefused(CommandFailed):
+    """A failure with a line for each problem."""
+
+    def show(self, file: IO[Any] | None = None) -> None:
+        """Print the lines to stderr."""
+        lines = printable(self.format_message(), keep="\n")
+        click.echo(f"quorate: {lines}", file=file, err=file is None)

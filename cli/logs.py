@@ -7,9 +7,12 @@ because the caller may be in the middle of a write to the write-ahead log.
 from __future__ import annotations
 
 import sys
+import traceback
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, TextIO
+
+from metadata.input.text import printable
 
 FORMATS = ("text", "json")
 
@@ -75,5 +78,31 @@ def _text(colors: bool) -> list[Callable[..., Any]]:
     data."""
     import structlog
 
-    plain = structlog.dev.plain_traceback
-    return [structlog.dev.ConsoleRenderer(colors=colors, exception_formatter=plain)]
+    return [_escape, structlog.dev.ConsoleRenderer(colors=colors, exception_formatter=_traceback)]
+
+
+class _Literal:
+    """Text that the renderer shows as it is, without quotes or further escapes."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+
+    def __repr__(self) -> str:
+        return self._text
+
+
+def _escape(_: Any, method: str, event: dict[str, Any]) -> dict[str, Any]:
+    """The renderer only escapes strings that have spaces or quotes, and clients choose many."""
+    for name, value in event.items():
+        if name == "event":
+            event[name] = printable(value)
+        elif isinstance(value, str) and name not in ("exception", "stack"):
+            event[name] = value if value.isprintable() else _Literal(repr(value))
+    return event
+
+
+def _traceback(out: TextIO, raised: Any) -> None:
+    """The messages of exceptions may have clients' names, too."""
+    for part in traceback.format_exception(*raised):
+        is_code = part.startswith(" ")
+        out.write("\n" + printable(part.strip("\n"), "\n" if is_code else ""))

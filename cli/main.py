@@ -9,9 +9,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import click
+from click.exceptions import NoArgsIsHelpError
 
 from cli.exits import CommandFailed, ExitCode
-from cli.terminal.output import flush_stdout, is_of_output, output_failed
+from cli.input.encoding import require_text
+from cli.terminal.output import echo, flush_stdout, is_of_output, output_failed, tolerate_any_text
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -73,7 +76,7 @@ def version(ctx: click.Context, parameter: click.Parameter, wanted: bool) -> Non
     from metadata.cluster.feature_levels import LEVEL_MAX, LEVEL_MIN
     from raftlog import __version__
 
-    click.echo(f"quorate {__version__} (feature levels {LEVEL_MIN} to {LEVEL_MAX})")
+    echo(f"quorate {__version__} (feature levels {LEVEL_MIN} to {LEVEL_MAX})")
     ctx.exit()
 
 
@@ -96,8 +99,11 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Suggest a similar name. click cannot, because no command is imported yet."""
+        """Refuse what is not text, and suggest a similar name. click cannot, because no command is
+        imported yet."""
         wanted = args[0]
+        if not ctx.resilient_parsing:
+            require_text(ctx, args)
         if wanted not in COMMANDS and not ctx.resilient_parsing:
             from difflib import get_close_matches
 
@@ -146,6 +152,7 @@ def cli() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command; returns the exit code (see ExitCode)."""
+    tolerate_any_text()
     code = _run(arguments)
     problem = flush_stdout()
     if problem is not None and code == ExitCode.OK:
@@ -160,15 +167,9 @@ def _run(arguments: Sequence[str] | None) -> int:
     try:
         result = cli.main(args=arguments, prog_name="quorate", standalone_mode=False)
     except click.ClickException as error:
-        error.show()
-        return error.exit_code
+        return _show(error)
     except ValueError as error:
-        from metadata.input.files import InvalidFile
-
-        if not isinstance(error, InvalidFile):
-            raise
-        CommandFailed(str(error)).show()
-        return ExitCode.USAGE
+        return _show(_of_input(error))
     except (click.Abort, KeyboardInterrupt):
         return ExitCode.INTERRUPTED
     except BrokenPipeError:
@@ -182,6 +183,24 @@ def _run(arguments: Sequence[str] | None) -> int:
         output_failed(error).show()
         return ExitCode.FAILED
     return result if isinstance(result, int) else ExitCode.OK
+
+
+def _of_input(error: ValueError) -> CommandFailed:
+    """The failure for invalid input. Any other error is raised again."""
+    from metadata.input.files import InvalidFile
+
+    if isinstance(error, InvalidFile):
+        return CommandFailed(str(error), ExitCode.USAGE)
+    if isinstance(error, UnicodeError):  # from a library, which does not say whose text it is
+        return CommandFailed(f"a name or value is not valid text: {error}")
+    raise error
+
+
+def _show(error: click.ClickException) -> int:
+    if isinstance(error, click.UsageError) and not isinstance(error, NoArgsIsHelpError):
+        error.message = printable(error.message)  # type: ignore[misc]
+    error.show()
+    return error.exit_code
 
 
 if __name__ == "__main__":

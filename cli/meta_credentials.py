@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from cli.input.paths import InputFile
+from metadata.input.text import printable
 
 SECRET_VARIABLE = "QUORATE_META_SECRET"
 """The secret is not an option, because every user of the machine can read a command's arguments."""
@@ -81,7 +82,7 @@ class Credentials:
 def _ask_password(user: str) -> str:
     if not sys.stdin.isatty():
         raise click.UsageError(f"--user needs a password: set {PASSWORD_VARIABLE}")
-    return str(click.prompt(f"Password of {user}", hide_input=True, err=True))
+    return str(click.prompt(f"Password of {printable(user)}", hide_input=True, err=True))
 
 
 def credential_options() -> list[Callable[[Any], Any]]:

@@ -11,10 +11,12 @@ import click
 
 from cli.input import destination, profiles
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, Address, AddressList, AddressText
+from cli.input.encoding import not_text
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.kafka.security import client_settings
 from cli.meta_credentials import Credentials, credential_options
+from metadata.input.text import is_utf8
 
 __all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText"]
 """What commands import from here, besides what is defined here."""
@@ -68,6 +70,21 @@ class Setting(click.ParamType[tuple[str, str]]):
         if not equals or not key.strip():
             self.fail(f"{value!r} is not key=value", param, ctx)
         return key.strip(), text.strip()
+
+
+class Header(Setting):
+    """`name=value`, whose value may be any bytes."""
+
+    takes_bytes = True
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> tuple[str, str]:
+        """Refuse a name that is not text."""
+        header = super().convert(value, param, ctx)
+        if not is_utf8(header[0]):
+            raise not_text("the name in --header")
+        return header
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ import click
 from cli import parent_exit
 from cli.commands.reassign import decommission, refill, remove, replace
 from cli.container import variables as container_variables
-from cli.exits import CommandFailed, ExitCode
+from cli.exits import CommandFailed, ExitCode, SettingsRefused
 from cli.input.paths import InputFile
 from cli.logs import FORMATS, configure
 from cli.meta_credentials import VARIABLES as META_VARIABLES
@@ -180,13 +180,13 @@ def drain(broker: int, undo: bool, wait_s: float, output: str, target: Target) -
     if leads.stuck:
         raise CommandFailed(
             f"broker {broker} still leads {leads}, because no other broker has a replica. "
-            f"`quorate broker drain {broker} --undo` ends the draining"
+            f"`quorate broker drain {broker:d} --undo` ends the draining"
         )
     if not leads.nothing:
         raise CommandFailed(
             f"broker {broker} still leads {leads} after {wait_s:g} s: no other replica can lead "
             "now (`quorate cluster status` shows which brokers are missing). The broker keeps "
-            f"trying; `quorate broker drain {broker} --undo` ends the draining"
+            f"trying; `quorate broker drain {broker:d} --undo` ends the draining"
         )
 
 
@@ -222,4 +222,4 @@ def load(
             host_name=getfqdn,
         )
     except Misconfigured as error:
-        raise CommandFailed(str(error), ExitCode.USAGE) from error
+        raise SettingsRefused(str(error), ExitCode.USAGE) from error

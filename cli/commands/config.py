@@ -19,7 +19,8 @@ from cli.terminal.completion import (
     complete_settings,
     complete_topics,
 )
-from cli.terminal.output import emit_json, emit_record, emit_rows, printable
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from cli.kafka.configs import Change, Owner
@@ -137,7 +138,7 @@ def get(
     for row in rows if output == "table" else ():
         given = [f"{each['value']} ({each['source']}: {each['name']})" for each in row["given"]]
         emit_record(output, {**row, "given": "; ".join(given)})
-        click.echo()
+        echo()
     missing = [name for name in names if name not in found]
     if missing:
         hint = _hint(missing[0], found, owner == ALL_BROKERS)
@@ -298,10 +299,8 @@ def _lint(file: Path, environment: bool) -> dict[str, Any]:
 
 def _tell(row: dict[str, Any]) -> None:
     file = row["file"]
-    click.echo(
-        f"{file}:" if row["problems"] else f"{file}: {row['settings']} settings, nothing wrong"
-    )
+    echo(f"{file}:" if row["problems"] else f"{file}: {row['settings']} settings, nothing wrong")
     for problem in row["problems"]:
-        click.echo(f"- {printable(problem.removeprefix(f'{file}: ').removeprefix(f'{file}, '))}")
+        echo(f"- {printable(problem.removeprefix(f'{file}: ').removeprefix(f'{file}, '))}")
     for warning in row["warnings"]:
-        click.echo(f"- warning: {printable(warning)}")
+        echo(f"- warning: {printable(warning)}")

@@ -14,7 +14,7 @@ from click.shell_completion import CompletionItem
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
-from cli.input.values import Amount, Moment
+from cli.input.values import Amount, Moment, as_given
 from cli.kafka import clients
 from cli.kafka.group_reader import GroupReader, arrived
 from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
@@ -40,6 +40,7 @@ from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S, Progress, Reachability
+from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
 from raftlog.system import reader_left
 
@@ -176,6 +177,7 @@ def _selection(given: dict[str, Any]) -> Selection:
     "--format",
     "-f",
     "template",
+    type=click.UNPROCESSED,
     default=DEFAULT_FORMAT,
     show_default=True,
     help=FORMAT_HELP,
@@ -202,6 +204,8 @@ def consume(
 ) -> None:
     """Print the records of topics. Without --group nothing is committed.
 
+    A pipe or file gets keys and values byte for byte. A terminal gets escapes such as \\x1b.
+
     With --group the partitions are shared with its other members, and records are committed after
     they were printed: at least once delivery. --until-end then stops at the end of all partitions
     that are assigned to this member.
@@ -210,7 +214,11 @@ def consume(
     limited with --until-end, --until, --last and --timeout-ms.
     """
     encodings = (key_encoding, value_encoding)
-    printer = json_lines(*encodings) if output == "json" else formatter(template, *encodings)
+    terminal = sys.stdout.isatty()
+    if output == "json":
+        printer = json_lines(*encodings, terminal=terminal)
+    else:
+        printer = formatter(as_given(template), *encodings, terminal=terminal)
     if group is not None:
         refuse_partitions(wanted)
         start = str(wanted.offset)
@@ -432,7 +440,8 @@ def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> 
     if error is not None and error.code() == error._AUTO_OFFSET_RESET:
         raise CommandFailed(
             f"{event.topic()} partition {event.partition()} does not have the offset to read "
-            f"from; `quorate topic describe {event.topic()} --offsets` shows the valid range"
+            f"from; {hint('quorate topic describe', event.topic(), options='--offsets')} "
+            "shows the valid range"
         )
     if error is not None and error.code() != error._PARTITION_EOF:
         if error.fatal() or not _passes_by_itself(error):

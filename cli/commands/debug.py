@@ -12,7 +12,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
-from cli.terminal.output import emit_json, emit_rows, note
+from cli.terminal.output import echo, emit_json, emit_rows, note
 
 if TYPE_CHECKING:
     from cli.debug_bundle.collector import BundleRequest, Found
@@ -198,7 +198,7 @@ def _exit_code(found: Found, missing: list[dict[str, str]]) -> ExitCode:
 def _emit_table(document: dict[str, Any]) -> None:
     rows = [{**row, "cut": row["bytes"] < row["of_bytes"]} for row in document["files"]]
     emit_rows("table", rows, {"name": "FILE", "bytes": "BYTES", "cut": "CUT"})
-    click.echo(f"\n{document['bundle']} ({document['bundle_bytes']} bytes)")
+    echo("", f"{document['bundle']} ({document['bundle_bytes']} bytes)")
     missing = document["missing"]
     for each in missing[:MISSING_SHOWN]:
         note(f"quorate: missing: {each['what']}: {each['why']}")

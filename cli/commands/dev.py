@@ -18,7 +18,8 @@ from cli.input import destination
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.shared_options import DEFAULT_BOOTSTRAP, output_option
-from cli.terminal.output import emit_json, note
+from cli.terminal.output import echo, emit_json, note
+from metadata.input.text import is_utf8, shell_word
 
 if TYPE_CHECKING:
     from cli.dev.options import Options
@@ -125,8 +126,16 @@ def dev(
 @contextmanager
 def data_directory(data: Path | None) -> Iterator[Path]:
     """The directory to use: the given one, or a new one that is removed unless something failed."""
+    from tempfile import gettempdir
+
     from cli.dev import temporary
 
+    place = str(data.resolve() if data else gettempdir())
+    if not is_utf8(place):
+        raise CommandFailed(
+            f"{place} is not UTF-8, which a broker's log.dirs must be; give another --data",
+            ExitCode.USAGE,
+        )
     if data is not None:
         try:
             data.mkdir(parents=True, exist_ok=True)
@@ -171,13 +180,13 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
 
     from cli.dev.supervisor import Supervisor
 
-    supervisor = Supervisor(plan, options, note, refused=refused, started=started)
+    supervisor = Supervisor(plan, options, _tell, refused=refused, started=started)
 
     def announce() -> None:
         if output == "json":
             emit_json(ready.document(plan, supervisor.pids, supervisor.down))
         else:
-            click.echo(welcome(plan, supervisor))
+            echo(*welcome(plan, supervisor).split("\n"))
 
     login = security.client_settings(plan, security.ADMIN) if plan.secure else {}
     with client_settings(tuple(login.items())):
@@ -215,6 +224,11 @@ async def _until_signal(
         raise failure
 
 
+def _tell(text: str) -> None:
+    """The supervisor's messages may end with lines of a log."""
+    note(*text.split("\n"))
+
+
 def welcome(plan: Plan, supervisor: Supervisor) -> str:
     """The text that a started cluster prints: addresses, and commands to try."""
     from cli.dev.security import ADMIN, client_config, examples
@@ -225,7 +239,7 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
     at += " --profile none" if destination.has_profile() else ""
     quorate = own_name()
     bootstrap = ",".join(str(broker.kafka) for broker in up)
-    login = f"  export QUORATE_CLIENT_CONFIG={client_config(plan, ADMIN)}"
+    login = f"  export QUORATE_CLIENT_CONFIG={shell_word(client_config(plan, ADMIN))}"
     return "\n".join(
         [
             f"{count_of(len(up), len(plan.brokers))} {'serves' if len(up) == 1 else 'serve'}. "
@@ -276,6 +290,6 @@ def own_name() -> str:
         return "quorate"
     beside = Path(sys.executable).with_name("quorate")
     if not beside.exists():
-        return f"{sys.executable} -m cli.main"
+        return f"{shell_word(sys.executable)} -m cli.main"
     here = Path.cwd()
-    return str(beside.relative_to(here) if beside.is_relative_to(here) else beside)
+    return shell_word(beside.relative_to(here) if beside.is_relative_to(here) else beside)

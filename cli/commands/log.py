@@ -10,7 +10,7 @@ from cli.commands.log_dump import dump
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
-from cli.terminal.output import emit_json, emit_rows, note
+from cli.terminal.output import echo, emit_json, emit_rows, note
 
 _BROKERS = {
     "id": "BROKER",
@@ -78,7 +78,7 @@ def dirs(
 def _emit_tables(rows: list[dict[str, Any]], partitions: bool) -> None:
     emit_rows("table", rows, _BROKERS)
     if partitions:
-        click.echo()
+        echo()
         copies = [{"id": row["id"], **copy} for row in rows for copy in row["partitions"]]
         emit_rows("table", copies, _COPIES)
     for row in rows:

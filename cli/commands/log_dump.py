@@ -14,7 +14,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import UserPath
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType
 from cli.shared_options import output_option
-from cli.terminal.output import note
+from cli.terminal.output import echo, emit_json, note
 
 if TYPE_CHECKING:
     from cli.offline.dump.lines import Line
@@ -101,14 +101,14 @@ def _show(lines: Iterable[Line], output: str, *, only_damage: bool) -> tuple[int
         elif only_damage:
             continue
         if output == "json":
-            click.echo(line.json())
+            emit_json(line.document())
             continue
         if line.file != file:
             file = line.file
             size = f" ({line.facts['bytes']} bytes)" if line.facts.keys() == {"bytes"} else ""
-            click.echo(f"{line.file}{size}")
+            echo(f"{line.file}{size}")
         if line.what != "file" or line.damage is not None:
-            click.echo(line.text())
+            echo(line.text())
     return count, first
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -17,12 +18,13 @@ from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
 from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
 from cli.records.rendering import ENCODINGS
-from cli.shared_options import Setting, Target, output_option, target_options
+from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts, Terminated
 from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting
 from metadata.input.files import RECORDS, InvalidFile
+from metadata.input.text import hint
 from metadata.input.units import BYTES, MILLISECONDS
 
 if TYPE_CHECKING:
@@ -91,7 +93,7 @@ class Tally:
     "--header",
     "-H",
     "headers",
-    type=Setting(),
+    type=Header(),
     multiple=True,
     help="A header to add to every record. May be repeated.",
 )
@@ -108,7 +110,9 @@ class Tally:
     help="Encoding of values in the input.",
 )
 @click.option(
-    "--null", help="Text that stands for a null key or value. A null value is a tombstone."
+    "--null",
+    type=click.UNPROCESSED,
+    help="Text that stands for a null key or value. A null value is a tombstone.",
 )
 @click.option(
     "--partition",
@@ -199,7 +203,7 @@ def produce(
     }
     client = clients.producer(target, **settings)
     require_topic(client, topic, partition, target)
-    common: Headers = [(name, value.encode()) for name, value in headers]
+    common: Headers = [(name, os.fsencode(value)) for name, value in headers]
     tally = Tally()
     send_all(client, topic, partition, common, lines, tally, delivery_timeout_s, output)
 
@@ -253,7 +257,7 @@ def require_topic(client: Producer, topic: str, partition: int, target: Target) 
     found = clients.metadata(client, target).topics.get(topic)
     if found is None:
         raise CommandFailed(
-            f"no such topic: {topic}; create it with `quorate topic create {topic}`"
+            f"no such topic: {topic}; create it with {hint('quorate topic create', topic)}"
         )
     if partition >= 0 and partition not in found.partitions:
         raise clients.no_partition(topic, partition, len(found.partitions))
@@ -327,7 +331,7 @@ def _refused(tally: Tally, error: KafkaError) -> CommandFailed:
 
 
 def _encoded(text: str | None) -> bytes | None:
-    return None if text is None else text.encode()
+    return None if text is None else os.fsencode(text)
 
 
 def _report(tally: Tally, left: int, started: float, output: str) -> None:

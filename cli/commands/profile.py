@@ -22,8 +22,9 @@ from cli.shared_options import (
     complete_profiles,
     output_option,
 )
-from cli.terminal.output import emit_record, emit_rows, note, printable
+from cli.terminal.output import emit_record, emit_rows, note
 from cli.terminal.passwords import read_password
+from metadata.input.text import printable
 from raftlog.addresses import InvalidAddress
 
 HIDDEN = "(hidden)"

@@ -6,7 +6,7 @@ import click
 
 from cli.exits import ExitCode
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.output import emit_json, emit_rows
+from cli.terminal.output import echo, emit_json, emit_rows
 
 
 @click.group()
@@ -39,6 +39,6 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
         columns = {"problem": "PROBLEM", "brokers": "BROKERS", "advice": "WHAT TO DO"}
         emit_rows(output, [{**row, "brokers": row["brokers"] or "all"} for row in rows], columns)
     else:
-        click.echo("no problems found")
+        echo("no problems found")
     if found:
         ctx.exit(ExitCode.FAILED)

@@ -14,7 +14,7 @@ from cli.input.paths import InputFile, UserPath
 from cli.offline.first_users import FORM, first_users
 from cli.offline.formatting import describe_directory, format_directory, parse_voters
 from cli.shared_options import output_option
-from cli.terminal.output import emit_record, emit_rows
+from cli.terminal.output import echo, emit_record, emit_rows
 from cli.terminal.passwords import read_password
 from metadata.cluster.records import ScramCredentialSet
 from metadata.settings.loading import BrokerSettings
@@ -48,7 +48,7 @@ def random_id(output: str) -> None:
     if output == "json":
         emit_record(output, {"id": drawn})
     else:
-        click.echo(drawn)
+        echo(drawn)
 
 
 @storage.command(

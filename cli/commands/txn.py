@@ -13,7 +13,8 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Seconds
 from cli.shared_options import Address, Target, output_option, target_options
 from cli.terminal.completion import complete_topics, complete_transactional_ids
-from cli.terminal.output import emit_json, emit_record, emit_rows, note
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+from metadata.input.text import hint, printable
 
 if TYPE_CHECKING:
     from cli.kafka.transactions.coordinators import Transaction
@@ -113,10 +114,9 @@ def _list_hanging(longer_than_s: float | None, output: str, target: Target) -> l
     emit_rows(output, rows, _HANGING)
     if rows:
         first = rows[0]
-        note(
-            f"quorate: `quorate txn abort {first['topic']} {first['partition']} --start-offset "
-            f"{first['start_offset']}` ends the first"
-        )
+        start = f"--start-offset {first['start_offset']:d}"
+        abort = hint("quorate txn abort", first["topic"], first["partition"], options=start)
+        note(f"quorate: {abort} ends the first")
     return failures
 
 
@@ -177,10 +177,10 @@ def describe(ctx: click.Context, names: tuple[str, ...], output: str, target: Ta
 
 def _emit(document: dict[str, Any]) -> None:
     emit_record("table", {key: value for key, value in document.items() if key != "partitions"})
-    click.echo()
+    echo()
     if document["partitions"]:
         emit_rows("table", document["partitions"], _PARTITIONS)
-        click.echo()
+        echo()
 
 
 def _with_offsets(
@@ -281,8 +281,8 @@ def _abort_id(name: str, yes: bool, target: Target) -> dict[str, Any]:
             raise found
         if found.state != ONGOING:
             raise CommandFailed(
-                f"{name!r} has no transaction to abort: its state is {found.state}; `quorate txn "
-                f"describe {name}` shows what it waits for"
+                f"{name!r} has no transaction to abort: its state is {found.state}; "
+                f"{hint('quorate txn describe', name)} shows what it waits for"
             )
         return found._replace(partitions=())  # it may get more meanwhile
 
@@ -343,7 +343,7 @@ def _confirmed(find: Callable[[], T], question: Callable[[T], str], yes: bool) -
     if yes:
         return found
     try:
-        wanted = click.confirm(question(found), err=True)
+        wanted = click.confirm(printable(question(found)), err=True)
     except click.Abort as error:
         if sys.stdin.isatty():
             raise

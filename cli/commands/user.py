@@ -19,6 +19,7 @@ from metadata.cluster.scram_credentials import (
     ITERATIONS_USUAL,
     Mechanism,
 )
+from metadata.input.text import hint
 
 GENERATED_BYTES = 18
 TITLES = tuple([mechanism.title for mechanism in Mechanism])
@@ -85,7 +86,9 @@ def create(
 ) -> None:
     """Create a user who logs in with a password."""
     if name in credentials(target):
-        raise CommandFailed(f"there is a user {name!r} already: `quorate user passwd {name}`")
+        raise CommandFailed(
+            f"there is a user {name!r} already: {hint('quorate user passwd', name)}"
+        )
     password = _password(generate)
     wanted = dict.fromkeys(mechanisms or TITLES, iterations)
     _set(target, name, wanted, password)

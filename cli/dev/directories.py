@@ -11,6 +11,7 @@ from cli.dev.plan import BrokerPlan, Plan
 from cli.exits import CommandFailed
 from cli.offline.formatting import format_directory
 from metadata.cluster.records import FirstUser
+from metadata.input.text import shell_word
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, Voter, read_properties
 from raftlog.errors import Misconfigured
@@ -100,5 +101,5 @@ def _refuse_recovered(broker: BrokerPlan) -> None:
         raise CommandFailed(
             f"its data directory {broker.data} was recovered by force, and `quorate dev` only "
             "knows the cluster before that. Keep the directory, and start the broker with "
-            f"`quorate broker start --config {broker.config}`"
+            f"`quorate broker start --config {shell_word(broker.config)}`"
         )

@@ -17,6 +17,7 @@ from cli.offline.first_users import first_users
 from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl, AclSet, FirstUser
 from metadata.cluster.scram_credentials import Mechanism
+from metadata.input.text import shell_word
 
 ADMIN: Final = "admin"
 """The user who may do everything."""
@@ -146,5 +147,5 @@ def examples(plan: Plan, bootstrap: str) -> list[str]:
         f"  sasl.mechanism={MECHANISM}",
         f'  sasl.jaas.config={module} required username="{ALICE}" password="{password}";',
         "kcat:",
-        f"  kcat -F {client_config(plan, ALICE)} -b {bootstrap} -L",
+        f"  kcat -F {shell_word(client_config(plan, ALICE))} -b {shell_word(bootstrap)} -L",
     ]

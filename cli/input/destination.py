@@ -19,7 +19,8 @@ from click.core import ParameterSource
 from cli.exits import CommandFailed, ExitCode
 from cli.input import profiles
 from cli.input.addresses import KAFKA_PORT, META_PORT, Address, parse_addresses, protocols_in
-from cli.terminal.output import note, printable
+from cli.terminal.output import note
+from metadata.input.text import printable
 from raftlog.addresses import InvalidAddress, normal_host
 
 if TYPE_CHECKING:

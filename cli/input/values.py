@@ -5,6 +5,7 @@ A type's name, which the help shows, is the unit of a number that has none.
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable
 from math import isnan
@@ -113,10 +114,16 @@ class Moment(click.ParamType[int]):
         return _read(self, lambda text: moment_ms(text, now_ms), value, param, ctx)
 
 
+def as_given(argument: str) -> str:
+    """The text whose UTF-8, with `surrogateescape`, is the argument's bytes in any locale."""
+    return os.fsencode(argument).decode(errors="surrogateescape")
+
+
 class Separator(click.ParamType[bytes]):
     """Text with escapes such as `\\t`, as bytes."""
 
     name = "separator"
+    takes_bytes = True
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
@@ -124,4 +131,4 @@ class Separator(click.ParamType[bytes]):
         """Replace the escapes."""
         if isinstance(value, bytes):
             return value
-        return _read(self, units.unescape, value, param, ctx)
+        return _read(self, units.unescape, as_given(value), param, ctx)

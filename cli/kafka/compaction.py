@@ -13,6 +13,7 @@ from cli.kafka.broker_metrics import admin_ports, samples
 from cli.kafka.configs import TOPIC, Change, Owner, alter, describe
 from cli.shared_options import Address, Target
 from cli.terminal.output import note
+from metadata.input.text import hint
 
 REQUEST = "compaction.requested.ms"
 LOOK_S = 0.5
@@ -120,8 +121,9 @@ def request(topic: str, states: Sequence[ReplicaState], target: Target) -> int:
     )
     if "compact" not in str(policy):
         raise CommandFailed(
-            f"topic {topic} is not compacted: its cleanup.policy is {policy}. `quorate topic alter "
-            f"{topic} --config cleanup.policy=compact` changes that"
+            f"topic {topic} is not compacted: its cleanup.policy is {policy}. "
+            f"{hint('quorate topic alter', topic, options='--config cleanup.policy=compact')} "
+            "changes that"
         )
     latest = max([each.requested_ms for each in states], default=0)
     when_ms = max(time.time_ns() // 1_000_000, latest + 1)

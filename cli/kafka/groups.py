@@ -15,6 +15,7 @@ from cli.kafka.group_lists import SHARE, STREAMS, Listed, ask
 from cli.kafka.topic_partitions import Place, positions
 from cli.shared_options import Target
 from cli.terminal.output import note
+from metadata.input.text import hint
 from partitions import wire
 from partitions.client_connection import Connection
 
@@ -248,7 +249,8 @@ def require_inactive(client: AdminClient, group: str, target: Target) -> Listed 
     users = "the instances of the application" if found.type == STREAMS else "its consumers"
     raise CommandFailed(
         f"group {group!r} is {found.state}{members}: its offsets can be reset only while it has no "
-        f"members. Stop {users} first; `quorate group describe {group} --members` shows them"
+        f"members. Stop {users} first; "
+        f"{hint('quorate group describe', group, options='--members')} shows them"
     )
 
 

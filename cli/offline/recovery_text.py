@@ -6,9 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import click
-
-from cli.terminal.output import emit_record, emit_rows
+from cli.terminal.output import echo, emit_record, emit_rows
+from metadata.input.text import shell_word
 from partitions.recover import LOG_NAME, Comparison, Copy, Directory, Following, Forced, Report
 from raftlog.core.membership import voters_of
 from raftlog.disk.properties import Properties
@@ -37,20 +36,21 @@ def show(
     """The whole output; `report` names the file that was written when the plan was carried out."""
     _show_directory(data, here)
     for each in compared:
-        click.echo(_compared_line(each))
+        echo("", _compared_line(each))
     for copy in alone:
-        click.echo(f"\n{copy.name}: nothing to do, this copy is the only voter already.")
+        echo("", f"{copy.name}: nothing to do, this copy is the only voter already.")
     if plan is None:
         if not alone:
-            click.echo(_WHAT_TO_DO)
+            echo(*_WHAT_TO_DO.split("\n"))
         return
     _show_copies(plan, here.properties.replica, done=report is not None)
     _show_left_out(here, plan)
     _show_split(here.properties.replica, plan)
     if report is None:
-        click.echo(
-            "\nNothing was changed. Repeat this with --force-unclean-recovery to do it, on this "
-            "broker only."
+        echo(
+            "",
+            "Nothing was changed. Repeat this with --force-unclean-recovery to do it, on this "
+            "broker only.",
         )
     else:
         _show_next(data, plan, report)
@@ -78,7 +78,7 @@ def _show_directory(data: Path, here: Directory) -> None:
         "refused": [replica.node for replica in properties.abandoned],
     }
     emit_record("table", record)
-    click.echo()
+    echo()
     rows = [
         {
             "group": copy.group,
@@ -119,23 +119,21 @@ def _compared_line(each: Comparison) -> str:
         what = f"this copy is worse (term {each.copy.last.term}, index {each.copy.last.index})"
     else:
         what = "this copy is as good as any that was compared"
-    return f"\n{each.copy.name}: best is (term {term}, index {index}), on broker {nodes}; {what}."
+    return f"{each.copy.name}: best is (term {term}, index {index}), on broker {nodes}; {what}."
 
 
 def _show_copies(plan: Forced, me: ReplicaId, *, done: bool) -> None:
     """One paragraph per group, then the warnings that apply to all of them."""
-    click.echo()
+    echo()
     for copy, term in zip(plan.copies, plan.terms, strict=True):
         _show_copy(copy, term, me, done=done)
     became = "became" if done else "would become"
-    click.echo(
-        "\nMAY BE LOST: whatever the other voters acknowledged beyond what is kept. This copy"
-    )
-    click.echo("  cannot tell how much; producers and operators were told that it was safe.")
-    click.echo(
+    echo("", "MAY BE LOST: whatever the other voters acknowledged beyond what is kept. This copy")
+    echo("  cannot tell how much; producers and operators were told that it was safe.")
+    echo(
         "FAILED WRITES MAY APPEAR: the last entries that are kept may not have been committed. They"
     )
-    click.echo(f"  {became} committed, also those whose producers were told that they failed.")
+    echo(f"  {became} committed, also those whose producers were told that they failed.")
 
 
 def _show_copy(copy: Copy, term: int, me: ReplicaId, *, done: bool) -> None:
@@ -143,11 +141,11 @@ def _show_copy(copy: Copy, term: int, me: ReplicaId, *, done: bool) -> None:
     last = copy.last
     nodes = _nodes(voter for voter in voters_of(copy.configuration) if voter != me)
     offsets = f" (offsets below {last.offset})" if copy.topic is not None else ""
-    click.echo(f"{copy.name}: this copy {became} the only voter, without {nodes}.")
+    echo(f"{copy.name}: this copy {became} the only voter, without {nodes}.")
     then = "its revisions jump" if copy.is_store else f"comes entry {last.index + 1} in term {term}"
-    click.echo(f"  All up to term {last.term}, index {last.index}{offsets} {kept}; then {then}.")
+    echo(f"  All up to term {last.term}, index {last.index}{offsets} {kept}; then {then}.")
     if not copy.votes(me):
-        click.echo("  THIS COPY IS NO VOTER: no commit waited for it, so it may be far behind.")
+        echo("  THIS COPY IS NO VOTER: no commit waited for it, so it may be far behind.")
 
 
 def _show_left_out(here: Directory, plan: Forced) -> None:
@@ -160,7 +158,7 @@ def _show_left_out(here: Directory, plan: Forced) -> None:
         if copy.group not in forced and not copy.offline and _without_majority(copy, gone)
     ]
     if names:
-        click.echo(f"\nNot named, and without a majority when these are lost: {', '.join(names)}.")
+        echo("", f"Not named, and without a majority when these are lost: {', '.join(names)}.")
 
 
 def _without_majority(copy: Copy, gone: set[ReplicaId]) -> bool:
@@ -175,42 +173,36 @@ def _show_split(me: ReplicaId, plan: Forced) -> None:
     nodes = _nodes(plan.properties.abandoned)
     if not plan.properties.abandoned:
         return
-    click.echo(f"\nAbandoned: the present directories of {nodes}. This broker refuses them.")
-    click.echo(
-        "NEVER START A BROKER ON ONE OF THOSE DIRECTORIES AGAIN. TWO OF THEM CAN STILL ELECT A"
-    )
-    click.echo(
-        "LEADER AMONG THEMSELVES, OUT OF THIS BROKER'S REACH; CLIENTS THAT FIND THEM WOULD WRITE"
-    )
-    click.echo("INTO A CLUSTER THAT THIS ONE KNOWS NOTHING OF, AND ALL OF THAT WOULD BE LOST.")
+    echo("", f"Abandoned: the present directories of {nodes}. This broker refuses them.")
+    echo("NEVER START A BROKER ON ONE OF THOSE DIRECTORIES AGAIN. TWO OF THEM CAN STILL ELECT A")
+    echo("LEADER AMONG THEMSELVES, OUT OF THIS BROKER'S REACH; CLIENTS THAT FIND THEM WOULD WRITE")
+    echo("INTO A CLUSTER THAT THIS ONE KNOWS NOTHING OF, AND ALL OF THAT WOULD BE LOST.")
 
 
 def _show_next(data: Path, plan: Forced, report: str) -> None:
     properties = plan.properties
-    click.echo(f"\nDone, durably. {data / LOG_NAME} tells what was forced;")
-    click.echo(f"the report is {data / report}.")
-    click.echo("Next:")
-    click.echo("  1. On every other survivor, before it starts:")
-    click.echo(f"       quorate cluster recover --config BROKER.toml --follow {report} \\")
-    click.echo("           --force-unclean-recovery")
-    click.echo("  2. Start this broker, then the other survivors.")
+    echo("", f"Done, durably. {data / LOG_NAME} tells what was forced;")
+    echo(f"the report is {data / report}.")
+    echo("Next:")
+    echo("  1. On every other survivor, before it starts:")
+    echo(f"       quorate cluster recover --config BROKER.toml --follow {shell_word(report)} \\")
+    echo("           --force-unclean-recovery")
+    echo("  2. Start this broker, then the other survivors.")
     if any(copy.group == METADATA_GROUP for copy in plan.copies):
-        click.echo("  3. A lost directory is replaced by a new one. A voter gets back its vote:")
-        click.echo(f"       {_format_command(properties)}")
-    click.echo(
-        "  Partitions that were forced have one copy now, and are shown as under-replicated;"
-    )
-    click.echo("  min.insync.replicas above 1 keeps acks=all producers out of them.")
+        echo("  3. A lost directory is replaced by a new one. A voter gets back its vote:")
+        echo(*_format_command(properties))
+    echo("  Partitions that were forced have one copy now, and are shown as under-replicated;")
+    echo("  min.insync.replicas above 1 keeps acks=all producers out of them.")
 
 
-def _format_command(properties: Properties) -> str:
-    voters = " ".join(f"--voter {voter}" for voter in properties.voters)
-    recovery = f" --recovery {properties.recovery}" if properties.recovery else ""
-    return (
-        "quorate storage format --config BROKER.toml \\\n"
-        f"           --cluster-id {properties.cluster_id}{recovery} \\\n"
-        f"           {voters}"
-    )
+def _format_command(properties: Properties) -> list[str]:
+    voters = " ".join(f"--voter {shell_word(voter)}" for voter in properties.voters)
+    recovery = f" --recovery {shell_word(properties.recovery)}" if properties.recovery else ""
+    return [
+        "       quorate storage format --config BROKER.toml \\",
+        f"           --cluster-id {shell_word(properties.cluster_id)}{recovery} \\",
+        f"           {voters}",
+    ]
 
 
 def followed(here: Directory, plan: Following, leader: Report, *, done: bool) -> dict[str, Any]:
@@ -230,21 +222,21 @@ def show_followed(here: Directory, plan: Following, leader: Report, *, done: boo
     """Print the outcome of `--follow` as text."""
     properties = plan.properties
     will = "now" if done else "would from then on"
-    click.echo(f"Broker {here.properties.node_id} {will}:")
+    echo(f"Broker {here.properties.node_id} {will}:")
     if properties.recovery != here.properties.recovery:
         voters = ", ".join(str(voter.node_id) for voter in properties.voters)
-        click.echo(f"  belong to recovery {properties.recovery}, with the voters {voters};")
-    click.echo(f"  refuse the former directories of {_nodes(properties.abandoned)};")
+        echo(f"  belong to recovery {properties.recovery}, with the voters {voters};")
+    echo(f"  refuse the former directories of {_nodes(properties.abandoned)};")
     for copy in plan.retired:
         what = "gone" if copy.topic is None else "out of service, its files kept"
-        click.echo(
+        echo(
             f"  have its copy of {copy.name} (term {copy.last.term}, index {copy.last.index})"
             f" {what}"
             f": broker {leader.properties.node_id} went on without it;"
         )
-    click.echo("  keep everything else.")
+    echo("  keep everything else.")
     if not done:
-        click.echo("\nNothing was changed. Repeat this with --force-unclean-recovery to do it.")
+        echo("", "Nothing was changed. Repeat this with --force-unclean-recovery to do it.")
 
 
 def _nodes(replicas: Any) -> str:

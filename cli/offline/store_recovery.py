@@ -8,12 +8,10 @@ from pathlib import Path
 from random import SystemRandom
 from typing import NamedTuple
 
-import click
-
 from cli.exits import CommandFailed, ExitCode
 from cli.offline.recovery import read_report, refuse_comparison
 from cli.offline.recovery_text import compared_row
-from cli.terminal.output import emit_json, emit_record
+from cli.terminal.output import echo, emit_json, emit_record
 from metadata.quorum.groups import STORE_GROUP
 from metadata.store.snapshots import GAP
 from partitions import recover
@@ -115,28 +113,30 @@ def _show(data: Path, here: Directory, copy: Copy, plan: Forced | None, report: 
     }
     emit_record("table", record)
     if plan is None:
-        click.echo("\nNothing to do: this copy is the only voter already. Just start it.")
+        echo("", "Nothing to do: this copy is the only voter already. Just start it.")
         return
     became = "would become" if report is None else "became"
-    click.echo(f"\nThis copy {became} the only voter, with revisions that are {GAP:,} higher.")
-    click.echo("MAY BE LOST: acknowledged writes that only the other voters had.")
-    click.echo("FAILED WRITES MAY APPEAR: all entries of this copy count as committed.")
+    echo("", f"This copy {became} the only voter, with revisions that are {GAP:,} higher.")
+    echo("MAY BE LOST: acknowledged writes that only the other voters had.")
+    echo("FAILED WRITES MAY APPEAR: all entries of this copy count as committed.")
     if not in_broker:
-        click.echo("NEVER START THE OTHER MEMBERS' DIRECTORIES AGAIN: they are another store.")
+        echo("NEVER START THE OTHER MEMBERS' DIRECTORIES AGAIN: they are another store.")
     elif lost := sorted({*plan.properties.abandoned} - {*here.properties.abandoned}):
         nodes = ", ".join([str(replica.node) for replica in lost])
-        click.echo(f"ABANDONED, WITH THEIR PARTITIONS: the present directories of brokers {nodes}.")
-        click.echo("  Never start them again. For one that still runs, give its --compare.")
+        echo(f"ABANDONED, WITH THEIR PARTITIONS: the present directories of brokers {nodes}.")
+        echo("  Never start them again. For one that still runs, give its --compare.")
     else:
-        click.echo("The store's copies on other brokers are overwritten by this one.")
+        echo("The store's copies on other brokers are overwritten by this one.")
     if report is None:
-        click.echo(
-            "\nNothing was changed. If a majority of the voters can still be started, do that. "
-            "Else repeat this\nwith --force-unclean-recovery, on one survivor only."
+        echo(
+            "",
+            "Nothing was changed. If a majority of the voters can still be started, do that. "
+            "Else repeat this",
+            "with --force-unclean-recovery, on one survivor only.",
         )
     elif in_broker:
-        click.echo(f"\nDone; the report is {data / report}. Start this broker.")
-        click.echo("The store gets the other voters by itself, after `quorate cluster upgrade`.")
+        echo("", f"Done; the report is {data / report}. Start this broker.")
+        echo("The store gets the other voters by itself, after `quorate cluster upgrade`.")
     else:
-        click.echo(f"\nDone. Start this member at {plan.properties.voters[0].address}.")
-        click.echo("Then add others, with empty directories: `quorate meta member add`.")
+        echo("", f"Done. Start this member at {plan.properties.voters[0].address}.")
+        echo("Then add others, with empty directories: `quorate meta member add`.")

@@ -7,9 +7,11 @@ import binascii
 import json
 import re
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from cli.exits import CommandFailed, ExitCode
+from cli.terminal.output import for_terminal
+from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
 
 if TYPE_CHECKING:
@@ -33,16 +35,22 @@ FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
 _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
 
 
-def formatter(template: str, key: str = "text", value: str = "text") -> Printer:
+def formatter(
+    template: str, key: str = "text", value: str = "text", *, terminal: bool = False
+) -> Printer:
     """Compile a --format template (kcat's letters) into a function of a record.
 
-    CommandFailed for unknown letters.
+    `terminal`: escape what it would obey. CommandFailed for unknown letters.
     """
     fields = _fields(_ENCODERS[key], _ENCODERS[value])
+    if terminal:
+        fields = {
+            name: _escaping(field, LAYOUT if name == "%s" else "") for name, field in fields.items()
+        }
     parts: list[bytes | Printer] = []
     position = 0
     for match in _TOKEN.finditer(template):
-        parts.append(template[position : match.start()].encode())
+        parts.append(template[position : match.start()].encode(errors="surrogateescape"))
         token = match.group()
         part = unescape(token) if token.startswith("\\") else fields.get(token)
         if part is None:
@@ -52,13 +60,17 @@ def formatter(template: str, key: str = "text", value: str = "text") -> Printer:
             )
         parts.append(part)
         position = match.end()
-    parts.append(template[position:].encode())
+    parts.append(template[position:].encode(errors="surrogateescape"))
     parts = [part for part in parts if part]
 
     def render(message: Message) -> bytes:
         return b"".join([part if isinstance(part, bytes) else part(message) for part in parts])
 
     return render
+
+
+def _escaping(field: Printer, keep: str) -> Printer:
+    return lambda message: for_terminal(printable(field(message), keep))
 
 
 def _fields(key: Encoder, value: Encoder) -> dict[str, Printer]:
@@ -76,9 +88,20 @@ def _fields(key: Encoder, value: Encoder) -> dict[str, Printer]:
     }
 
 
+def headers_of(message: Message) -> Any:
+    """CommandFailed if a name is not UTF-8, which Kafka stores and confluent-kafka cannot read."""
+    try:
+        return message.headers() or ()
+    except (UnicodeDecodeError, SystemError):
+        raise CommandFailed(
+            f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "
+            f"partition {message.partition()}; a --format without %h prints the rest"
+        ) from None
+
+
 def _headers(message: Message) -> bytes:
     """`name=value`, separated by commas."""
-    parts = ((header[0].encode(), _bytes(header[1])) for header in message.headers() or ())
+    parts = ((header[0].encode(), _bytes(header[1])) for header in headers_of(message))
     return b",".join(b"%b=%b" % part for part in parts)
 
 
@@ -86,7 +109,7 @@ def _bytes(data: bytes | str | None) -> bytes:
     return data.encode() if isinstance(data, str) else data or b""
 
 
-def json_lines(key: str = "text", value: str = "text") -> Printer:
+def json_lines(key: str = "text", value: str = "text", *, terminal: bool = False) -> Printer:
     """Records as lines of JSON, which `quorate produce --input json` accepts.
 
     With the encoding `text`, bytes that are not UTF-8 become {"base64": ...}; with another, all
@@ -101,9 +124,10 @@ def json_lines(key: str = "text", value: str = "text") -> Printer:
             "timestamp_ms": message.timestamp()[1],
             "key": json_value(message.key(), key),
             "value": json_value(message.value(), value),
-            "headers": [[each[0], json_value(each[1], "text")] for each in message.headers() or ()],
+            "headers": [[each[0], json_value(each[1], "text")] for each in headers_of(message)],
         }
-        return json.dumps(record, ensure_ascii=False).encode() + b"\n"
+        line = json.dumps(record, ensure_ascii=False)
+        return (printable_json(line) if terminal else line).encode() + b"\n"
 
     return render
 

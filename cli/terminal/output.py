@@ -2,11 +2,14 @@
 
 JSON: one document, keys in snake_case, sorted as given. Table: coloured by rich when stdout is a
 terminal, otherwise plain aligned columns that are never cut to a width.
+
+All that commands print passes through here, and is escaped here: clients choose many names.
 """
 
 from __future__ import annotations
 
 import errno
+import io
 import os
 import sys
 from collections.abc import Mapping, Sequence
@@ -15,15 +18,40 @@ from typing import Any
 import click
 
 from cli.exits import CommandFailed
+from metadata.input.text import LAYOUT, printable, printable_json
 
 _WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 
 Row = Mapping[str, Any]
 
 
-def note(text: str) -> None:
-    """Print a line on stderr, for the user."""
-    click.echo(text, err=True)
+def echo(*lines: str) -> None:
+    """Print each argument as one line on stdout; without any, an empty line."""
+    click.echo("\n".join(map(printable, lines)))
+
+
+def note(*lines: str) -> None:
+    """Print each argument as one line on stderr, for the user."""
+    click.echo("\n".join(map(printable, lines)), err=True)
+
+
+def emit_bytes(data: bytes) -> None:
+    """Write to stdout byte for byte; to a terminal, as whole lines that it does not obey."""
+    if sys.stdout.isatty():
+        click.echo(printable(data, LAYOUT).removesuffix("\n"))
+    else:
+        click.echo(data, nl=False)
+
+
+def for_terminal(text: str) -> bytes:
+    """The text in the encoding of stdout."""
+    return text.encode(sys.stdout.encoding or "utf-8", "backslashreplace")
+
+
+def tolerate_any_text() -> None:
+    """Let stdout escape what the locale's encoding lacks, as stderr does."""
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(errors="backslashreplace")
 
 
 def flush_stdout() -> OSError | None:
@@ -53,7 +81,8 @@ def emit_json(document: object) -> None:
     """Print one JSON document on one line per top-level call."""
     import json
 
-    click.echo(json.dumps(document, ensure_ascii=False))
+    is_utf8 = (sys.stdout.encoding or "utf-8").lower() == "utf-8"
+    click.echo(printable_json(json.dumps(document, ensure_ascii=not is_utf8)))
 
 
 def emit_rows(output: str, rows: Sequence[Row], columns: Mapping[str, str]) -> None:
@@ -72,7 +101,7 @@ def emit_record(output: str, record: Row) -> None:
         return
     width = max((len(name) for name in record), default=0) + 1
     for name, value in record.items():
-        click.echo(f"{name.replace('_', ' ') + ':':{width}} {_cell(value)}")
+        echo(f"{name.replace('_', ' ') + ':':{width}} {_cell(value)}")
 
 
 def _cell(value: Any) -> str:
@@ -85,14 +114,6 @@ def _cell(value: Any) -> str:
     return printable(value)
 
 
-def printable(value: object) -> str:
-    """The text without characters that a terminal would obey: clients choose many names."""
-    text = str(value)
-    if text.isprintable():
-        return text
-    return "".join([each if each.isprintable() else repr(each)[1:-1] for each in text])
-
-
 def _emit_table(titles: list[str], cells: list[list[str]]) -> None:
     if sys.stdout.isatty():
         _emit_rich(titles, cells)
@@ -100,7 +121,7 @@ def _emit_table(titles: list[str], cells: list[list[str]]) -> None:
     widths = [max(map(len, column)) for column in zip(titles, *cells, strict=True)]
     for line in [titles, *cells]:
         padded = (cell.ljust(width) for cell, width in zip(line, widths, strict=True))
-        click.echo("  ".join(padded).rstrip())
+        echo("  ".join(padded).rstrip())
 
 
 def _emit_rich(titles: list[str], cells: list[list[str]]) -> None:
@@ -109,7 +130,9 @@ def _emit_rich(titles: list[str], cells: list[list[str]]) -> None:
     from rich.table import Table
     from rich.text import Text
 
-    table = Table(*titles, box=box.SIMPLE_HEAD, pad_edge=False)
+    table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
+    for title in titles:
+        table.add_column(Text(printable(title)))
     for line in cells:
         table.add_row(*(Text(cell) for cell in line))
     Console().print(table)

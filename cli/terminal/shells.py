@@ -9,6 +9,7 @@ not only the text before its first comma.
 from __future__ import annotations
 
 import os
+import re
 from typing import Any
 
 from click.shell_completion import (
@@ -99,7 +100,8 @@ class _OfLine(ShellComplete):
 
     def get_completions(self, args: list[str], incomplete: str) -> list[CompletionItem[str]]:
         """click completes the part after `--option=`, but the shells replace the whole word."""
-        items = super().get_completions(args, incomplete)
+        # A name with control characters could only be offered as another name.
+        items = [x for x in super().get_completions(args, incomplete) if x.value.isprintable()]
         option, equals, _ = incomplete.partition("=")
         if equals and option.startswith("--"):
             for item in items:
@@ -124,8 +126,20 @@ class Bash(_OfLine, BashComplete):
 
     def format_completion(self, item: CompletionItem[Any]) -> str:
         """The text that bash inserts."""
-        value = item.value[self._kept :] if item.type == "plain" else item.value
+        value = item.value
+        if item.type == "plain":
+            value = _quoted(value[self._kept :], os.environ["COMP_WORDS"])
         return f"{item.type},{value}"
+
+
+def _quoted(text: str, line: str) -> str:
+    """The text for the end of this line, in which a quote may be open: bash quotes nothing."""
+    quote = re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"]""", "", line)[:1]
+    if quote == "'":
+        return text.replace("'", r"'\''")
+    if quote == '"':
+        return re.sub(r'[$`"\\]', r"\\\g<0>", text).replace("!", r'"\!"')
+    return re.sub(r"[^\w@%+=:,./-]", r"\\\g<0>", text)
 
 
 @add_completion_class

@@ -36,6 +36,10 @@ _ENCODER = msgspec.json.Encoder()
 _DECODER = msgspec.json.Decoder(_Line)
 _operation = partial(tuple.__new__, Op)
 """`Op._make` without a Python function call."""
+_AS_LIST = bytes.maketrans(b"{", b"[")
+_NOT_OPENING = bytes(set(range(256)) - set(b"[{\n"))
+_MANY_LEVELS = b"[" * (files.DEPTH_MAX + 1)
+"""Only a line that opens so many lists and objects can be too deep."""
 
 
 class Recorder:
@@ -79,11 +83,17 @@ class Recording:
                 return
             try:
                 operations = _operations(block)
-            except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+                if _MANY_LEVELS in block.translate(_AS_LIST, _NOT_OPENING):
+                    operations = self._within_depth(list(operations))
+            except (msgspec.DecodeError, RecursionError, UnicodeDecodeError, InvalidFile):
                 operations = self._line_by_line(block, number, begun=begun)
             yield from operations
             number += block.count(b"\n")
             begun = begun or not block.isspace()
+
+    def _within_depth(self, operations: list[Op]) -> Iterator[Op]:
+        files.check_depth([x for op in operations for x in (op.value, op.error)], self.path)
+        return iter(operations)
 
     def _line_by_line(self, block: bytes, first: int, *, begun: bool) -> Iterator[Op]:
         *whole, last = block.split(b"\n")

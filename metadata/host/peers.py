@@ -8,6 +8,7 @@ from typing import Final
 import trio
 
 from metadata.host.client_connections import Connections, ask_once
+from metadata.input.text import hint
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Founded, New
 from metadata.store.errors import Removed
 from metadata.store.member import Member
@@ -88,8 +89,9 @@ class Peers:
         if self._was_listed_at != self._address:
             raise Misconfigured(
                 f"this is the directory of the member at {listed_at}, not {self._address}. To move "
-                f"it, first call `update_member` (`quorate meta member update {listed_at} "
-                f"{self._address}`) at a running member. To only bind another address, use `listen`"
+                f"it, first call `update_member` "
+                f"({hint('quorate meta member update', listed_at, self._address)}) "
+                "at a running member. To only bind another address, use `listen`"
             )
 
     async def _ask_whether_moved(self, other: str, connections: Connections) -> None:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import io
 import os
-import shlex
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from metadata.input.files import CERTIFICATES, InvalidFile, expanded, read_bytes, read_text
+from metadata.input.text import shell_word
 
 _JAVA_STORES: Final = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}
 _DER_SEQUENCE: Final = (b"\x30\x80", b"\x30\x81", b"\x30\x82", b"\x30\x83")
@@ -43,13 +43,13 @@ def _conversion(path: str, form: str, *, to_pem: bool) -> str:
     old = str(expanded(path))
     stem, extension = os.path.splitext(old)
     stem += "-new" if extension.lower() in (".p12", ".pem") else ""
-    store, steps = shlex.quote(old), []
+    store, steps = shell_word(old), []
     if form != "PKCS12":
-        new = shlex.quote(f"{stem}.p12")
+        new = shell_word(f"{stem}.p12")
         steps += [
             f"`keytool -importkeystore -srckeystore {store} -destkeystore {new} {_TO_PKCS12}`"
         ]
         store = new
     if to_pem:
-        steps += [f"`openssl pkcs12 -in {store} -out {shlex.quote(f'{stem}.pem')}`"]
+        steps += [f"`openssl pkcs12 -in {store} -out {shell_word(f'{stem}.pem')}`"]
     return f"it is a {form} store, and not in PEM format. Convert it with {', then '.join(steps)}"

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from metadata.input.files import SETTINGS, InvalidFile
 from metadata.input.settings_files import SettingsFile, as_text, parse_settings
+from metadata.input.text import is_utf8, printable
 from metadata.input.units import is_bare
 from metadata.settings.addresses import Endpoint, Voter, parse_address
 from metadata.settings.consistency import inconsistencies
@@ -43,7 +44,9 @@ class InvalidSettings(Misconfigured):
         """The message shows at most twenty of the problems."""
         shown = problems[:_PROBLEMS_SHOWN]
         more = len(problems) - len(shown)
-        lines = [f"- {problem}" for problem in shown] + ([f"- and {more} more"] if more else [])
+        lines = [f"- {printable(problem)}" for problem in shown] + (
+            [f"- and {more} more"] if more else []
+        )
         super().__init__("\n".join(["the broker's settings cannot be used:", *lines]))
         self.problems = problems
 
@@ -307,6 +310,9 @@ def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[s
     for written, item in layer:
         if len(problems) > _PROBLEMS_MAX:
             raise InvalidSettings(tuple(problems))
+        if not is_utf8(_with_home(written, item.text)):  # even log.dirs: clients get it as text
+            problems.append(f"{item.origin} is not UTF-8")
+            continue
         try:
             name, text = _canonical(written, item.text)
         except InvalidConfig as error:

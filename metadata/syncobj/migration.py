@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import os
 from concurrent.futures import Future, wait
-from pathlib import Path
 from typing import Any, Final
 
 from pysyncobj import SyncObj as Original
 
+from metadata.input import files
 from metadata.syncobj import state_file, states
 from metadata.syncobj.objects import named
 from metadata.syncobj.syncobj import SyncObj
 from raftlog.disk.fs import OsFileSystem, replace_file
 
+STATE: Final = files.Kind("an exported state", 2048 * files.MIB)
 STUCK_S: Final = 10.0
 """Time-out for a tick, after which the program counts as stuck."""
 
@@ -40,7 +41,7 @@ def export(program: Any, path: str | os.PathLike[str]) -> None:
         program.removeOnTickCallback(take)
     take()
     content = taken.result()
-    path = Path(path).resolve()
+    path = files.expanded(path).resolve()
     replace_file(OsFileSystem(path.parent), path.name, content)
 
 
@@ -69,4 +70,6 @@ def restore(program: SyncObj, path: str | os.PathLike[str], timeout: float | Non
     running. Raises ValueError, OSError, and SyncObjException if a part of the file takes more than
     `timeout` seconds.
     """
-    program._replace_state(Path(path).read_bytes(), timeout)
+    with files.expanded(path).open("rb") as file:
+        content = files.read_bytes(file, STATE, lambda head: head.startswith(state_file.MAGIC))
+    program._replace_state(content, timeout)

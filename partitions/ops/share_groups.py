@@ -114,7 +114,7 @@ def _by_type(traffic: ShareTraffic) -> list[tuple[str, int]]:
     return [
         (kind.name.capitalize(), traffic.acknowledged[kind])
         for kind in AcknowledgeType
-        if kind is not AcknowledgeType.GAP
+        if kind not in (AcknowledgeType.GAP, AcknowledgeType.UNUSED)
     ]
 
 

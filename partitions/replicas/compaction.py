@@ -13,6 +13,7 @@ from typing import NamedTuple, Protocol
 
 import structlog
 
+from metadata.input.text import hint
 from metadata.settings import TopicConfig
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
@@ -284,5 +285,5 @@ class Compactions:
             partition=replica.partition,
             reason=failure.reason,
             action=f"it is tried again in {RETRY_US // 60_000_000} minutes, or at once with "
-            f"`quorate topic compact {replica.topic} --now`",
+            + hint("quorate topic compact", replica.topic, options="--now"),
         )

@@ -24,6 +24,8 @@ from raftlog.testing.simulation.runner import Failure, Summary, failure, run_man
 
 MONTH_S = 30 * 24 * 3600
 
+SCHEDULE_MIB_MAX = 64
+
 
 def main(arguments: list[str] | None = None) -> int:
     """Parse the command line and run it; returns the exit code."""
@@ -127,11 +129,25 @@ def _shrink(options: Options, failed: Failure, given: argparse.Namespace) -> Non
         print(f"saved to {given.save}; replay: python -m raftlog.testing --replay {given.save}")
 
 
+def _read_schedule(path: Path) -> str:
+    """Its text, in UTF-8 or marked UTF-16. `metadata.input.files` is above this package."""
+    with open(os.path.expanduser(path), "rb") as file:
+        data = file.read(SCHEDULE_MIB_MAX * 2**20 + 1)
+    if len(data) > SCHEDULE_MIB_MAX * 2**20:
+        raise Misconfigured(
+            f"larger than {SCHEDULE_MIB_MAX} MiB, the limit for a schedule; is it the right file?"
+        )
+    try:
+        return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
+    except UnicodeDecodeError:
+        raise Misconfigured("this is not UTF-8; is it the right file?") from None
+
+
 def _replay(path: Path) -> int:
     """Replay a saved schedule. Returns 1 if an invariant breaks, 2 if it is not a schedule."""
     try:
-        schedule = parse(path.read_text())
-    except (OSError, UnicodeDecodeError, Misconfigured) as error:
+        schedule = parse(_read_schedule(path))
+    except (OSError, Misconfigured) as error:
         reason = error.strerror if isinstance(error, OSError) else error
         print(f"{path}: {reason}", file=sys.stderr)
         return 2

@@ -62,3 +62,14 @@ def test_a_line_for_which_there_is_no_room_is_lost(monkeypatch: pytest.MonkeyPat
         configure("text")
         say()
         monkeypatch.undo()
+
+
+@pytest.mark.parametrize("form", ["text", "json"])
+def test_names_do_not_command_a_terminal(form, capsys) -> None:
+    configure(form)
+    name = "a\x1b[2J\x9b\u202e\udcfc"
+    error = ValueError(f"{name}\nFORGED")
+    structlog.get_logger().error(name, group=name, ids=[name], exc_info=error)
+    lines = capsys.readouterr().out.rstrip("\n").split("\n")
+    assert all(line.isprintable() and not line.startswith("FORGED") for line in lines)
+    assert "".join(lines).count("[2J") == 4

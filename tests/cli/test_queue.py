@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
-from threading import Event
+from threading import Event, Thread
 from typing import Any
 
 import pytest
 
 from cli.commands.queue.commands import CommandRunner, environment
+from cli.commands.queue.starting import CannotStart
 from cli.commands.queue.worker import Worker
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, Message
+from cli.exits import ExitCode
+from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, UNUSED, Message
 from partitions.records.record import Record
 from tests.cli.conftest import Runner
 
@@ -68,6 +71,7 @@ class FakeMember:
         self.waiting = [message(offset) for offset in range(count)]
         self.locked: set[int] = set()
         self.locked_max = 0
+        self.unused: list[int] = []
         self.renewed = Event()
         self.acknowledged: list[int] = []
 
@@ -86,7 +90,11 @@ class FakeMember:
 
     def acknowledge(self, each: Message, kind: int) -> None:
         self.locked.remove(each.record.offset)
-        self.acknowledged.append(each.record.offset)
+        if kind == UNUSED:
+            self.unused.append(each.record.offset)
+            self.waiting.insert(0, each)
+        else:
+            self.acknowledged.append(each.record.offset)
 
 
 def test_a_worker_locks_only_what_it_works_on() -> None:
@@ -101,17 +109,92 @@ def test_a_worker_locks_only_what_it_works_on() -> None:
     assert worker.finished == {ACCEPT: 6}
 
 
-def test_a_message_whose_command_cannot_run_is_not_acknowledged() -> None:
+def failing_once(error: CannotStart):
+    errors = [error]
+
     def run(each: Message) -> int:
-        if each.record.offset == 1:
-            raise CommandFailed("the command is gone")
+        if each.record.offset == 1 and errors:
+            raise errors.pop()
         return ACCEPT
 
+    return run
+
+
+def test_a_message_whose_command_cannot_start_is_given_back() -> None:
     member: Any = FakeMember(5)
-    with ThreadPoolExecutor(1) as pool, pytest.raises(CommandFailed, match="gone"):
-        Worker(member, run, pool, 1).work(lambda: True)
-    assert member.acknowledged == [0]
-    assert member.locked == {1}
+    with ThreadPoolExecutor(1) as pool, pytest.raises(CannotStart, match="gone"):
+        Worker(member, failing_once(CannotStart("gone")), pool, 1).work(lambda: True)
+    assert (member.acknowledged, member.unused, member.locked) == ([0], [1], set())
+
+
+@pytest.mark.parametrize("short_of", ["processes", "threads"])
+def test_a_worker_outlasts_a_shortage(short_of, monkeypatch) -> None:
+    def start(thread) -> None:
+        monkeypatch.setattr(Thread, "start", original)
+        raise RuntimeError("can't start new thread")
+
+    def run(each: Message) -> int:
+        kind = failing(each) if short_of == "processes" else ACCEPT
+        ran.append(each.record.offset)
+        return kind
+
+    original, failing, ran = Thread.start, failing_once(CannotStart("short", temporary=True)), []
+    monkeypatch.setattr("cli.commands.queue.worker.SHORTAGE_S", 0.01)
+    if short_of == "threads":
+        monkeypatch.setattr(Thread, "start", start)
+    member: Any = FakeMember(3)
+    with ThreadPoolExecutor(1) as pool:
+        Worker(member, run, pool, 1).work(lambda: len(member.acknowledged) < 3)
+    assert ran == member.acknowledged == [0, 1, 2]
+    assert len(member.unused) == 1
+
+
+@pytest.mark.parametrize(
+    ("content", "mode", "cause"),
+    [
+        (b"#!/bin/sh\r\ncat\r\n", 0o755, "CRLF"),
+        (b"#!/usr/bin/env sh\r\ncat\r\n", 0o755, "CRLF"),
+        (b"#!/no/such/shell\n", 0o755, "/no/such/shell does not exist"),
+        (b"#!/usr/bin/env no-such-shell\n", 0o755, "no-such-shell is not on the PATH"),
+        (b"cat\n", 0o755, "begins with a line such as #!/bin/sh"),
+        (b"\xef\xbb\xbf#!/bin/sh\n", 0o755, "byte order mark"),
+        (b"#!/bin/sh\n", 0o644, "not executable"),
+    ],
+)
+def test_the_cause_of_a_failed_start_is_named(content, mode, cause, tmp_path) -> None:
+    script = tmp_path / "script"
+    script.write_bytes(content)
+    script.chmod(mode)
+    with pytest.raises(CannotStart, match=cause) as raised:
+        CommandRunner([str(script)], lambda: DELIVERIES).run(message())
+    assert not raised.value.temporary
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"key": b"a\0b", "value": b"\0\xff"},
+        {"key": b"k" * 500_000, "value": None},
+        {"headers": (("n" * 500_000, b"v"), ("", b""), ("a=b\0", b"\xff"))},
+        {"headers": tuple((f"h{n}", b"v" * 99_000) for n in range(100))},
+        {"headers": tuple((f"h{n}", b"") for n in range(200_000))},
+        {"value": bytes(5_000_000)},
+    ],
+)
+def test_any_message_reaches_a_command_that_does_not_read(fields) -> None:
+    assert CommandRunner(["true"], lambda: DELIVERIES).run(message(**fields)) == ACCEPT
+
+
+def test_a_large_message_arrives_whole() -> None:
+    runner = CommandRunner(["sh", "-c", "[ $(wc -c) = 5000000 ]"], lambda: DELIVERIES)
+    assert runner.run(message(value=bytes(5_000_000))) == ACCEPT
+
+
+def test_a_child_that_keeps_the_input_open_is_not_waited_for(tmp_path) -> None:
+    script = 'exec 3<&0; sleep 1000 & echo $! > "$0"'
+    runner = CommandRunner(["sh", "-c", script, str(tmp_path / "pid")], lambda: DELIVERIES)
+    assert runner.run(message(value=bytes(5_000_000))) == ACCEPT
+    os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
 
 
 def test_an_unknown_command_is_a_usage_error(quorate: Runner) -> None:

@@ -16,7 +16,7 @@ from cli.commands.cluster.recover import recover
 from cli.exits import ExitCode
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.completion import complete_brokers
-from cli.terminal.output import emit_json, emit_record, emit_rows, note
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
 SOME_PLACES = 20
 
@@ -88,7 +88,7 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     if output == "json":
         emit_json({"verdict": word, "reasons": reasons, "store": store})
     else:
-        click.echo("\n  ".join([f"{word}:", *reasons]) if reasons else word)
+        echo(f"{word}:" if reasons else word, *[f"  {each}" for each in reasons])
         if store is not None:
             note(f"store: {_store_text(store)}")
     ctx.exit(code)
@@ -172,16 +172,16 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
         present = found.present if dry_run else found.highest
         emit_json({"feature_level": {"present": present, "highest": found.highest}})
     elif found.present == found.highest:
-        click.echo(f"the cluster is at feature level {found.present} already")
+        echo(f"the cluster is at feature level {found.present} already")
     elif dry_run:
-        click.echo(f"all brokers are ready for feature level {found.highest}")
+        echo(f"all brokers are ready for feature level {found.highest}")
     else:
-        click.echo(f"the cluster is at feature level {found.highest} now, before {found.present}")
+        echo(f"the cluster is at feature level {found.highest} now, before {found.present}")
 
 
 def _emit_quorum(found: dict[str, Any]) -> None:
     emit_record("table", {key: value for key, value in found.items() if key != "members"})
-    click.echo()
+    echo()
     columns = {
         "id": "BROKER",
         "role": "ROLE",
@@ -218,7 +218,7 @@ def _emit_table(summary: dict[str, Any]) -> None:
     if summary["reasons"]:
         record["healthy"] = "no: " + "; ".join(summary["reasons"])
     emit_record("table", record)
-    click.echo()
+    echo()
     columns = {
         "id": "BROKER",
         "address": "ADDRESS",

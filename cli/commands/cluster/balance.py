@@ -11,7 +11,7 @@ from cli.commands.reassign import until_moved
 from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.output import emit_json, emit_record, emit_rows, note
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -98,7 +98,7 @@ def _emit_plan(document: dict[str, Any], *, with_traffic: bool) -> None:
         for each in document["brokers"]
     ]
     emit_rows("table", rows, {"id": "BROKER", **columns})
-    click.echo()
+    echo()
     totals = ("partitions_to_change", "replicas_to_copy", "bytes_to_copy")
     emit_record("table", {key: document[key] for key in totals})
 

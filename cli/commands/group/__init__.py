@@ -17,7 +17,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.kafka import clients
 from cli.kafka.group_lists import SHARE, STREAMS
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.output import emit_json, emit_record, emit_rows, note
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
 STATES = (
     "Stable",
@@ -177,17 +177,17 @@ def describe(
 def _emit(document: dict[str, Any], members: bool) -> None:
     record = {key: value for key, value in document.items() if not isinstance(value, list)}
     emit_record("table", {**record, "members": len(document["members"])})
-    click.echo()
+    echo()
     if not members:
         more = _LOCKS if document["type"] == SHARE else _OWNERS
         emit_rows("table", document["offsets"], _PROGRESS | more)
     else:
         rows = [_assigned(row) for row in document["members"]]
         emit_rows("table", rows, _WORKERS if document["type"] == STREAMS else _MEMBERS)
-    click.echo()
+    echo()
     if document["type"] == STREAMS:
         emit_rows("table", [_short(part) for part in document["topology"]], _TOPOLOGY)
-        click.echo()
+        echo()
 
 
 def _assigned(row: dict[str, Any]) -> dict[str, Any]:

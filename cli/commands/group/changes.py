@@ -12,6 +12,7 @@ from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionTyp
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.output import emit_rows
+from metadata.input.text import hint
 
 _OUTCOME = {"outcome": "OUTCOME"}
 
@@ -131,7 +132,7 @@ def _forget_topics(
     if any(partitions for _, partitions in wanted):
         raise CommandFailed(
             f"{group} is a share group, which only forgets whole topics: give --topic TOPIC, or "
-            f"set single partitions with `quorate group reset-offsets {group}`",
+            f"set single partitions with {hint('quorate group reset-offsets', group)}",
             ExitCode.USAGE,
         )
     topics = [topic for topic, _ in wanted]
@@ -154,6 +155,6 @@ def _places(group: str, wanted: tuple[PartitionSelection, ...], target: Target) 
         if nothing:
             raise CommandFailed(
                 f"group {group!r} has committed nothing for {', '.join(sorted(nothing))}; "
-                f"`quorate group describe {group}` shows its offsets"
+                f"{hint('quorate group describe', group)} shows its offsets"
             )
     return sorted(places)

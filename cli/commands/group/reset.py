@@ -18,7 +18,7 @@ from cli.kafka.offsets.resets import Goal, ago
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, Place
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
-from cli.terminal.output import emit_rows, note
+from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
 
 if TYPE_CHECKING:
@@ -205,7 +205,7 @@ def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
             note(f"quorate: group {row['group']!r}, {place[0]} {place[1]}: {problem}")
         if not row["error"]:
             text = to_csv(row["group"] if several else None, {place: row["new"]})
-            click.echo(text.encode(), nl=False)
+            emit_bytes(text.encode())
 
 
 def _reset(

@@ -154,7 +154,7 @@ def _explain(outcome: Outcome, *, shrink_it: bool) -> None:
     from jepsen.simulated.shrinking import describe_faults, shrink
 
     for name, examples in outcome.verdict.anomalies.items():
-        note(f"  {name}: {examples[0]}")
+        note(*f"  {name}: {examples[0]}".split("\n"))
     note(f"  again: {outcome.plan.command()}")
     if shrink_it and outcome.plan.only is None:
         shorter = shrink(outcome)

@@ -55,7 +55,7 @@ class Suite(click.Group):
         except (click.ClickException, click.exceptions.Exit, click.Abort, BrokenPipeError):
             raise
         except Exception:  # Python's own exit code would say that the system is at fault
-            note(format_exc())
+            note(*format_exc().splitlines())
             ctx.exit(CRASH)
 
 
@@ -119,5 +119,5 @@ def emit_verdict(output: str, path: Path, verdict: Verdict) -> None:
     if output != "json":
         for name, found in verdict.anomalies.items():
             for example in found[:3]:
-                note(f"{name}: {example}")
+                note(*f"{name}: {example}".split("\n"))
     click.get_current_context().exit(CODES[verdict.valid])

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.meta.connecting import ask
-from cli.commands.meta.keys import encoded, shown
+from cli.commands.meta.keys import encoded
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
 from cli.terminal.passwords import read_password
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from metadata import Permission, Store
@@ -129,7 +130,7 @@ def list_users(output: str, members: Members) -> None:
 
 
 def _emit_names(output: str, kind: str, names: list[str]) -> None:
-    texts = [shown(name.encode()) for name in names] if output == "table" else names
+    texts = [printable(name) for name in names] if output == "table" else names
     emit_rows(output, [{kind: text} for text in texts], {kind: kind.upper()})
 
 
@@ -158,9 +159,14 @@ def delete_role(name: str, output: str, members: Members) -> None:
 
 
 def _range_options(command: Any) -> Any:
-    prefix = click.option("--prefix", help="All keys with this prefix, instead of KEY.")
+    prefix = click.option(
+        "--prefix", type=click.UNPROCESSED, help="All keys with this prefix, instead of KEY."
+    )
     from_key = click.option("--from-key", is_flag=True, help="All keys from KEY on.")
-    key, end = click.argument("key", required=False), click.argument("end", required=False)
+    key, end = (
+        click.argument("key", type=click.UNPROCESSED, required=False),
+        click.argument("end", type=click.UNPROCESSED, required=False),
+    )
     return key(end(prefix(from_key(command))))
 
 
@@ -210,8 +216,8 @@ def get_role(name: str, output: str, members: Members) -> None:
 def _row(permission: Permission, output: str) -> dict[str, Any]:
     access, key, end = permission
     if output == "table":
-        last = None if end is None else shown(end) or "(no end)"
-        return {"access": access, "key": shown(key), "end": last}
+        last = None if end is None else printable(end) or "(no end)"
+        return {"access": access, "key": printable(key), "end": last}
     return {
         "access": access,
         "key": json_value(key),

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import ask, use
-from cli.commands.meta.keys import document, shown
+from cli.commands.meta.keys import document
 from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import emit_json, emit_record, note
+from cli.terminal.output import echo, emit_json, emit_record, note
+from metadata.input.text import printable
 from metadata.input.units import SECONDS
 
 if TYPE_CHECKING:
@@ -76,7 +77,9 @@ def lock(
     "quorate meta elect --show scheduler",
 )
 @click.option(
-    "--value", help="The leader's value that others can read. [default: this host's name]"
+    "--value",
+    type=click.UNPROCESSED,
+    help="The leader's value that others can read. [default: this host's name]",
 )
 @click.option(
     "--show",
@@ -115,7 +118,7 @@ def show_leader(name: str, output: str, members: Members) -> None:
     if output == "json":
         emit_json(document(found))
     else:
-        click.echo(shown(found.value))
+        echo(printable(found.value))
 
 
 def hold(

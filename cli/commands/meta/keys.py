@@ -14,7 +14,8 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Seconds
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import emit_json, emit_record, emit_rows
+from cli.terminal.output import emit_bytes, emit_json, emit_record, emit_rows
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from metadata import KeyValue
@@ -35,7 +36,7 @@ max_age_option = click.option(
 
 
 @click.command(epilog="Example: quorate meta get greeting")
-@click.argument("key")
+@click.argument("key", type=click.UNPROCESSED)
 @revision_option
 @max_age_option
 @output_option
@@ -49,16 +50,14 @@ def get(key: str, revision: int, max_age: float, output: str, members: Members) 
     if output == "json":
         emit_json(document(found))
         return
-    sys.stdout.buffer.write(found.value)
-    if sys.stdout.isatty() and not found.value.endswith(b"\n"):
-        click.echo()
+    emit_bytes(found.value)
 
 
 @click.command(
     epilog="Example: quorate meta put greeting hello    or: quorate meta put settings - < file"
 )
-@click.argument("key")
-@click.argument("value")
+@click.argument("key", type=click.UNPROCESSED)
+@click.argument("value", type=click.UNPROCESSED)
 @click.option("--lease", type=LEASE, help="Attach the key to this lease.")
 @output_option
 @members_options
@@ -72,8 +71,12 @@ def put(key: str, value: str, lease: int | None, output: str, members: Members) 
 @click.command(
     "del", epilog="Example: quorate meta del greeting    or: quorate meta del --prefix a/"
 )
-@click.argument("key", required=False)
-@click.option("--prefix", help="Delete all keys with this prefix; '' deletes every key.")
+@click.argument("key", type=click.UNPROCESSED, required=False)
+@click.option(
+    "--prefix",
+    type=click.UNPROCESSED,
+    help="Delete all keys with this prefix; '' deletes every key.",
+)
 @output_option
 @members_options
 def delete(key: str | None, prefix: str | None, output: str, members: Members) -> None:
@@ -103,9 +106,9 @@ def compact(revision: int, output: str, members: Members) -> None:
     epilog="Example: quorate meta range --prefix jobs/    or, from a to before c: "
     "quorate meta range a c --keys-only",
 )
-@click.argument("start", required=False)
-@click.argument("end", required=False)
-@click.option("--prefix", help="Only keys with this prefix.")
+@click.argument("start", type=click.UNPROCESSED, required=False)
+@click.argument("end", type=click.UNPROCESSED, required=False)
+@click.option("--prefix", type=click.UNPROCESSED, help="Only keys with this prefix.")
 @click.option(
     "--limit", type=click.IntRange(min=0), default=0, help="Maximum number of keys; 0: no limit."
 )
@@ -147,7 +150,7 @@ def range_(
     columns = {"key": "KEY", "value": "VALUE", "modified": "REVISION", "lease": "LEASE"}
     if output == "table":
         rows = [
-            {**row, "key": shown(kv.key), "value": shown(kv.value)}
+            {**row, "key": printable(kv.key), "value": printable(kv.value)}
             for row, kv in zip(rows, found, strict=True)
         ]
     if keys_only:
@@ -172,12 +175,6 @@ def document(found: KeyValue) -> dict[str, Any]:
         "version": found.version,
         "lease": str(found.lease) if found.lease else None,
     }
-
-
-def shown(data: bytes) -> str:
-    """Bytes as printable text on one line."""
-    text = data.decode(errors="backslashreplace")
-    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
 
 
 def standard_input() -> bytes:

@@ -9,7 +9,7 @@ import click
 from cli.commands.meta.connecting import ask, use
 from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import emit_json, emit_record, emit_rows
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.units import SECONDS
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ def grant(seconds: int, output: str, members: Members) -> None:
     if output == "json":
         emit_json({"lease": made, "ttl": seconds})
     else:
-        click.echo(made)
+        echo(made)
 
 
 @lease.command(epilog="Example: quorate meta lease revoke 1958226479328403")

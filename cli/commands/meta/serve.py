@@ -24,7 +24,7 @@ from cli.shared_options import (
     output_option,
 )
 from cli.stacks import write_on_request
-from cli.terminal.output import emit_json, note
+from cli.terminal.output import echo, emit_json, note
 from raftlog.addresses import is_loopback
 
 if TYPE_CHECKING:
@@ -170,7 +170,7 @@ async def _run(
                 if output == "json":
                     emit_json({"address": address} | ({"etcd": url} if url else {}))
                 else:
-                    click.echo(f"serving at {address}" + (f", etcd's API at {url}" if url else ""))
+                    echo(f"serving at {address}" + (f", etcd's API at {url}" if url else ""))
                 sys.stdout.flush()
                 if (
                     etcd

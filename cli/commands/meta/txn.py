@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.meta.connecting import ask
-from cli.commands.meta.keys import document, shown
+from cli.commands.meta.keys import document
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import emit_json, emit_record, printable
+from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input import files
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from metadata import TxnResult
@@ -39,7 +40,7 @@ _FORM = "write `if version KEY = 0`, `then put KEY VALUE` or `else get KEY`"
     epilog="Example: quorate meta txn 'if version leader = 0' 'then put leader me' "
     "'else get leader'"
 )
-@click.argument("lines", nargs=-1)
+@click.argument("lines", type=click.UNPROCESSED, nargs=-1)
 @output_option
 @members_options
 @click.pass_context
@@ -139,6 +140,6 @@ def emit(result: TxnResult, output: str) -> None:
     for each in result.results:
         if isinstance(each, list):
             for found in each:
-                click.echo(f"{shown(found.key)} = {shown(found.value)}")
+                echo(f"{printable(found.key)} = {printable(found.value)}")
         elif each is not None:
-            click.echo(f"{each} deleted")
+            echo(f"{each} deleted")

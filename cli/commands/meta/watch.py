@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import use
-from cli.commands.meta.keys import document, encoded, shown
+from cli.commands.meta.keys import document, encoded
 from cli.exits import CommandFailed, ExitCode
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
-from cli.terminal.output import emit_json
+from cli.terminal.output import echo, emit_json
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from metadata import Event, Store
@@ -25,8 +26,12 @@ if TYPE_CHECKING:
     epilog="Example: quorate meta watch --prefix jobs/    or, to continue after the last "
     "revision seen: quorate meta watch --prefix jobs/ --after 1042 -o json"
 )
-@click.argument("key", required=False)
-@click.option("--prefix", help="Watch all keys with this prefix; '' watches every key.")
+@click.argument("key", type=click.UNPROCESSED, required=False)
+@click.option(
+    "--prefix",
+    type=click.UNPROCESSED,
+    help="Watch all keys with this prefix; '' watches every key.",
+)
 @click.option(
     "--after",
     type=click.IntRange(min=0),
@@ -66,9 +71,9 @@ def emit(event: Event, output: str) -> None:
         row |= {"key": json_value(event.key), "value": json_value(event.value)}
         emit_json({"revision": event.revision, **row})
     elif event.value is None:
-        click.echo(f"{event.revision} del {shown(event.key)}")
+        echo(f"{event.revision} del {printable(event.key)}")
     else:
-        click.echo(f"{event.revision} put {shown(event.key)} {shown(event.value)}")
+        echo(f"{event.revision} put {printable(event.key)} {printable(event.value)}")
     sys.stdout.flush()
 
 

@@ -6,6 +6,7 @@ write. `work` locks messages and runs commands for them (`worker`, `commands`).
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +25,7 @@ from cli.kafka.share_groups.counting import RecordCounter
 from cli.kafka.share_groups.progress import progress
 from cli.kafka.topic_partitions import positions
 from cli.records.parsing import Headers, Outgoing, Text
-from cli.shared_options import Setting, Target, output_option, target_options
+from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_record, emit_rows
 
@@ -137,7 +138,7 @@ def create_topic(
     "ls *.jpg | quorate queue send thumbnails"
 )
 @click.argument("name", shell_complete=complete_topics)
-@click.argument("messages", nargs=-1, metavar="[MESSAGE]...")
+@click.argument("messages", nargs=-1, type=click.UNPROCESSED, metavar="[MESSAGE]...")
 @click.option(
     "--file",
     "-f",
@@ -156,7 +157,7 @@ def create_topic(
     "--header",
     "-H",
     "headers",
-    type=Setting(),
+    type=Header(),
     multiple=True,
     help="A header to add to every message. May be repeated.",
 )
@@ -178,8 +179,8 @@ def send(
     """
     require_queue(name, target)
     how = Text(key_separator or None)
-    given = [Outgoing(None, each.encode()) for each in messages]
-    common: Headers = [(key, value.encode()) for key, value in headers]
+    given = [Outgoing(None, os.fsencode(each)) for each in messages]
+    common: Headers = [(key, os.fsencode(value)) for key, value in headers]
     lines = given or reader(source, "text", how)
     send_all(sender(name, target), name, -1, common, lines, Tally(), SENT_S, output)
 

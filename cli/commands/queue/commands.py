@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import re
+import selectors
 import signal
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from cli.exits import CommandFailed
+from cli.commands.queue.starting import CannotStart, cannot_start, obstacle
 from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, Message
 from cli.terminal.output import note
 
@@ -17,6 +18,11 @@ REJECTED = 65
 """EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help."""
 VARIABLE_BYTES_MAX = 100_000
 """Linux runs no command with a variable of 128 KiB."""
+HEADERS_MAX = 1000
+HEADER = b"MESSAGE_HEADER_"
+NOT_STARTED = (126, 127)
+"""What `env` in a script's first line exits with if it cannot run the interpreter."""
+LOOK_S = 0.1
 
 
 class CommandRunner:
@@ -28,7 +34,7 @@ class CommandRunner:
         self._running: set[subprocess.Popen[bytes]] = set()
 
     def run(self, message: Message) -> int:
-        """The type of acknowledgement."""
+        """The type of acknowledgement. Raises CannotStart."""
         result = self._result(message)
         kind = {0: ACCEPT, REJECTED: REJECT}.get(result, RELEASE)
         if kind == ACCEPT:
@@ -43,19 +49,23 @@ class CommandRunner:
 
     def _result(self, message: Message) -> int:
         """Exit code, or the negative number of a signal."""
+        program, variables = self._command[0], environment(message, self._command)
         # In its own process group: Ctrl-C in a terminal is for the worker, which waits for it.
         try:
             process = subprocess.Popen(
-                self._command, stdin=subprocess.PIPE, env=environment(message), process_group=0
+                self._command, stdin=subprocess.PIPE, env=variables, process_group=0
             )
         except OSError as error:
-            raise CommandFailed(f"cannot run {self._command[0]}: {error.strerror}") from error
+            raise cannot_start(program, error) from error
         self._running.add(process)
         try:
-            process.communicate(message.record.value or b"")
+            _feed(process, message.record.value or b"")
+            code = process.wait()
         finally:
             self._running.discard(process)
-        return process.returncode
+        if code in NOT_STARTED and (reason := obstacle(program)):
+            raise CannotStart(reason)
+        return code
 
     def end(self) -> None:
         """Terminate the commands that still run, and all that they started."""
@@ -64,24 +74,48 @@ class CommandRunner:
                 os.killpg(process.pid, signal.SIGTERM)
 
 
-def environment(message: Message) -> dict[bytes, bytes]:
+def _feed(process: subprocess.Popen[bytes], data: bytes) -> None:
+    """Write its input, until it ends: a child of it may keep the pipe open and never read."""
+    assert process.stdin is not None
+    rest = memoryview(data)
+    with process.stdin as pipe, selectors.PollSelector() as writable, suppress(BrokenPipeError):
+        os.set_blocking(pipe.fileno(), False)
+        writable.register(pipe, selectors.EVENT_WRITE)
+        while rest and process.poll() is None:
+            if writable.select(LOOK_S):
+                with suppress(BlockingIOError):
+                    rest = rest[os.write(pipe.fileno(), rest) :]
+
+
+def environment(message: Message, command: Sequence[str] = ()) -> dict[bytes, bytes]:
     """The worker's variables, and those of the message. Keys and headers that cannot be variables
-    are left out: long ones, and those with a zero byte."""
+    are left out: those with a zero byte, long ones, and what exceeds half of the system's room."""
     record = message.record
     found = {
+        name: value
+        for name, value in os.environb.items()
+        if name != b"MESSAGE_KEY" and not name.startswith(HEADER)
+    } | {
         b"MESSAGE_PARTITION": b"%d" % message.place[1],
         b"MESSAGE_OFFSET": b"%d" % record.offset,
         b"MESSAGE_TIMESTAMP_MS": b"%d" % record.timestamp,
         b"MESSAGE_DELIVERY": b"%d" % message.deliveries,
-        b"MESSAGE_KEY": record.key,
     }
-    for name, value in record.headers:
-        found[b"MESSAGE_HEADER_" + re.sub(r"\W", "_", name, flags=re.ASCII).upper().encode()] = (
-            value
-        )
-    inherited = {key: value for key, value in os.environb.items() if key not in found}
-    return inherited | {
-        key: value
-        for key, value in found.items()
-        if value is not None and b"\0" not in value and len(value) < VARIABLE_BYTES_MAX
+    chosen = {b"MESSAGE_KEY": record.key} | {
+        HEADER + re.sub(r"\W", "_", name, flags=re.ASCII).upper().encode(): value
+        for name, value in record.headers[:HEADERS_MAX]
     }
+    used = _size(*found, *found.values(), *map(os.fsencode, command))
+    room = (min(os.sysconf("SC_ARG_MAX"), 2 * 1024 * 1024) - used) // 2
+    for name, value in chosen.items():
+        if value is None or b"\0" in value or len(name) + len(value) >= VARIABLE_BYTES_MAX:
+            continue
+        if _size(name, value) <= room:
+            found[name] = value
+            room -= _size(name, value)
+    return found
+
+
+def _size(*strings: bytes) -> int:
+    """Each also takes a pointer and a zero byte."""
+    return sum([len(each) + 9 for each in strings])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -12,10 +13,11 @@ from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
 from cli.kafka import clients
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
-from cli.records.rendering import json_lines
+from cli.records.rendering import headers_of, json_lines
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
-from cli.terminal.output import note
+from cli.terminal.output import for_terminal, note
+from metadata.input.text import printable
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
@@ -38,14 +40,15 @@ EXHAUSTED = b"Offset delivery count exceeded the threshold"
 def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
     """Print the messages that are not delivered again, and whether they were rejected.
 
-    Offset and partition are those in the worker's log, which has the exit code.
+    Offset and partition are those in the worker's log, which has the exit code. Control characters
+    are escaped; --output json has the exact messages.
     """
     require_queue(name, target)
     letters = PREFIX + name
     if replay:
         send_again(name, letters, output, target)
         return
-    printer = json_lines() if output == "json" else line
+    printer = json_lines(terminal=sys.stdout.isatty()) if output == "json" else line
     shown = consume_partitions(Selection((letters,), until_end=True), None, printer, target)
     note(f"{shown} dead letters")
 
@@ -53,16 +56,17 @@ def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
 def line(message: Message) -> bytes:
     """A dead letter as text: which message it was, as in the worker's log, why it is here, and its
     value."""
-    headers: Any = dict(message.headers() or ())
+    headers: Any = dict(headers_of(message))
     value: Any = message.value() or b""
     offset, partition, deliveries, why = [
-        headers.get(HEADERS + name, b"?")
+        headers.get(HEADERS + name) or b"?"
         for name in ("offset", "partition", "delivery.count", "message")
     ]
     reason, _, fault = why.rstrip(b".").partition(b". ")
     reason = {REJECTED: b"rejected", EXHAUSTED: b"failed %s times" % deliveries}.get(reason, reason)
     fault = b" (%s)" % fault if fault else b""
-    return b"message %s of partition %s, %s%s: %s\n" % (offset, partition, reason, fault, value)
+    text = b"message %s of partition %s, %s%s: %s" % (offset, partition, reason, fault, value)
+    return for_terminal(printable(text) + "\n")
 
 
 def send_again(queue: str, letters: str, output: str, target: Target) -> None:
@@ -88,6 +92,6 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
 
 def revived(letter: Message) -> Outgoing:
     """The message as it was sent first."""
-    key, value, headers = letter.key(), letter.value(), letter.headers() or ()
+    key, value, headers = letter.key(), letter.value(), headers_of(letter)
     own: Any = [each for each in headers if not each[0].startswith(HEADERS)]
     return Outgoing(key, value, own)

@@ -8,6 +8,7 @@ from cli.commands.produce import BUFFER_KIB, require_topic
 from cli.exits import CommandFailed
 from cli.kafka import clients, configs
 from cli.shared_options import Target
+from metadata.input.text import hint
 
 PREFIX = "dlq."
 """Of the topic for a queue's dead letters."""
@@ -17,7 +18,9 @@ SENT_S = 60.0
 def require_queue(name: str, target: Target) -> None:
     """CommandFailed if there is no such topic."""
     if name not in clients.metadata(clients.admin(target), target).topics:
-        raise CommandFailed(f"no such queue: {name}; create it with `quorate queue create {name}`")
+        raise CommandFailed(
+            f"no such queue: {name}; create it with {hint('quorate queue create', name)}"
+        )
 
 
 def require_settings(name: str, target: Target) -> None:
@@ -26,8 +29,8 @@ def require_settings(name: str, target: Target) -> None:
     rows = configs.describe(configs.Owner(configs.GROUP, name), target)
     if all(row["source"] != "group" for row in rows):
         raise CommandFailed(
-            f"{name} is a topic, but not a queue; `quorate queue create {name} --if-not-exists` "
-            "makes it one"
+            f"{name} is a topic, but not a queue; "
+            f"{hint('quorate queue create', name, options='--if-not-exists')} makes it one"
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +10,7 @@ import click
 
 from cli.commands.queue.commands import CommandRunner
 from cli.commands.queue.queues import require_queue, require_settings
+from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import Worker
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka import configs
@@ -63,14 +63,18 @@ def work(
     The standard input has no newline at its end: read it with x=$(cat), not with `while read`.
 
     The command's environment has MESSAGE_KEY, MESSAGE_DELIVERY (1 at first), MESSAGE_PARTITION,
-    MESSAGE_OFFSET, MESSAGE_TIMESTAMP_MS, and MESSAGE_HEADER_TYPE for a header `type`.
+    MESSAGE_OFFSET, MESSAGE_TIMESTAMP_MS, and MESSAGE_HEADER_TYPE for a header `type`. A key or
+    header that is too large for it, or has a zero byte, is left out.
+
+    A command that cannot start uses up no delivery. The worker waits if this machine is short of
+    processes or memory, and ends otherwise.
 
     No one else gets the message while the command runs, however long that takes. If the worker is
     killed, others get it at once. Ctrl-C and SIGTERM let the commands that run finish; a second
     Ctrl-C ends them, and others get their messages.
     """
-    if shutil.which(command[0]) is None:
-        raise CommandFailed(f"there is no command {command[0]}", ExitCode.USAGE)
+    if reason := obstacle(command[0]):
+        raise CommandFailed(reason, ExitCode.USAGE)
     require_queue(name, target)
     require_settings(name, target)
     runner = CommandRunner(command, DeliveriesMax(name, target).ask)

@@ -7,13 +7,16 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 
+from cli.commands.queue.starting import CannotStart
 from cli.exits import CommandFailed
-from cli.kafka.share_groups.member import ShareGroupMember
-from cli.kafka.share_groups.session import Message
+from cli.kafka.share_groups.member import QUIET_S, ShareGroupMember
+from cli.kafka.share_groups.session import RELEASE, UNUSED, Message
 from cli.terminal.output import note
 
 WAIT_S = 0.1
 """Longest time until the end of a command is noticed."""
+SHORTAGE_S = 1.0
+"""Without new messages, after this machine was short of processes or memory."""
 RENEWALS = 3
 """In the time of a lock."""
 
@@ -36,6 +39,7 @@ class Worker:
         self._running: dict[Future[int], Message] = {}
         self._renewed_s = time.monotonic()
         self._idle_since_s: float | None = None
+        self._short_s = self._noted_s = -QUIET_S
         self._failure: CommandFailed | None = None
         self.finished: Counter[int] = Counter()
         """Messages by type of acknowledgement."""
@@ -56,14 +60,39 @@ class Worker:
 
     def _step(self) -> None:
         room = self._parallel - len(self._running)
+        if time.monotonic() - self._short_s < SHORTAGE_S:
+            room = 0
         found = self._member.fetch(room, WAIT_S) if room else []
         for message in found:
-            self._running[self._pool.submit(self._run, message)] = message
+            self._running[self._start(message)] = message
         if self._running:
             self._idle_since_s = None
             self._wait(0.0 if room > len(found) else WAIT_S)
+        elif not room:
+            time.sleep(WAIT_S)
+            self._member.keep()
         elif self._idle_since_s is None:
             self._idle_since_s = time.monotonic()
+
+    def _start(self, message: Message) -> Future[int]:
+        """A pool that cannot start a thread raises, but may still run the work later."""
+        result: Future[int] = Future()
+
+        def run() -> None:
+            if result.set_running_or_notify_cancel():
+                try:
+                    result.set_result(self._run(message))
+                except BaseException as error:  # raised by `_finish`
+                    result.set_exception(error)
+
+        try:
+            self._pool.submit(run)
+        except RuntimeError as error:
+            if result.cancel():
+                failed: Future[int] = Future()
+                failed.set_exception(CannotStart(str(error), temporary=True))
+                return failed
+        return result
 
     def _wait(self, limit_s: float = WAIT_S) -> None:
         """For the end of a command."""
@@ -78,8 +107,8 @@ class Worker:
     def _finish(self, result: Future[int], message: Message) -> None:
         try:
             kind = result.result()
-        except CommandFailed as error:
-            self._failure = error  # without an acknowledgement, others get the message
+        except CannotStart as error:
+            self._give_back(message, error)
             return
         lost = self._member.acknowledge(message, kind)
         if lost is None:
@@ -87,3 +116,16 @@ class Worker:
             return
         where = f"message {message.record.offset} of partition {message.place[1]}"
         note(f"quorate: {where} is delivered again, because its lock is lost: {lost}")
+
+    def _give_back(self, message: Message, error: CannotStart) -> None:
+        refused = self._member.acknowledge(message, UNUSED)
+        if refused is not None:
+            note(f"quorate: the delivery of message {message.record.offset} may count: {refused}")
+            self._member.acknowledge(message, RELEASE)
+        if refused is not None or not error.temporary:
+            self._failure = error
+            return
+        self._short_s = time.monotonic()
+        if self._short_s - self._noted_s > QUIET_S:
+            self._noted_s = self._short_s
+            note(f"quorate: {error.message}; trying again")

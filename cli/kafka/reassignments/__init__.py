@@ -125,7 +125,7 @@ def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[in
     if any(successor in nodes for nodes in held.values()):
         raise CommandFailed(
             f"broker {successor} has replicas of the same partitions: `quorate broker decommission "
-            f"{broker}` distributes them over all brokers"
+            f"{broker:d}` distributes them over all brokers"
         )
     return {
         place: [successor if node == broker else node for node in nodes]

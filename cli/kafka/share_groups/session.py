@@ -20,6 +20,8 @@ EXACTLY = 1
 """share_acquire_mode: never more than `max_records`."""
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 """Kafka's numbers for what becomes of a message that was delivered."""
+UNUSED = 113
+"""As RELEASE, but the delivery does not count. Kafka and earlier releases refuse it."""
 CONNECT_S = 3.0
 ANSWER_S = 15.0
 """Brokers answer within 10 s."""

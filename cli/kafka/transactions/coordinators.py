@@ -12,6 +12,7 @@ from cli.kafka.connection import NoAnswer, Unavailable, attempt, attempt_all, si
 from cli.kafka.error_codes import code_name
 from cli.kafka.topic_partitions import Place
 from cli.shared_options import Address
+from metadata.input.text import hint
 from partitions import wire
 from partitions.client_connection import Connection
 from partitions.errors import ErrorCode
@@ -185,8 +186,8 @@ def exclude_producer(address: Address, known: Transaction, limit_s: float) -> No
         if left_s <= 0:
             raise CommandFailed(
                 f"{doing}: it has begun, and is not complete after {limit_s:g} s: "
-                f"`quorate txn describe {known.transactional_id}` shows which partitions it "
-                "waits for",
+                f"{hint('quorate txn describe', known.transactional_id)} shows which "
+                "partitions it waits for",
                 ExitCode.TIMED_OUT,
             )
         code = attempt(address, left_s, lambda connection: _init_producer(connection, known))

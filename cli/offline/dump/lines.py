@@ -24,10 +24,10 @@ class Line(NamedTuple):
     damage: str | None = None
     """The kind of damage; None if it is valid."""
 
-    def json(self) -> str:
+    def document(self) -> dict[str, Any]:
         """The line as a JSON object."""
         found = {"file": self.file, "at": self.at, "what": self.what, **self.facts}
-        return json.dumps({**found, "damage": self.damage}, ensure_ascii=False)
+        return {**found, "damage": self.damage}
 
     def text(self) -> str:
         """The line as text, indented below that of its file."""

@@ -170,7 +170,7 @@ def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> D
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION,
             f"broker {node} votes in the metadata quorum: take its vote with "
-            f"`quorate cluster voters remove {node}`",
+            f"`quorate cluster voters remove {node:d}`",
         )
     if not broker.fenced:
         raise MetadataError(
@@ -186,7 +186,7 @@ def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> D
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION,
             f"broker {node} still has {held} replicas assigned: move them with "
-            f"`quorate broker decommission {node}`",
+            f"`quorate broker decommission {node:d}`",
         )
     return Decision((BrokerRemoved(node, broker.epoch),), node)
 

@@ -59,6 +59,8 @@ class AcknowledgeType(IntEnum):
     RELEASE = 2
     REJECT = 3
     RENEW = 4
+    UNUSED = 113
+    """Not Kafka's: as RELEASE, but the delivery does not count. The member could not begin."""
 
 
 class Limits(NamedTuple):
@@ -151,6 +153,7 @@ class _Range(NamedTuple):
 
 _Part = tuple[int, int, Callable[[_Range], _Range]]
 """(first, last) of some records, and what becomes of them."""
+_TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
 _DONE = {
     AcknowledgeType.GAP: RecordState.ARCHIVED,
@@ -305,13 +308,16 @@ class SharePartition:
         self._change([(first, last, self._effect(kind, now_us)) for first, last, kind in parts])
         self._advance()
         for first, last, kind in parts:
-            self._traffic.acknowledged[kind] += last + 1 - first
+            counted = AcknowledgeType.RELEASE if kind is AcknowledgeType.UNUSED else kind
+            self._traffic.acknowledged[counted] += last + 1 - first
         return any(kind is not AcknowledgeType.RENEW for _, _, kind in parts)
 
     def _effect(self, kind: AcknowledgeType, now_us: int) -> Callable[[_Range], _Range]:
         if kind is AcknowledgeType.RENEW:
             until_us = now_us + self.limits.lock_us
             return lambda each: each._replace(until_us=until_us)
+        if kind is AcknowledgeType.UNUSED:
+            return lambda each: _available(each, each.deliveries - 1)
         if kind is AcknowledgeType.REJECT:
             return partial(self._leave_undecided, rejected=True)
         return self._returned if kind is AcknowledgeType.RELEASE else partial(_done, _DONE[kind])
@@ -517,7 +523,7 @@ def _end_of_batch(batches: Sequence[tuple[int, int]], offset: int) -> int:
 def _by_type(each: Acknowledgement) -> Iterator[tuple[int, int, AcknowledgeType]]:
     """Parts of the same type. Raises KafkaError INVALID_REQUEST."""
     first, last, types = each
-    if not all(0 <= kind <= AcknowledgeType.RENEW for kind in types):
+    if not _TYPES.issuperset(types):
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"unknown types of acknowledgement: {types}")
     if len(types) == 1:
         yield first, last, AcknowledgeType(types[0])

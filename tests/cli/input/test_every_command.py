@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import click
 import pytest
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.destination import DESTRUCTIVE
+from cli.input.encoding import takes_bytes
 from cli.kafka import clients
-from tests.cli.commands import ALL, OF_CLUSTERS, OF_STORES
+from tests.cli.commands import ALL, OF_CLUSTERS, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"
 of_clusters = pytest.mark.parametrize("command", OF_CLUSTERS, ids=lambda each: each.name)
@@ -85,3 +87,61 @@ def test_a_store_is_chosen_in_the_same_way(command, run, quorate, listeners, def
     assert given.address in run(command, "--address", given.address).err
     assert given.seen()
     assert not kept.seen() + default.seen()
+
+
+LATIN_1 = "gr\udcfc\x1b"
+"""As Python has the bytes `gr`, 0xFC and ESC of an argument."""
+
+
+def with_value(command: Command, parameter: click.Parameter, value: str) -> list[str]:
+    """The command with only this option, or with its arguments up to this one."""
+    if isinstance(parameter, click.Option):
+        return [*command.name.split(), parameter.opts[0], *[value] * parameter.nargs]
+    arguments = [each for each in command.definition.params if isinstance(each, click.Argument)]
+    before = [getattr(each.type, "choices", "1")[0] for each in arguments]
+    return [*command.name.split(), *before[: arguments.index(parameter)], value]
+
+
+def with_values(command: Command) -> list[click.Parameter]:
+    flags = ("is_flag", "count")
+    return [x for x in command.definition.params if not any(getattr(x, f, 0) for f in flags)]
+
+
+@pytest.mark.parametrize("command", ALL, ids=lambda each: each.name)
+def test_what_is_not_utf8_is_refused_by_name(command, quorate, monkeypatch):
+    monkeypatch.setattr(command.definition, "callback", lambda **_: pytest.fail("it runs"))
+    for parameter in with_values(command):
+        if takes_bytes(parameter):
+            continue
+        result = quorate(*with_value(command, parameter, LATIN_1))
+        assert (result.code, "is not UTF-8" in result.err) == (ExitCode.USAGE, True), parameter
+        names = [parameter.opts[0], parameter.human_readable_name.strip("[].").upper()]
+        assert any(name in result.err for name in names)
+        if parameter.envvar:
+            with monkeypatch.context() as patch:
+                patch.setenv(parameter.envvar, LATIN_1)
+                assert f"{parameter.envvar} is not UTF-8" in quorate(*command.name.split()).err
+
+
+@pytest.mark.parametrize("command", [*OF_CLUSTERS, *OF_STORES], ids=lambda each: each.name)
+def test_paths_and_keys_may_be_any_bytes(command, run, quorate):
+    Path(f"a={LATIN_1}").write_text("")
+    for parameter in filter(takes_bytes, with_values(command)):
+        if isinstance(parameter, click.Option):
+            result = run(command, parameter.opts[0], f"a={LATIN_1}")
+        else:
+            result = quorate(*with_value(command, parameter, f"a={LATIN_1}"))
+        assert result.code != ExitCode.OK or command.name == "debug bundle"
+        assert "UTF-8" not in result.err and "valid text" not in result.err, parameter
+        assert "\x1b" not in result.out + result.err
+
+
+@pytest.mark.parametrize(
+    ("variable", "line"),
+    [("QUORATE_META_SECRET", "meta get a"), ("QUORATE_LOG_DIRS", "storage format --config b")],
+)
+def test_a_variable_without_an_option_is_named(variable, line, quorate, monkeypatch):
+    Path("b").write_text("")
+    monkeypatch.setenv(variable, LATIN_1)
+    result = quorate(*line.split())
+    assert (result.code, f"{variable} is not UTF-8" in result.err) == (ExitCode.USAGE, True)

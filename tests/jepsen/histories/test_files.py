@@ -94,3 +94,17 @@ def test_a_wrong_last_line_is_not_taken_for_an_incomplete_one(tmp_path: Path, la
     (tmp_path / "h").write_text(f"{WRITE}}}\n{last}")
     with pytest.raises(ValueError, match="line 2: "):
         list(Recording(tmp_path / "h"))
+
+
+@pytest.mark.parametrize(("opens", "closes"), [("[", "]"), ('{"]":', "}")])
+def test_a_line_nests_up_to_the_limit(opens: str, closes: str, tmp_path: Path) -> None:
+    def line(levels: int) -> str:
+        value = f"[[],{opens * (levels - 2)}1{closes * (levels - 2)}]"
+        return f'{{"type":"ok","process":0,"f":"read","value":{value}}}\n'
+
+    path = tmp_path / "history.jsonl"
+    path.write_text(line(100))
+    assert len(list(Recording(path))) == 1
+    path.write_text(line(100) + line(101))
+    with pytest.raises(ValueError, match="line 2: nested too deep"):
+        list(Recording(path))

@@ -95,3 +95,12 @@ def test_state_that_cannot_be_replicated_here(tmp_path: Path) -> None:
     with pytest.raises(TypeError, match=r"ReplDict\[0\]\..*: type cannot be"):
         export(old, tmp_path / "state")
     old.destroy()
+
+
+@pytest.mark.parametrize(("size", "cause"), [(3 << 30, "larger than"), (1 << 30, "it is not an")])
+def test_a_wrong_file_is_not_read_whole(size: int, cause: str, tmp_path: Path) -> None:
+    with open(tmp_path / "wrong", "wb") as file:
+        file.truncate(size)
+    nobody: Any = None
+    with pytest.raises(ValueError, match=cause):
+        restore(nobody, tmp_path / "wrong")

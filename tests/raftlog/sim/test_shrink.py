@@ -187,3 +187,8 @@ def test_shrinking_does_not_depend_on_hash_seeds() -> None:
     first = text("1")
     assert b"broken: a matching suffix is never cut" in first
     assert first == text("2")
+
+
+def test_an_endless_file_is_no_schedule(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["--replay", "/dev/zero"]) == 2
+    assert "the limit for a schedule" in capsys.readouterr().err

@@ -200,3 +200,13 @@ def test_accepted_and_rejected_records_differ(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(share_partition, "_done", lambda _, records: rejected(records))
     with pytest.raises((AssertionError, pytest.fail.Exception, KafkaError)):
         History(0).play(STEPS)
+
+
+def test_an_unused_delivery_does_not_count_even_if_it_is_the_last() -> None:
+    partition = new(deliveries=2)
+    fetch(partition, records=1, size=1)
+    partition.acknowledge("a", 0, [Acknowledgement(0, 0, RELEASE)])
+    for _ in range(3):
+        assert fetch(partition, records=1, size=1) == [(0, 0, 2)]
+        partition.acknowledge("a", 0, [Acknowledgement(0, 0, [AcknowledgeType.UNUSED])])
+    assert partition.durable().batches == (StateBatch(0, 0, RecordState.AVAILABLE, 1),)
