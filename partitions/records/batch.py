@@ -100,8 +100,11 @@ def find_record(
     return None
 
 
-def iter_records(batch: Buffer, *, max_bytes: int = DECOMPRESSED_BYTES_MAX) -> Iterator[Record]:
-    """The batch's records in order; decompresses at most `max_bytes`.
+def iter_records(
+    batch: Buffer, *, max_bytes: int = DECOMPRESSED_BYTES_MAX, errors: str = "strict"
+) -> Iterator[Record]:
+    """The batch's records in order; decompresses at most `max_bytes`. `errors` is for the
+    names of headers, as in `bytes.decode`.
 
     Header and CRC must be validated already. Raises KafkaError: CORRUPT_MESSAGE,
     INVALID_RECORD, MESSAGE_TOO_LARGE or UNSUPPORTED_COMPRESSION_TYPE.
@@ -113,7 +116,7 @@ def iter_records(batch: Buffer, *, max_bytes: int = DECOMPRESSED_BYTES_MAX) -> I
     for _ in range(header.records_count):
         try:
             record, position = decode_record(
-                body, position, header.base_offset, header.base_timestamp
+                body, position, header.base_offset, header.base_timestamp, errors
             )
         except IndexError:
             raise invalid(f"fewer records than the count {header.records_count}") from None

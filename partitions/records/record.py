@@ -80,7 +80,7 @@ def write_bytes(out: bytearray, value: bytes | None) -> None:
 
 
 def decode_record(
-    data: Buffer, position: int, base_offset: int, base_timestamp: int
+    data: Buffer, position: int, base_offset: int, base_timestamp: int, errors: str = "strict"
 ) -> tuple[Record, int]:
     """Read the record at `position`: (record, position after it).
 
@@ -94,7 +94,7 @@ def decode_record(
     offset_delta, position = read_varint(data, position)
     key, position = _read_bytes(data, position, end)
     value, position = _read_bytes(data, position, end)
-    headers, position = _read_headers(data, position, end)
+    headers, position = _read_headers(data, position, end, errors)
     if position != end:
         raise invalid(f"a record's content does not fill its length {size}")
     record = Record(
@@ -114,7 +114,7 @@ def _read_bytes(data: Buffer, position: int, end: int) -> tuple[bytes | None, in
 
 
 def _read_headers(
-    data: Buffer, position: int, end: int
+    data: Buffer, position: int, end: int, errors: str
 ) -> tuple[tuple[tuple[str, bytes | None], ...], int]:
     count, position = read_varint(data, position)
     if count == 0:
@@ -125,14 +125,14 @@ def _read_headers(
     for _ in range(count):
         key, position = _read_bytes(data, position, end)
         value, position = _read_bytes(data, position, end)
-        headers.append((_header_key(key), value))
+        headers.append((_header_key(key, errors), value))
     return tuple(headers), position
 
 
-def _header_key(key: bytes | None) -> str:
+def _header_key(key: bytes | None, errors: str) -> str:
     if key is None:
         raise invalid("a record header's key is null")
     try:
-        return key.decode()
+        return key.decode("utf-8", errors)
     except UnicodeDecodeError:
         raise invalid("a record header's key is not UTF-8") from None

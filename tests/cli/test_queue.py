@@ -6,6 +6,7 @@ import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event, Thread
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,7 +15,8 @@ from cli.commands.queue.commands import CommandRunner, environment
 from cli.commands.queue.starting import CannotStart
 from cli.commands.queue.worker import Worker
 from cli.exits import ExitCode
-from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, UNUSED, Message
+from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, UNUSED, Message, ShareSession
+from partitions.records.batch import build_batch
 from partitions.records.record import Record
 from tests.cli.conftest import Runner
 
@@ -183,6 +185,15 @@ def test_the_cause_of_a_failed_start_is_named(content, mode, cause, tmp_path) ->
 )
 def test_any_message_reaches_a_command_that_does_not_read(fields) -> None:
     assert CommandRunner(["true"], lambda: DELIVERIES).run(message(**fields)) == ACCEPT
+
+
+def test_a_header_whose_name_is_not_utf8_does_not_hold_up_its_batch() -> None:
+    records = [Record(0, 5, None, b"a", (("grX", b"1"),)), Record(1, 5, None, b"b")]
+    batch = bytes(build_batch(records, base_timestamp=5)).replace(b"grX", b"gr\xfc")
+    acquired = SimpleNamespace(first_offset=0, last_offset=1, delivery_count=1)
+    part = SimpleNamespace(records=batch, acquired_records=[acquired])
+    first, second = ShareSession._messages(NOWHERE, NOWHERE, part)
+    assert (first.record.headers, second.record.value) == ((("gr\ufffd", b"1"),), b"b")
 
 
 def test_a_large_message_arrives_whole() -> None:

@@ -159,7 +159,7 @@ class ShareSession:
         }
         for header, batch in split_batches(part.records or b""):
             if counts.keys() & range(header.base_offset, header.next_offset):
-                for record in iter_records(batch):
+                for record in iter_records(batch, errors="replace"):
                     if record.offset in counts:
                         yield Message(place, record, counts[record.offset], self)
 

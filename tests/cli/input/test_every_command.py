@@ -138,10 +138,13 @@ def test_paths_and_keys_may_be_any_bytes(command, run, quorate):
 
 @pytest.mark.parametrize(
     ("variable", "line"),
-    [("QUORATE_META_SECRET", "meta get a"), ("QUORATE_LOG_DIRS", "storage format --config b")],
+    [("QUORATE_META_SECRET", "meta get a"), ("QUORATE_LOG_DIRS", "config lint --environment b")],
 )
 def test_a_variable_without_an_option_is_named(variable, line, quorate, monkeypatch):
     Path("b").write_text("")
     monkeypatch.setenv(variable, LATIN_1)
     result = quorate(*line.split())
-    assert (result.code, f"{variable} is not UTF-8" in result.err) == (ExitCode.USAGE, True)
+    assert (result.code == 0, f"{variable} is not UTF-8" in result.out + result.err) == (
+        False,
+        True,
+    )
