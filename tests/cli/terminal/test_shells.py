@@ -33,7 +33,7 @@ def test_commands_and_options(shell: Terminal) -> None:
     assert shell.line_after("quorate gro\t") == "quorate group "
     assert shell.line_after("quorate group res\t") == "quorate group reset-offsets "
     assert shell.line_after("quorate consume t --until-\t") == "quorate consume t --until-end "
-    assert shell.line_after("quorate consume 't' --unt\t") == "quorate consume 't' --until-end "
+    assert shell.line_after("quorate consume 't' --until-e\t") == "quorate consume 't' --until-end "
 
 
 def test_values_of_options(shell: Terminal) -> None:

@@ -33,7 +33,7 @@ from tests.partitions.api.share_groups.kit import (
     spans,
 )
 
-ACCEPT, RELEASE, REJECT, RENEW = list(AcknowledgeType)[1:]
+ACCEPT, RELEASE, REJECT, RENEW = list(AcknowledgeType)[1:5]
 T = b"t".ljust(16, b"\0")
 
 

@@ -154,6 +154,8 @@ class History:
             self.records[offset] = record._replace(until_us=self.now_us + 100)
         elif kind is AcknowledgeType.RELEASE:
             self.records[offset] = record.returned(self.limits)
+        elif kind is AcknowledgeType.UNUSED:
+            self.records[offset] = Record(AVAILABLE, record.deliveries - 1)
         elif kind is AcknowledgeType.REJECT:
             self.records[offset] = Record(ACQUIRED, record.deliveries, rejected=True)
         else:
