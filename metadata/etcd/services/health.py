@@ -119,7 +119,7 @@ def health_methods() -> list[Method]:
         call.send(HealthCheckResponse(status="SERVICE_UNKNOWN") if request.service else serving)
 
     def list_all(call: Call, request: Any) -> None:
-        call.reply(HealthListResponse(statuses=[{"value": serving}]))
+        call.reply(HealthListResponse(statuses=[{"key": "", "value": serving}]))
 
     path = "/grpc.health.v1.Health/"
     return [

@@ -86,7 +86,7 @@ class LeaseService:
                 call.end(NO_LEADER)
                 return
             if self._backend.member.machine.busy:
-                self._backend.work.later(lambda: told(left_ms))
+                self._backend.work.later(lambda: guarded(told)(call, left_ms))
                 return
             leases, header = self._backend.keys.leases, self._backend.header()
             granted = leases.ttl(lease)

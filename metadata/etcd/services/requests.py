@@ -69,7 +69,7 @@ def _key_of(request: Any) -> bytes:
 
 
 def limited_before_sorting(request: Any) -> bool:
-    """Whether the limit applies to the first keys, and only these are sorted by another field."""
+    """Whether the limit applies to the first keys, and only these and the next are sorted."""
     bounds = (
         request.min_mod_revision,
         request.max_mod_revision,
@@ -141,6 +141,14 @@ def _compare_of(compare: Any) -> Compare:
     return Compare(_key_of(compare), end_of(compare.range_end), field, compare.result, operand)
 
 
+def _range_in_txn(request: Any) -> Range:
+    """What is `sorted_after_limit` has one more key, and the values."""
+    wanted = range_of(request)
+    if sorted_after_limit(request):
+        return wanted._replace(limit=min(wanted.limit + 1, REVISION_MAX), keys_only=False)
+    return wanted
+
+
 def _operation_of(request: Any, nested: int) -> Operation:
     kind = request.WhichOneof("request")
     if kind == "request_txn":
@@ -151,7 +159,7 @@ def _operation_of(request: Any, nested: int) -> Operation:
 
 
 _OPERATIONS: Final[dict[str, Callable[[Any], Operation]]] = {
-    "request_range": range_of,
+    "request_range": _range_in_txn,
     "request_put": put_of,
     "request_delete_range": delete_of,
 }

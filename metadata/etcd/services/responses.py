@@ -154,5 +154,8 @@ def _part(kind: str, request: Any, result: Any, changed: _Changed, large: bool) 
     if kind == "request_txn":
         return _txn_response(request, result, ResponseHeader(), changed, large)
     if field := sorted_after_limit(request):
-        result = [sorted(result[0], key=itemgetter(field)), *result[1:]]
+        rows = sorted(result[0], key=itemgetter(field))[: request.limit]
+        if request.keys_only:
+            rows = [(row[KEY], b"", *row[2:]) for row in rows]
+        result = [rows, len(result[0]) > request.limit, result[2]]
     return range_response(result, changed.header(), large)

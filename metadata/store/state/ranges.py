@@ -34,7 +34,8 @@ def finished(steps: Steps[T]) -> T:
 def select(keys: Keyspace, wanted: Range, then_by: int = KEY) -> Steps[list[Any]]:
     """`[Rows, more, count]` of a range whose revision can be read, as of this call.
 
-    `then_by` is a field by which the result is sorted after the limit was applied.
+    `then_by` is a field by which only the first keys are sorted, one more than the limit: etcd does
+    that for a request without an order.
     """
     span = wanted.key, wanted.end, wanted.revision
     return _select(
@@ -57,9 +58,10 @@ def _select(
     elif wanted.descending:
         whole, _ = yield from _collect(batches, 0)
         batches = (batch[::-1] for batch in reversed(whole))
+    elif then_by != KEY:
+        first, _ = yield from _collect(batches, wanted.limit + 1)
+        batches = yield from _sorted(first, then_by, False)
     found, more = yield from _collect(batches, wanted.limit)
-    if then_by != KEY:
-        found, _ = yield from _collect((yield from _sorted(found, then_by, False)), 0)
     return [Rows(found, wanted.keys_only), more, count]
 
 

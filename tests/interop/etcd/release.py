@@ -13,11 +13,12 @@ from tests.interop import conda
 MODULE = "go.etcd.io/etcd/server/v3"
 VERSION = "v3.6.18"
 BUILD_S = 1800
+PATH = conda.ROOT / "etcd36" / "bin" / "etcd"
 
 
 def program() -> Path:
     """The server, which is built at the first call. Raises Missing."""
-    path = conda.ROOT / "etcd36" / "bin" / "etcd"
+    path = PATH
     if path.exists():
         return path
     if shutil.which("go") is None:

@@ -42,12 +42,14 @@ class Server:
     """What answers at a port."""
 
     def __init__(self, port: int) -> None:
-        self._channel = grpc.insecure_channel(f"127.0.0.1:{port}")
+        self.port = port
+        options = [("grpc.max_receive_message_length", -1)]
+        self.channel = grpc.insecure_channel(f"127.0.0.1:{port}", options)
 
     def ask(self, path: str, request: Any) -> Any:
         """The response without what differs between clusters, or the code and text of an error."""
         method, name = METHODS[path]
-        call: Any = self._channel.unary_unary(
+        call: Any = self.channel.unary_unary(
             f"/{method}",
             request_serializer=lambda message: message.SerializeToString(),
             response_deserializer=getattr(messages, f"{name}Response").FromString,
@@ -63,7 +65,7 @@ class Server:
 
     def close(self) -> None:
         """End the connection."""
-        self._channel.close()
+        self.channel.close()
 
 
 @contextmanager
@@ -102,7 +104,7 @@ def request_of(operation: Operation, random: Random) -> tuple[str, Any]:
 def test_any_history_is_answered_alike(tmp_path: Path) -> None:
     first = Random().getrandbits(32)
     with (
-        etcd.running(tmp_path) as original,
+        etcd.running(tmp_path, etcd.NEWEST) as original,
         store(tmp_path / "store") as port,
         closing(Server(original.port)) as theirs,
         closing(Server(port)) as ours,

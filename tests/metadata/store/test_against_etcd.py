@@ -17,7 +17,7 @@ from metadata.store.operations import Compact, Delete, Operation, Revoke, Txn
 from metadata.store.state.machine import StoreMachine, checked_write, encode_entry, encode_write
 from metadata.store.state.rows import MODIFIED, VERSION
 from raftlog.types import LogPosition
-from tests.metadata.store.etcd import Answer, Etcd, Event, running
+from tests.metadata.store.etcd import NEWEST, Answer, Etcd, Event, running
 from tests.metadata.store.histories import LEASES, Histories, dated
 
 pytestmark = pytest.mark.live
@@ -58,7 +58,7 @@ class Ours:
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
-    with running(tmp_path_factory.mktemp("etcd")) as started:
+    with running(tmp_path_factory.mktemp("etcd"), NEWEST) as started:
         yield started
 
 
