@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from metadata.store.errors import Compacted
 from metadata.store.operations import prefix_end
 from metadata.store.state.machine import StoreMachine
-from metadata.store.state.results import Change
+from metadata.store.state.results import Change, ChangeList
 
 VERSIONS_AT_ONCE_MAX: Final = 1_000
 """No further revision is read after so many versions, in the watcher's range or not."""
@@ -87,6 +87,8 @@ class Watchers:
         """Watchers that were woken and have not read all changes yet."""
         self._stalled: dict[Watcher, None] = {}
         """Those that have tried it while the machine was busy."""
+        self._last_read: tuple[object, ChangeList] | None = None
+        """Many watchers want the same changes."""
 
     def __len__(self) -> int:
         return self._count
@@ -136,7 +138,7 @@ class Watchers:
     def applied(self) -> None:
         """Wake the affected watchers after entries were applied or a snapshot was installed."""
         keys = self._machine.keys
-        first = self._told + 1
+        first, self._last_read = self._told + 1, None
         if first < keys.compacted:  # a snapshot was installed whose history starts later
             first = keys.compacted
             for watcher in self._all():
@@ -191,12 +193,15 @@ class Watchers:
             )
         found, size, first = [], 0, watcher.next
         for revision in range(watcher.next, keys.revision + 1):
-            changes = keys.changes_in(revision, watcher.key, watcher.end)
+            wanted = revision, watcher.key, watcher.end
+            if self._last_read is None or self._last_read[0] != wanted:
+                self._last_read = wanted, keys.changes_in(*wanted)
+            changes = self._last_read[1]
             if changes.size:
                 found.append(Changes(revision, changes))
                 size += changes.size
             watcher.next = revision + 1
-            if (
+            if revision < keys.revision and (
                 size >= BYTES_AT_ONCE_MAX
                 or keys.versions_in(first, revision) >= VERSIONS_AT_ONCE_MAX
             ):

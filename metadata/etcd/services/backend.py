@@ -76,6 +76,7 @@ class Backend:
         digest = sha256(cluster_id.encode()).digest()
         self.cluster_id = int.from_bytes(digest[:8], "big") >> 1  # members send each other ids
         self.member_id = self.id_of(member.me.node)
+        self._header: tuple[object, Any] = None, None
         self.work = _Work(member)
         self.alarms = Alarms(member, self.member_id)
 
@@ -90,19 +91,21 @@ class Backend:
         return (self.cluster_id >> NODE_BITS | 1) << NODE_BITS | node
 
     def header(self, revision: int = 0) -> Any:
-        """The header of a response, as of `revision` or the present one."""
-        return ResponseHeader(
-            cluster_id=self.cluster_id,
-            member_id=self.member_id,
-            revision=revision or self.keys.revision,
-            raft_term=self.member.replica.state.term,
-        )
+        """The header of a response, as of `revision` or the present one. It is shared: messages
+        copy it."""
+        wanted = revision or self.member.machine.keys.revision, self.member.replica.state.term
+        if wanted != self._header[0]:
+            self._header = wanted, self._new_header(*wanted)
+        return self._header[1]
 
     def cluster_header(self) -> Any:
         """The header of responses about the members, which belong to no revision."""
-        header = self.header()
-        header.ClearField("revision")
-        return header
+        return self._new_header(0, self.member.replica.state.term)
+
+    def _new_header(self, revision: int, term: int) -> Any:
+        return ResponseHeader(
+            cluster_id=self.cluster_id, member_id=self.member_id, revision=revision, raft_term=term
+        )
 
     def write(
         self, call: Call, operation: Operation, then: Callable[[int, Any], None], size: int = 0
@@ -129,8 +132,13 @@ class Backend:
                 return
             if error is not None:
                 call.end(status_of(error))
-            else:
-                guarded(lambda *_: then(*result))(call, None)
+                return
+            try:
+                then(*result)
+            except Rejected as rejected:
+                call.end(rejected.status)
+            except Refused as refusal:
+                call.end(status_of(refusal))
 
         self._refuse_if_full()
         if (refusal := self.alarms.refusal(operation)) is not None:

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from metadata.etcd.call import Call
-from metadata.etcd.messages import CompactionResponse, RangeResponse
+from metadata.etcd.messages import CompactionResponse, PutResponse, RangeResponse
 from metadata.etcd.pieces import Large
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.requests import (
@@ -91,7 +91,14 @@ class KeyService:
 
     def put(self, call: Call, request: Any) -> None:
         """Write a key."""
-        self._write(call, request, put_of(request), put_response)
+        if request.prev_kv:
+            self._write(call, request, put_of(request), put_response)
+            return
+
+        def written(revision: int, previous: None) -> None:
+            call.reply(PutResponse(header=self._backend.header(revision)))
+
+        self._backend.write(call, put_of(request), written, size_of(request))
 
     def delete(self, call: Call, request: Any) -> None:
         """Delete keys."""

@@ -31,8 +31,11 @@ from metadata.store.auth.table import Auth, row_bytes
 from metadata.store.errors import InvalidRequest, LeaseExists, LeaseNotFound, Refused, TooLarge
 from metadata.store.operations import (
     KINDS,
+    LEVEL_1_KEY_BYTES,
+    LEVEL_1_VALUE_BYTES,
     NESTED_MAX,
     REQUEST_BYTES_MAX,
+    WITHIN_TXN,
     AddMember,
     Call,
     Compact,
@@ -42,6 +45,7 @@ from metadata.store.operations import (
     JoinMember,
     OpenSession,
     Operation,
+    Put,
     RemoveMember,
     Revoke,
     Txn,
@@ -119,10 +123,25 @@ def refuse_if_large(size: int) -> None:
 
 def refuse_invalid(operation: Operation) -> None:
     """Validate an operation before it is sent, as `checked_write` does. Raises Refused."""
+    if type(operation) is Put and _is_plain(operation):
+        return
     fields = _as_lists(encode(operation))
     checked(fields)
     if type(operation) is Txn or level_of(operation) > LEVEL_MIN:  # the others are smaller
         refuse_if_large(len(cbor2.dumps(fields)))
+
+
+def _is_plain(put: Put) -> bool:
+    """Whether it is valid for sure: most puts are small, and have no options."""
+    key, value = put.key, put.value
+    return (
+        type(key) is type(value) is bytes
+        and 0 < len(key) <= LEVEL_1_KEY_BYTES
+        and len(value) <= LEVEL_1_VALUE_BYTES
+        and type(put.lease) is int
+        and put.lease == 0
+        and put.previous is put.keep_value is put.keep_lease is False
+    )
 
 
 def _as_lists(value: Any) -> Any:
@@ -292,6 +311,8 @@ class StoreMachine:
 
     def _carry_out(self, operation: Operation) -> Any:
         keys = self.keys
+        if type(operation) in WITHIN_TXN:
+            return perform(keys, operation)
         if type(operation) is Compact:
             return keys.compact(operation.revision)
         if type(operation) is Grant:
@@ -309,11 +330,10 @@ class StoreMachine:
             return self.auth.add_token(operation)
         if type(operation) is Call:
             return self._objects().call(*operation)
-        if isinstance(
+        assert isinstance(
             operation, FoundMembers | AddMember | JoinMember | RemoveMember | UpdateMember
-        ):
-            return self._change_members(operation)
-        return perform(keys, operation)
+        )
+        return self._change_members(operation)
 
     def _objects(self) -> Objects:
         if self.objects is None:

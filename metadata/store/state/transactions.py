@@ -42,6 +42,10 @@ ROW_BYTES: Final = (FIELDS + 1) * ITEM_BYTES
 
 def perform(keys: Keyspace, operation: Operation) -> Any:
     """Apply one of the four operations, as one revision if it has changes. Raises Refused."""
+    if type(operation) is Put and not any(operation[2:]):  # most writes have no options
+        keys.put(operation.key, operation.value, 0)
+        keys.commit()
+        return None
     branches: dict[int, bool] = {}
     if type(operation) is Txn:
         _choose(keys, operation, branches)
