@@ -86,6 +86,7 @@ def shared() -> Cluster:
 def cluster(shared: Cluster, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """Tests use transactional ids and partitions of their own."""
     monkeypatch.setattr("cli.kafka.connection.dial", lambda address, limit_s: nullcontext())
+    monkeypatch.setattr("cli.kafka.connection.resolve", lambda host, limit_s: [])
     monkeypatch.setattr("cli.kafka.connection.Connection", lambda *_: shared)
     return shared
 
