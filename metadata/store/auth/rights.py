@@ -132,9 +132,10 @@ class Rights:
     # --- leases
 
     def check_renewal(self, actor: Actor, lease: int, leases: LeaseTable) -> None:
-        """Check a keep-alive."""
-        if user := self._limited(actor):
-            self._check_lease(user, lease, leases)
+        """Check a keep-alive. It may come in the middle of a write, so its result is not kept."""
+        user = self._limited(actor)
+        if user is not None and self._writers.get(lease) != user.name:
+            self._check_keys(user, WRITE, lease, leases)
 
     def check_listing(self, actor: Actor, listed: Iterable[int], leases: LeaseTable) -> None:
         """Check a list of leases, or of their keys: the user has to be able to read all these."""

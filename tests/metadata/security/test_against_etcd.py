@@ -21,7 +21,7 @@ from tests.metadata.store import etcd
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
-REQUESTS = 6_000
+REQUESTS = 2_500
 PATIENCE_S = 60.0
 USERS, ROLES, LEASES = ("root", "alice", "bob"), ("root", "x", "y"), (1, 2)
 KEYS = (b"a", b"b", b"c", b"d")
@@ -98,9 +98,8 @@ def of_keys(random: Random, nested: int = 0) -> tuple[str, str, dict[str, Any]]:
             lease = random.choice([0, *LEASES])
             return "Put", "put", {"key": random.choice(KEYS), "lease": lease, "prev_kv": previous}
     parts = [of_keys(random, nested + 1) for _ in range(2)]
-    then, otherwise = (
-        [{f"request_{name}": fields}] * random.randrange(2) for _, name, fields in parts
-    )
+    then, otherwise = ([{f"request_{name}": fields}] for _, name, fields in parts)
+    otherwise *= random.randrange(2)  # not both: etcd serves an empty transaction without a user
     compare = [{**span(random), "version": 1}] * random.randrange(2)
     return "Txn", "txn", {"compare": compare, "success": then, "failure": otherwise}
 

@@ -128,6 +128,17 @@ def test_a_lease_is_used_only_by_who_may_write_its_keys() -> None:
                 machine.do(ALICE, operation)
 
 
+def test_a_keep_alive_in_the_middle_of_a_write_changes_no_later_check() -> None:
+    state = secured().state
+    rights, leases = state.rights, state.keys.leases
+    leases.grant(1, 9)
+    rights.check_operation(BOB, Put(b"bob/1", b"", 1), leases)
+    rights.check_renewal(ALICE, 1, leases)
+    leases.move(b"bob/1", 0, 1)
+    with pytest.raises(PermissionDenied):
+        rights.check_operation(ALICE, Revoke(1), leases)
+
+
 def test_the_keys_of_a_lease_are_not_read_for_every_put(monkeypatch: pytest.MonkeyPatch) -> None:
     machine, reads = secured(), list[int]()
     monkeypatch.setattr(LeaseTable, "keys", lambda self, lease: reads.append(lease) or [])
