@@ -43,9 +43,15 @@ live: $(VENV)/.installed-dev        ## real processes, real clients
 soak: $(VENV)/.installed-dev         ## the tests that `make test` has no time for: the manual's commands, live clusters under load and faults, more seeds and mutants
 	@$(BIN)/python -m pytest -q -m soak
 
-fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers: FRAMES=how many, SEED=one
+fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers (FRAMES=how many, SEED=one), then the store's parsers, SECONDS=600 each; TARGET=only brokers, http2, grpc, gateway, snapshots or peers
+ifeq ($(filter-out brokers,$(TARGET)),)
 	@$(BIN)/python -m tests.live.fuzz \
 		$(if $(FRAMES),--frames $(FRAMES)) $(if $(SEED),--seed $(SEED))
+endif
+ifneq ($(TARGET),brokers)
+	@$(BIN)/python -m pip install -q --disable-pip-version-check 'atheris>=3,<4'
+	@$(BIN)/python -m tests.fuzz $(TARGET) $(if $(SECONDS),--seconds $(SECONDS))
+endif
 
 rolling: $(VENV)/.installed-dev     ## rolling restarts under load, checked by `quorate jepsen`: ROUNDS=10, of 15 seconds each
 	@$(BIN)/python -m cli.main jepsen run --nemesis restart --each $$((15 * $(or $(ROUNDS),10)))

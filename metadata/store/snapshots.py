@@ -18,10 +18,11 @@ from typing import Final
 from crc32c import crc32c
 
 from metadata.store.errors import Unavailable
-from metadata.store.stale_snapshots import STALE, replayed
+from metadata.store.stale_snapshots import STALE, unframed
 from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.rows import MODIFIED
+from metadata.store.state.untrusted import restored
 from raftlog.errors import CannotSave
 from raftlog.seams import Reactor, Timer
 
@@ -55,11 +56,8 @@ def unsealed(magic: bytes, file: bytes) -> bytes:
 
 def read(file: bytes) -> StoreMachine:
     """The state in a file; ValueError if the file is invalid."""
-    machine, content = StoreMachine(), unsealed(MAGIC, file)
-    if content.startswith(STALE):
-        return replayed(content)
-    machine.restore(content)
-    return machine
+    content = unsealed(MAGIC, file)
+    return restored(*unframed(content)) if content.startswith(STALE) else restored(content)
 
 
 def successor(saved: StoreMachine) -> StoreMachine:

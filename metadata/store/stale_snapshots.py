@@ -10,7 +10,7 @@ The parts are STALE, and then frames: the chunks of the log's snapshot, and its 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from struct import Struct, error
+from struct import Struct
 from typing import Final
 
 from metadata.store.state.machine import StoreMachine, changes_auth
@@ -111,18 +111,26 @@ def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | Non
 
 
 def replayed(content: bytes | bytearray) -> StoreMachine:
-    """The state after all parts. Raises ValueError."""
-    machine, chunks, entries = StoreMachine(), list[memoryview](), list[memoryview]()
-    view, at = memoryview(content), len(STALE)
+    """The state after all parts of this member's own log. Raises ValueError."""
+    machine, (snapshot, entries) = StoreMachine(), unframed(content)
     try:
-        while at < len(view):
-            kind, length = _FRAME.unpack_from(view, at)
-            at += _FRAME.size + length
-            (chunks if kind == _CHUNK else entries).append(view[at - length : at])
-        if chunks:
-            machine.restore(b"".join(chunks))
+        if snapshot is not None:
+            machine.restore(snapshot)
         for entry in entries:
             machine.apply(bytes(entry), ZERO_POSITION)
-    except (error, CorruptLog) as failure:
+    except CorruptLog as failure:
         raise ValueError(str(failure)) from failure
     return machine
+
+
+def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[memoryview]]:
+    """The log's snapshot, if it has one, and its entries. Raises ValueError."""
+    chunks, entries = list[memoryview](), list[memoryview]()
+    view, at = memoryview(content), len(STALE)
+    while at + _FRAME.size <= len(view):
+        kind, length = _FRAME.unpack_from(view, at)
+        at += _FRAME.size + length
+        (chunks if kind == _CHUNK else entries).append(view[at - length : at])
+    if at != len(view):
+        raise ValueError("the snapshot ends inside one of its parts")
+    return b"".join(chunks) if chunks else None, entries

@@ -399,7 +399,7 @@ class StoreMachine:
         self._begin_restore(map(self._counted, chunks), self.keys)
 
     def _begin_restore(self, chunks: Iterator[bytes], replaced: Keyspace) -> None:
-        parts = _read_parts(chunks)
+        parts = map(cbor2.loads, encoded_parts(chunks))
         level, *header = next(parts, ()) or [0]
         if level not in range(LEVEL_MIN, LEVEL_MAX + 1):
             raise ValueError(unknown_level("the snapshot", level))
@@ -473,7 +473,8 @@ def _part(value: Any) -> bytes:
     return _LENGTH.pack(len(data)) + data
 
 
-def _read_parts(chunks: Iterator[bytes]) -> Iterator[Any]:
+def encoded_parts(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    """The CBOR of each part of a snapshot. Raises ValueError."""
     data, at = b"", 0
     for chunk in chunks:
         data, at = data[at:] + chunk, 0
@@ -481,7 +482,7 @@ def _read_parts(chunks: Iterator[bytes]) -> Iterator[Any]:
             end = start + _LENGTH.unpack_from(data, at)[0]
             if end > len(data):
                 break
-            yield cbor2.loads(data[start:end])
+            yield data[start:end]
             at = end
     if at < len(data):
         raise ValueError("the snapshot ends inside one of its parts")

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
+import cbor2
 import pytest
+from crc32c import crc32c
 
 from metadata.store.errors import Compacted, SessionExpired, Unavailable
 from metadata.store.operations import Delete, Grant, OpenSession, Operation, Put
@@ -18,6 +20,7 @@ from metadata.store.snapshots import (
     sealed,
     successor,
 )
+from metadata.store.stale_snapshots import STALE
 from metadata.store.state.machine import StoreMachine, encode_entry, encode_write
 from metadata.store.watchers import Watchers
 from raftlog.types import LogPosition
@@ -103,3 +106,34 @@ def test_a_member_hands_out_few_at_a_time_and_none_for_ever() -> None:
     with pytest.raises(Unavailable):
         snapshots.next(1)
     snapshots.begin(0)
+
+
+def _framed(*parts: object) -> bytes:
+    return b"".join(len(each).to_bytes(4) + each for each in map(cbor2.dumps, parts))
+
+
+_HEADER = [1, 2, 2, [0, []], [0, []]]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        _framed(7),
+        b"\0\0\0\1\x9f",
+        _framed(_HEADER, [9, []]),
+        _framed([1, 2, 2, [1.5, []], [0, []]]),
+        _framed(_HEADER, [0, [[7, "long"]]]),
+        _framed(_HEADER, [2, [[b"a", b"", -1, 2, 1, 0]]]),
+        _framed(_HEADER, [2, [[b"a", b"", 2, 2, 1, 7]]]),
+        _framed(_HEADER, [4, [[0, True, 1, 1], [1, "root", [b"no hash", 1, []]]]]),
+        STALE + b"\1\0\0\0\0",
+        STALE + b"\1\0\0\0\3\1\x81\0",
+    ],
+)
+def test_other_content_with_a_right_checksum_is_refused(content: bytes) -> None:
+    def read_sealed(content: bytes) -> StoreMachine:
+        return read(MAGIC + content + crc32c(MAGIC + content).to_bytes(4))
+
+    assert len(read_sealed(_framed(_HEADER, [2, [[b"a", b"", 2, 2, 1, 0]]])).keys) == 1
+    with pytest.raises(ValueError, match=r"."):
+        read_sealed(content)

@@ -1,0 +1,77 @@
+"""Restores a machine from a user's file, whose checksum only shows that it is as it was written.
+
+Members trust their own snapshots and their leader's, and spare this work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from struct import error as StructError
+from typing import Final
+
+from metadata.rpc import DEPTH_MAX
+from metadata.store.auth.changes import NAME, READ, READ_WRITE, PasswordHash
+from metadata.store.errors import Refused
+from metadata.store.operations import KEY_BYTES_MAX, TTL_SECONDS_MAX, shown
+from metadata.store.state.machine import StoreMachine, encoded_parts
+from raftlog.cbor_schema import BOOL, Bytes, Int, Items, Maybe, Text, tuple_of
+from raftlog.errors import CorruptLog
+from raftlog.types import ZERO_POSITION, Buffer
+from raftlog.untrusted_cbor import decode_plain
+
+_WRONG_SHAPE: Final = (TypeError, LookupError, AttributeError, ArithmeticError, StructError)
+"""What the machine raises for plain data that it did not write."""
+_MANY: Final = 2**31
+_COUNTER: Final = Int(0, 2**63 - 2**40)
+"""It leaves room for a restore, and for the life of the new store."""
+_HEAD: Final = tuple_of(
+    revision=_COUNTER, session=_COUNTER, auth=BOOL, auth_revision=_COUNTER, changes=_COUNTER
+)
+_LEASE: Final = tuple_of(lease=Int(), ttl=Int(1, TTL_SECONDS_MAX))
+_USER: Final = tuple_of(
+    user=NAME, password=PasswordHash(), generation=_COUNTER, roles=Items(Text(_MANY), _MANY)
+)
+_GRANT: Final = tuple_of(
+    key=Bytes(KEY_BYTES_MAX), end=Maybe(Bytes(KEY_BYTES_MAX)), access=Int(READ, READ_WRITE)
+)
+
+
+def restored(snapshot: bytes | None, entries: Iterable[Buffer] = ()) -> StoreMachine:
+    """The state after a snapshot, if any, and these entries. Raises ValueError."""
+    machine = StoreMachine()
+    try:
+        if snapshot is not None:
+            for part in encoded_parts(iter([snapshot])):
+                decode_plain(part, items_max=len(part), depth_max=DEPTH_MAX)
+            machine.restore(snapshot)
+        for entry in map(bytes, entries):
+            decode_plain(entry[1:], items_max=len(entry), depth_max=DEPTH_MAX)
+            machine.apply(entry, ZERO_POSITION)
+        _check(machine)
+    except (CorruptLog, Refused) as error:
+        raise ValueError(str(error)) from error
+    except _WRONG_SHAPE as error:
+        raise ValueError(f"its content is not that of a store ({error!r})") from error
+    return machine
+
+
+def _check(machine: StoreMachine) -> None:
+    """Check all that a new store takes over."""
+    keys, auth = machine.keys, machine.auth
+    (session, _), _ = machine.sessions.captured()
+    _HEAD.unpack([keys.revision, session, auth.enabled, auth.revision, auth.changes])
+    for lease in keys.leases.captured():
+        _LEASE.unpack(list(lease))
+    if 0 in keys.leases:
+        raise ValueError("it has a lease without an id")
+    for key, _, created, modified, version, held in keys.rows(b"", b""):
+        if not key or max(created, modified, version) > keys.revision:
+            raise ValueError(f"key {shown(key)} is empty, or its revisions are wrong")
+        if held and held not in keys.leases:
+            raise ValueError(f"the lease of key {shown(key)} does not exist")
+    for name, (password, generation, roles) in auth.users.items():
+        _USER.unpack([name, password, generation, list(roles)])
+    for role, grants in auth.roles.items():
+        NAME.unpack(role)
+        for grant in grants:
+            _GRANT.unpack(list(grant))

@@ -1,0 +1,46 @@
+"""The JSON gateway: the items are the reads of a connection. With FRAMED, each is a route's number,
+a token's, and a body."""
+
+from __future__ import annotations
+
+from metadata.etcd.gateway.json_messages import write
+from tests.fuzz import divided, joined
+from tests.fuzz.requests import methods, sessions
+from tests.fuzz.store import AUTH, BYTEWISE, TOKENS, converse
+from tests.metadata.etcd.gateway.client import chunk, post
+
+FRAMED = 8
+_PAGES = ("/version", "/metrics", "/health?serializable=true&exclude=NOSPACE", "/readyz?verbose")
+_CHUNKED = b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n"
+
+
+def _routes() -> list[str]:
+    return [route for method in methods() for route in method.routes]
+
+
+def run(given: bytes) -> bytes:
+    options, items = divided(given)
+    if options & FRAMED:
+        items = [_request(options, each) for each in items if len(each) >= 2]
+    return converse(options, items, grpc=False)
+
+
+def _request(options: int, item: bytes) -> bytes:
+    routes, token = _routes(), TOKENS[item[1] % 4] if options & AUTH else ""
+    return post(routes[item[0] % len(routes)], item[2:], f"Authorization: {token}")
+
+
+def seeds() -> list[bytes]:
+    found = []
+    for session in sessions():
+        items = [
+            bytes([_routes().index(method.routes[0]), 0]) + write(request)
+            for method, request in session
+            if method.routes
+        ]
+        if items:
+            found += [joined(FRAMED, *items), joined(FRAMED | AUTH, *items)]
+            found.append(joined(AUTH, *[_request(AUTH, each) for each in items]))
+    body = chunk(b'{"key":"YQ==",') + chunk(b'"sortOrder":"DESCEND","limit":1e1}') + chunk(b"")
+    found.append(joined(BYTEWISE, _CHUNKED + b"Expect: 100-continue\r\n\r\n", body))
+    return found + [joined(0, post(page, b"", verb="GET")) for page in _PAGES]

@@ -1,0 +1,44 @@
+"""HTTP/2: the items are the reads of a connection. With FRAMED, frames without their lengths."""
+
+from __future__ import annotations
+
+from hpack import Encoder
+
+from metadata.etcd.grpc import frames
+from metadata.etcd.grpc.frames import frame
+from tests.fuzz import divided, joined
+from tests.fuzz.requests import sessions
+from tests.fuzz.store import AUTH, BYTEWISE, LATE_READER, TOKENS, converse
+from tests.metadata.etcd.grpc.client import FIELDS, START, data, packed
+
+FRAMED = 8
+_PRIORITY, _CONTINUATION, _PADDED, _HAS_PRIORITY = 2, 9, 8, 32
+
+
+def run(given: bytes) -> bytes:
+    options, items = divided(given)
+    if options & FRAMED:
+        items = [START, *[max(0, len(each) - 6).to_bytes(3) + each for each in items]]
+    return converse(options, items, grpc=True)
+
+
+def seeds() -> list[bytes]:
+    found = []
+    for number, session in enumerate(sessions()):
+        encoder, sent = Encoder(), [frames.settings({frames.INITIAL_WINDOW_SIZE: 20, 1: 100})]
+        for stream, (method, request) in zip(range(1, 99, 2), session, strict=False):
+            block = encoder.encode({":path": method.path, **FIELDS, "token": TOKENS[0]}, number % 2)
+            if number % 3:
+                sent.append(frame(frames.HEADERS, frames.END_HEADERS, stream, block))
+                sent.append(data(stream, request, last=True))
+            else:
+                first, padded = b"\1" + bytes(5) + block[:9] + b"\0", b"\2%b\0\0" % packed(request)
+                sent.append(frame(frames.HEADERS, _PADDED | _HAS_PRIORITY, stream, first))
+                sent.append(frame(_CONTINUATION, frames.END_HEADERS, stream, block[9:]))
+                sent.append(frame(frames.DATA, _PADDED | frames.END_STREAM, stream, padded))
+            sent.append(frames.window_update(stream, 100_000))
+        sent += [frame(frames.PING, 0, 0, bytes(8)), frame(_PRIORITY, 0, 1, bytes(5))]
+        sent += [frame(frames.RST_STREAM, 0, 1, bytes(4)), frame(frames.GOAWAY, 0, 0, bytes(8))]
+        found.append(joined((0, AUTH, BYTEWISE, LATE_READER)[number % 4], START, *sent))
+        found.append(joined(FRAMED, *[each[3:] for each in sent]))
+    return found

@@ -1,0 +1,33 @@
+"""The seeds of the fuzz targets are valid, and get past the parsers."""
+
+from __future__ import annotations
+
+from importlib import import_module
+
+import pytest
+
+from tests.fuzz import TARGETS
+from tests.fuzz.requests import methods, sessions
+
+REACHED = {
+    "http2": b"new",
+    "grpc": b"new",
+    "gateway": b'"prev_kv"',
+    "snapshots": b"root",
+    "peers": b"accepted",
+}
+"""What only the code behind the parser answers."""
+
+
+@pytest.mark.parametrize("name", TARGETS)
+def test_seeds_reach_the_store(name: str) -> None:
+    target = import_module(f"tests.fuzz.{name}")
+    results = [target.run(seed) for seed in target.seeds()]
+    assert [number for number, result in enumerate(results) if not result] == []
+    assert any(REACHED[name] in result for result in results)
+    target.run(b"")
+
+
+def test_every_method_of_the_gateway_has_a_seed() -> None:
+    seeded = {method.path for session in sessions() for method, _ in session}
+    assert {method.path for method in methods() if method.routes} <= seeded
