@@ -89,6 +89,30 @@ DESCRIPTORS_MAX = 2**20
     help="Number of past revisions to keep for reads and watches.",
 )
 @click.option(
+    "--max-transaction-keys",
+    type=click.IntRange(min=1),
+    default=1_000_000,
+    show_default=True,
+    metavar="KEYS",
+    help="Maximum keys in the ranges of a transaction; all members pause while they look at them.",
+)
+@click.option(
+    "--max-watches",
+    type=click.IntRange(min=1),
+    default=1_000_000,
+    show_default=True,
+    metavar="WATCHES",
+    help="Maximum watches of this member's clients; each takes about a kilobyte.",
+)
+@click.option(
+    "--max-pending",
+    "pending_mib",
+    type=Mebibytes(min=1),
+    default=256,
+    show_default=True,
+    help="Maximum size of the writes over etcd's API that wait for a majority.",
+)
+@click.option(
     "--log-format",
     type=click.Choice(FORMATS),
     default=FORMATS[0],
@@ -105,6 +129,9 @@ def serve(
     etcd: Address | None,
     quota_mib: float,
     history: int,
+    max_transaction_keys: int,
+    max_watches: int,
+    pending_mib: float,
     log_format: str,
     tls: PortsTls,
     output: str,
@@ -120,7 +147,9 @@ def serve(
     configure(log_format, "stderr")
     write_on_request()
     system.raise_descriptor_limit(DESCRIPTORS_MAX)  # half of them are for clients
-    limits = StoreLimits(history, int(quota_mib * 2**20))
+    limits = StoreLimits(
+        history, int(quota_mib * 2**20), max_transaction_keys, max_watches, int(pending_mib * 2**20)
+    )
     others = [str(each) for some in peers for each in some]
     try:
         where = str(address), others, str(listen or address)
