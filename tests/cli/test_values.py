@@ -15,7 +15,7 @@ WITH_UNIT = re.compile(
     r"(_s|_ms|_mib|bytes|seconds|ttl|timeout|duration|datetime|since|until|separator|size|_age)$"
 )
 COUNTS = re.compile(
-    "max-transaction-keys|max-watches|"
+    "max_transaction_keys|max_watches|"
     "after|batch|before|broker|clients|count|deliveries|history|iterations|last|lease|limit|"
     "node_id|nodes|pace|parallel|partitions?|port|processes|rate|replication_factor|revision|"
     "seeds?|shift_by|start_offset|successor|times|to_offset|total|workers"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -196,6 +197,7 @@ async def _run(
             )
             async with background(watch), member as store:
                 url = await store.serve_etcd(str(etcd), tls=tls.etcd or False) if etcd else None
+                gc.freeze()  # scanning the modules would be half of every full collection
                 if output == "json":
                     emit_json({"address": address} | ({"etcd": url} if url else {}))
                 else:

@@ -39,7 +39,7 @@ from raftlog.time_slices import slices
 
 STEP_ROWS: Final = 256
 """Versions that are handled at once, which takes a millisecond or two."""
-COLLECTED_EVERY: Final = 2048
+COLLECTED_EVERY: Final = 512
 """The garbage collector scans a new tuple once, and then ignores it. Tuples that replace others do
 not trigger it, so it is called after so many versions: else it would scan all of them at once."""
 RUN_BYTES: Final = 2**30
