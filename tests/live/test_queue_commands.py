@@ -173,14 +173,14 @@ def test_markers_and_aborted_messages_are_neither_open_nor_done(
 
 @pytest.mark.soak
 def test_a_command_that_cannot_start_uses_no_delivery(
-    shared_quorate: Command, tmp_path: Path
+    shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
 ) -> None:
     script = tmp_path / "script"
     script.write_text("echo $MESSAGE_DELIVERY $(od -An -tx1)\n")
     script.chmod(0o755)
     shared_quorate.succeeds("queue", "create", "unstarted", "--deliveries", "2")
     shared_quorate.succeeds("queue", "send", "unstarted", "\udcfc")
-    work = ("queue", "work", "unstarted", "-e", "--")
+    work = ("queue", "work", "unstarted", "-b", shared_cluster.bootstrap, "-e", "--")
     for _ in range(2):
         assert "#!/bin/sh" in shared_quorate(*work, str(script)).err
     assert shared_quorate.succeeds(*work, "sh", str(script)) == "1 fc\n"
