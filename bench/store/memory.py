@@ -112,8 +112,9 @@ class Measured:
         return found
 
 
-async def serve(quota_bytes: str, directory: str, address: str, *peers: str) -> None:
+async def serve(*arguments: str) -> None:
     """Answer lines of JSON, as `bench.store.member` does."""
+    quota_bytes, directory, address, *peers = arguments
     turns, limits = Turns(), metadata.StoreLimits(quota_bytes=int(quota_bytes))
     trio.lowlevel.add_instrument(turns)
     async with open_store(directory, address, peers, limits=limits, timeout=PATIENCE_S) as store:
