@@ -20,9 +20,12 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from raftlog.types import Buffer
+
+if TYPE_CHECKING:
+    import ssl
 
 try:
     import fcntl
@@ -343,6 +346,19 @@ class CloseWatch:
     def close(self) -> None:
         if self._epoll is not None:
             self._epoll.close()
+
+
+def client_context(ca_file: str | None = None) -> ssl.SSLContext:
+    """Verifies a server's chain and name in the same way on every Python.
+
+    From 3.13 on, the default also refuses a CA without keyUsage, as `openssl req -x509` makes it
+    and Java accepts it: a newer Python would lock users out.
+    """
+    import ssl
+
+    context = ssl.create_default_context(cafile=ca_file)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 def lowest_ephemeral_port() -> int:

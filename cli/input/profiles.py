@@ -112,6 +112,8 @@ def _write(path: Path, text: str) -> None:
     """Replace the file at once. It has the mode 0600 from its creation."""
     import tempfile
 
+    from raftlog import system
+
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=path.parent) as beside:
@@ -119,7 +121,7 @@ def _write(path: Path, text: str) -> None:
             with open(descriptor, "w", encoding="utf-8") as file:
                 file.write(text)
                 file.flush()
-                os.fsync(descriptor)
+                system.sync(descriptor)
             os.replace(draft, path)
     except OSError as error:
         raise CommandFailed(f"cannot write {path}: {error.strerror}") from error

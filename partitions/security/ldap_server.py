@@ -14,6 +14,7 @@ from ldap3.core.exceptions import LDAPException
 
 from partitions.security.sasl.exchange import NotReady
 from partitions.security.sasl.ldap_entries import Search, spelling
+from raftlog import system
 from raftlog.errors import Misconfigured
 
 STEP_S: Final = 5
@@ -66,7 +67,7 @@ class LdapServer:
         self._parts = urlsplit(url)
         self._start_tls = start_tls and self._parts.scheme == "ldap"
         try:
-            self._tls = _Tls(ssl.create_default_context(cafile=ca_file))
+            self._tls = _Tls(system.client_context(ca_file))
         except OSError as error:
             raise Misconfigured(f"sasl.plain.ldap.ca.location {ca_file}: {error}") from error
 

@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import threading
+from contextlib import suppress
 from functools import partial
 from uuid import uuid4
 
@@ -241,4 +242,32 @@ async def test_a_later_handshake_outlasts_a_slow_peer(monkeypatch):
             nursery.start_soon(one.mesh.run)
             nursery.start_soon(two.mesh.run)
             await until(lambda: one.events.up and two.events.up)
+            nursery.cancel_scope.cancel()
+
+
+async def test_a_client_stays_with_a_member_whose_answers_are_slow(tmp_path, monkeypatch):
+    """Leaving repeats the request, and so the wait."""
+
+    async def forward(source, target, delay_s):
+        async for data in source:
+            await trio.sleep(delay_s)
+            await target.send_all(data)
+
+    async def slow_link(theirs):
+        with suppress(ExceptionGroup):  # the client has left
+            async with theirs, await trio.open_tcp_stream("127.0.0.1", port) as ours:
+                async with trio.open_nursery() as both:
+                    both.start_soon(forward, theirs, ours, 0)
+                    await forward(ours, theirs, 0.2)
+
+    monkeypatch.setattr("metadata.host.client.LOOK_S", 0.01)
+    monkeypatch.setattr("metadata.host.client.SILENT_S", 0.08)
+    monkeypatch.setattr(connecting, "CONNECT_S", 0.05)
+    port, near = free_ports.pick(2)
+    async with metadata.open(tmp_path, f"127.0.0.1:{port}") as member:
+        await member.put("key", "value")
+        async with trio.open_nursery() as nursery:
+            await nursery.start(partial(trio.serve_tcp, slow_link, near, host="127.0.0.1"))
+            async with metadata.connect(f"127.0.0.1:{near}", timeout=PATIENCE_S) as store:
+                assert (await store.get("key")).value == b"value"
             nursery.cancel_scope.cancel()

@@ -8,11 +8,12 @@ from functools import partial
 from http.client import HTTPException
 from typing import IO, TYPE_CHECKING, Any, Final, NoReturn
 from urllib.error import HTTPError
-from urllib.request import HTTPRedirectHandler, Request, build_opener
+from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 import structlog
 import trio
 
+from raftlog import system
 from raftlog.host.threads import in_thread
 
 if TYPE_CHECKING:
@@ -40,7 +41,8 @@ class _NoRedirects(HTTPRedirectHandler):
 def fetch(url: str) -> bytes:
     """The content of a URL (blocking). Raises OSError, HTTPException or ValueError."""
     parts, size = [], 0
-    with build_opener(_NoRedirects).open(Request(url, headers=HEADERS), timeout=STEP_S) as answer:
+    opener = build_opener(_NoRedirects, HTTPSHandler(context=system.client_context()))
+    with opener.open(Request(url, headers=HEADERS), timeout=STEP_S) as answer:
         deadline = time.monotonic() + FETCH_S
         while part := _read(answer):
             parts.append(part)
