@@ -13,6 +13,8 @@ from cli.main import cli
 
 ARGUMENTS = {
     "debug bundle": (),
+    "meta auth disable": (),
+    "meta auth status": (),
     "meta status": (),
     "queue work": ("thumbnails", "--", "true"),
 }
