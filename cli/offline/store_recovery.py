@@ -119,6 +119,10 @@ def _show(data: Path, here: Directory, copy: Copy, plan: Forced | None, report: 
     echo("", f"This copy {became} the only voter, with revisions that are {GAP:,} higher.")
     echo("MAY BE LOST: acknowledged writes that only the other voters had.")
     echo("FAILED WRITES MAY APPEAR: all entries of this copy count as committed.")
+    if copy.last.index:
+        echo("Users and roles are this copy's, maybe former ones: `quorate meta auth status`.")
+    else:
+        echo("THE NEW STORE HAS NO USERS, AND NO AUTHENTICATION: `quorate meta auth enable`.")
     if not in_broker:
         echo("NEVER START THE OTHER MEMBERS' DIRECTORIES AGAIN: they are another store.")
     elif lost := sorted({*plan.properties.abandoned} - {*here.properties.abandoned}):
