@@ -50,14 +50,14 @@ def enable(output: str, members: Members) -> None:
     emit_record(output, {"enabled": True})
 
 
-@_command(auth, "disable", "--user root")
+@_command(auth, "disable", "")
 def disable(output: str, members: Members) -> None:
     """Let every client do everything again. Users and roles are kept."""
     ask(members, lambda store: store.disable_auth())
     emit_record(output, {"enabled": False})
 
 
-@_command(auth, "status", "--user root")
+@_command(auth, "status", "")
 def status(output: str, members: Members) -> None:
     """Show whether authentication is enabled."""
     emit_record(output, {"enabled": ask(members, lambda store: store.auth_enabled())})
