@@ -178,7 +178,7 @@ class TlsContext:
             try:
                 # without a password, OpenSSL would ask for one on the terminal
                 context.load_cert_chain(chain, key, password=self._options.password)
-            except ssl.SSLError as error:
+            except OSError as error:
                 self._refuse(name, _problem(own, self._options, error))
         try:
             expires = parse_certificate(ssl.PEM_cert_to_DER_cert(certificate[0])).expires
@@ -241,8 +241,13 @@ def openssl_name(suite: str) -> str:
     return (cipher if exchange == "RSA" else f"{exchange}_{cipher}").replace("_", "-")
 
 
-def _problem(own: str, options: TlsOptions, error: ssl.SSLError) -> str:
+def _problem(own: str, options: TlsOptions, error: OSError) -> str:
     """What is wrong with a key that OpenSSL refuses."""
+    if not isinstance(error, ssl.SSLError):  # it was read from a pipe, whose ESPIPE hides why
+        if "ENCRYPTED" not in own:
+            return "the private key is unreadable, or does not belong to the first certificate"
+        error = ssl.SSLError()
+        error.reason = ""
     if error.reason == "KEY_VALUES_MISMATCH":
         return "the private key does not belong to the first certificate"
     if "ENCRYPTED" in own:
