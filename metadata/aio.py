@@ -117,6 +117,7 @@ class Store:
     status = _call(on_trio.Store.status)
     save = _call(on_trio.Store.save)
     serve_etcd = _call(on_trio.Store.serve_etcd)
+    serve_metrics = _call(on_trio.Store.serve_metrics)
     enable_auth = _call(on_trio.Store.enable_auth)
     disable_auth = _call(on_trio.Store.disable_auth)
     auth_enabled = _call(on_trio.Store.auth_enabled)

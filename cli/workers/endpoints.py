@@ -15,9 +15,10 @@ import trio
 
 from cli.workers.merged_metrics import merged
 from metadata.settings.addresses import Endpoint
-from partitions.ops import exposition, health, http
+from partitions.ops import health, http
 from partitions.ops.endpoints import PATHS, Answer, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
+from raftlog.metrics import exposition
 
 if TYPE_CHECKING:
     from cli.workers.supervisor import Worker

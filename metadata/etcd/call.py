@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from metadata.etcd.pieces import Large, as_protobuf
 from metadata.store.auth.changes import User
 from metadata.store.auth.rights import Need
+from metadata.store.metrics.calls import CallCounters
 from raftlog.types import Buffer
 
 REQUEST_BYTES_MAX: Final = 2 * 1024 * 1024
@@ -27,7 +28,7 @@ class Status(NamedTuple):
 
 
 OK: Final = Status(0)
-UNKNOWN, INVALID_ARGUMENT, NOT_FOUND = 2, 3, 5
+CANCELED, UNKNOWN, INVALID_ARGUMENT, NOT_FOUND = 1, 2, 3, 5
 PERMISSION_DENIED, UNAUTHENTICATED = 7, 16
 RESOURCE_EXHAUSTED, FAILED_PRECONDITION, OUT_OF_RANGE = 8, 9, 11
 UNIMPLEMENTED, INTERNAL, UNAVAILABLE, DATA_LOSS = 12, 13, 14, 15
@@ -133,3 +134,5 @@ class Method(NamedTuple):
     many_requests: bool = False
     """Whether the client may send several requests."""
     many_responses: bool = False
+    counters: CallCounters = CallCounters(lambda: 0)
+    """The transports count its calls here. Nothing reads the default."""

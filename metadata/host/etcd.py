@@ -52,6 +52,8 @@ HTTP2: Final = b"PRI"
 CHECK_US: Final = 250_000
 FIRST_BYTES_US: Final = 10_000_000
 """A client that has not begun to speak a protocol after this time is disconnected."""
+MONITORS_MAX: Final = 64
+"""Maximum connections to a port for metrics."""
 IDLE_S: Final = 30
 """The kernel checks whether a client still exists after this much silence."""
 
@@ -90,10 +92,34 @@ class Api(NamedTuple):
 
 def api_of(member: Member, cluster_id: str, url: str) -> Api:
     """The API of one member, which its clients reach at `url`."""
-    backend = Backend(member, cluster_id)
-    methods = methods_of(backend, ClientUrls(member, url))
+    monitoring = monitoring_of(member, cluster_id)
+    methods = methods_of(member.backend, ClientUrls(member, url))
     paths = {method.path: method for method in methods}
-    return Api(paths, routes_of(methods), pages_of(backend), probes_of(backend))
+    return monitoring._replace(paths=paths, routes=routes_of(methods))
+
+
+def monitoring_of(member: Member, cluster_id: str) -> Api:
+    """Only the metrics and probes."""
+    member.backend = member.backend or Backend(member, cluster_id)
+    return Api({}, {}, pages_of(member, cluster_id), probes_of(member.backend))
+
+
+async def start_metrics(
+    nursery: trio.Nursery, member: Member, host: RaftHost, address: str | int
+) -> str:
+    """Serve them in the background, as `Store.serve_metrics`; returns the URL."""
+    name, number = ("", address) if isinstance(address, int) else split(address, to_bind=True)
+    listener, mesh = await listen(name or LOOPBACK, number), host.mesh
+    assert mesh is not None
+    api = monitoring_of(member, host.properties.cluster_id)
+    port = EtcdPort(api, member, mesh.run_pass, Complaints(member.reactor), None)
+
+    async def serve() -> None:
+        with listener:
+            await port.serve(listener, MONITORS_MAX)
+
+    nursery.start_soon(serve)
+    return url_of(listener, member)
 
 
 async def start(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from types import ModuleType
 from typing import Any
 
 import trio
@@ -27,6 +28,17 @@ from raftlog.errors import CannotSave, Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
 from raftlog.seams import Reactor
+
+
+def _etcd(what: str) -> ModuleType:
+    try:
+        import metadata.host.etcd
+    except ModuleNotFoundError as error:
+        raise Misconfigured(
+            f"{what} needs the extra `etcd` ({error}): "
+            "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
+        ) from error
+    return metadata.host.etcd
 
 
 class LocalStore(Store):
@@ -54,15 +66,18 @@ class LocalStore(Store):
         return self.member.membership.status()
 
     async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
-        try:
-            from metadata.host.etcd import start
-        except ModuleNotFoundError as error:
-            raise Misconfigured(
-                f"etcd's API needs the extra `etcd` ({error}): "
-                "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
-            ) from error
         assert self._host is not None
-        return await start(self.nursery, self.member, self._host, address, self._protection, tls)
+        start = _etcd("etcd's API").start
+        url: str = await start(
+            self.nursery, self.member, self._host, address, self._protection, tls
+        )
+        return url
+
+    async def serve_metrics(self, address: str | int) -> str:
+        assert self._host is not None
+        start = _etcd("a port for metrics").start_metrics
+        url: str = await start(self.nursery, self.member, self._host, address)
+        return url
 
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
         if self.member.reads.need_not_ask(max_age_ms):

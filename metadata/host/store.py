@@ -242,6 +242,10 @@ class Store(AuthMethods):
         """
         raise TypeError("only a member serves etcd's API: call this on a store of `metadata.open`")
 
+    async def serve_metrics(self, address: str | int) -> str:
+        """Serve only `/metrics` and the health probes, without TLS; otherwise like `serve_etcd`."""
+        raise TypeError("only a member has metrics: call this on a store of `metadata.open`")
+
     # --- members
 
     @abstractmethod

@@ -62,6 +62,13 @@ class Session:
         """Writes that wait for the session to open, or for answers to others."""
         self._refused_before: dict[OnResult, tuple[Operation, Actor]] = {}
         """Writes of an expired session, which come before those."""
+        self.given_up = 0
+        """Writes that were given up before they were sent."""
+
+    @property
+    def queued(self) -> int:
+        """The number of writes that were not sent yet."""
+        return len(self._queued) + len(self._refused_before)
 
     def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
         """Apply the operation exactly once; `on_result` is called once, unless it is given up.
@@ -130,8 +137,8 @@ class Session:
     def give_up(self, on_result: OnResult) -> bool:
         """Stop waiting for a write. Returns True if it may have been applied, or may still be."""
         if on_result not in self._sent:
-            self._queued.pop(on_result, None)
-            self._refused_before.pop(on_result, None)
+            asked = self._queued.pop(on_result, None) or self._refused_before.pop(on_result, None)
+            self.given_up += asked is not None
             return False
         session, number, size = self._sent.pop(on_result)
         self._bytes -= size

@@ -69,6 +69,8 @@ class Lessor:
         self._timer: Timer | None = None
         machine.on_lease = self._changed
         replica.watch_leadership(lambda state: self._leadership())
+        self.expired = 0
+        """Leases whose end this member has proposed."""
         rpc.serve(KEEP_ALIVE, LEASE_ID, self._serve_keep_alive)
         rpc.serve(LEASES, LEASE_ID, self._serve_leases)
         rpc.serve(LEFT, LEASE_ID, self._serve_left)
@@ -158,6 +160,7 @@ class Lessor:
             return
         number = self._reactor.random.getrandbits(63)
         if self._writes.propose(encode_write(0, number, 0, Expire(over))):
+            self.expired += len(over)
             self._ending.update(over)  # it is committed, or this leadership ends
             self._arm()
         else:

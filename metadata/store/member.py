@@ -7,7 +7,7 @@ confirmed that they are current, or without that if stale data is accepted.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from metadata.rpc import Rpc
 from metadata.store.auth.changes import ENABLE, MEMBER, Actor, ChangeAuth
@@ -16,6 +16,7 @@ from metadata.store.client_session import OnResult, Session
 from metadata.store.errors import InvalidRequest, NoSpace, TooLarge
 from metadata.store.lessor import Lessor
 from metadata.store.membership import Membership
+from metadata.store.metrics.calls import CallCounters
 from metadata.store.operations import (
     AddMember,
     Compact,
@@ -37,6 +38,7 @@ from metadata.store.watchers import Watchers
 from metadata.store.writes import Writes
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, MachineReplica
+from raftlog.ready import SoftState
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
@@ -114,6 +116,13 @@ class Member:
         self._compacting = 0
         """The revision that this leader has proposed to compact to."""
         self._users_changed = self._saves_users = False
+        self.calls: dict[str, CallCounters] = {}
+        """By the path of a method of etcd's API, once that is served."""
+        self.backend: Any = None
+        """What all ports of that API share."""
+        self.leader_changes = 0
+        self._leader: ReplicaId | None = None
+        replica.watch_leadership(self._count_leaders)
         replica.on_applied = self._applied
         self.machine.auth.on_changed.append(self._save_users_soon)
 
@@ -170,6 +179,10 @@ class Member:
             age_ms=None if age_us is None else age_us // 1000,
             feature_level=self.machine.level,
         )
+
+    def _count_leaders(self, state: SoftState) -> None:
+        self.leader_changes += state.leader not in (None, self._leader)
+        self._leader = state.leader
 
     def _applied(self) -> None:
         self.watchers.applied()

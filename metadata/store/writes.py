@@ -87,6 +87,7 @@ class Writes:
         self._held: dict[Key, _PendingWrite] = {}
         """Writes that wait for a higher feature level."""
         self._scheduled = False
+        self.given_up = 0
         self._led_by: tuple[int, int] | None = None
         """Term and node of the leader that has got all pending writes."""
         machine: StoreMachine = replica.machine  # type: ignore[assignment]
@@ -128,6 +129,7 @@ class Writes:
         """Stop waiting for a write. Returns True if it may have been applied, or may still be."""
         asked = self._waiting.pop(key, None) or self._held.pop(key, None)
         self._unsent.pop(key, None)
+        self.given_up += asked is not None
         return asked is None or asked.sent > 0
 
     def _answered(self, session: int, number: int, answer: Answer) -> None:

@@ -32,6 +32,7 @@ def sources_of(
         lambda: facts_of(broker),
         lambda: broker.services.quotas.throttles(broker.services.reactor.now_us()),
         broker.properties,
+        lambda: broker.store,
     )
 
 

@@ -9,7 +9,7 @@ format, or OpenMetrics on request), `/livez` and `/readyz`. Sockets and time-out
 - `requests`: the counters that sessions keep. Other metrics are plain integers, counted where the
   event happens and read by the scrape.
 - `sources`: the objects that a scrape reads; `collector` makes the rows of all sections, with
-  `groups` and `process` for two of them; `exposition` writes rows as text.
+  `groups` for one of them; `raftlog.metrics` writes rows as text.
 - `health`: is the broker ready, and if not, why.
 - `http`: the HTTP protocol, on bytes.
 

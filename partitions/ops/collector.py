@@ -6,20 +6,24 @@ from collections.abc import Iterator
 from functools import partial
 from heapq import nlargest
 
+from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS
 from partitions.errors import ErrorCode
-from partitions.ops import compaction, groups, process, share_groups
-from partitions.ops.exported_metrics import KAFKA_QUOTAS, THROTTLES_MAX
-from partitions.ops.exposition import Row, Rows, one, pieces
+from partitions.ops import compaction, groups, share_groups
+from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
 from partitions.ops.sources import ReplicaStatistics, Sources, Survey, survey
 from partitions.replicas.traffic import Traffic
 from partitions.security.quotas import Throttle
+from raftlog.metrics import process
+from raftlog.metrics.exposition import Row, Rows, Table, one, pieces
 from raftlog.types import METADATA_GROUP
+
+TABLE = Table(*SECTIONS, *STORE_SECTIONS)
 
 
 def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
     """A scrape's text, in pieces; other tasks may run between two of them."""
-    return pieces(collect(sources), openmetrics=openmetrics)
+    return pieces(TABLE, collect(sources), openmetrics=openmetrics)
 
 
 def collect(sources: Sources) -> Iterator[Rows | None]:
@@ -48,6 +52,10 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _wal(sources)
     yield from _cluster(sources)
     yield from _state(sources)
+    if (member := sources.store()) is not None:
+        from metadata.store.metrics.collector import rows  # most brokers do not load the store
+
+        yield from rows(member, sources.cluster_id)
     yield from process.rows(sources.cluster_id, sources.node)
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from partitions.ops.exposition import Rows, Value, one
 from partitions.replicas.compaction import CompactedPartition, Compactions
+from raftlog.metrics.exposition import Rows, Value, one
 
 PARTITIONS_MAX = 2000
 """Partitions with rows of their own."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 
 from partitions.ops.exported_metrics import SECTIONS, WORKERS
-from partitions.ops.exposition import FIRST_BUCKET, LAST_BUCKET
 from partitions.ops.groups import GROUPS_MAX, OFFSETS_MAX
-from partitions.ops.metric import Metric
 from partitions.ops.sources import PARTITIONS_MAX, TOPICS_MAX
+from raftlog.metrics.exposition import FIRST_BUCKET, LAST_BUCKET
+from raftlog.metrics.metric import markdown
 
 _INTRODUCTION = f"""\
 # Metrics and health
@@ -46,6 +46,8 @@ With several brokers on one machine (`broker.workers`), `admin.listener` serves 
 them. Every sample has the additional label `broker`, with the broker's id, and `/readyz` has the
 reasons of all. A broker that does not respond within 5 s is left out.
 
+A broker with a copy of the embedded store has [its metrics](store-metrics.md) too.
+
 Generated from `partitions/ops/exported_metrics.py` by
 `python -m partitions.ops.document > docs/reference/metrics.md`.
 """
@@ -53,22 +55,7 @@ Generated from `partitions/ops/exported_metrics.py` by
 
 def document() -> str:
     """The whole page."""
-    parts = [_INTRODUCTION]
-    for section in (*SECTIONS, WORKERS):
-        parts += [
-            f"## {section.title}\n",
-            "| name | type | labels | meaning |",
-            "|---|---|---|---|",
-        ]
-        parts += [_row(metric) for metric in section.metrics]
-        parts.append("")
-    return "\n".join(parts)
-
-
-def _row(metric: Metric) -> str:
-    labels = ", ".join(f"`{label}`" for label in metric.labels)
-    meaning = f"the same as `{metric.alias_of}`" if metric.alias_of else metric.meaning
-    return f"| `{metric.name}` | {metric.kind.value} | {labels} | {meaning} |"
+    return "\n".join([_INTRODUCTION, *map(markdown, (*SECTIONS, WORKERS))])
 
 
 if __name__ == "__main__":

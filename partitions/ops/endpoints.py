@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from partitions.ops import exposition, health, http, membership
+from partitions.ops import health, http, membership
 from partitions.ops.sources import Sources
+from raftlog.metrics import exposition
 
 PATHS = ("/metrics", "/livez", "/readyz", "/cluster")
 

@@ -10,9 +10,10 @@ from __future__ import annotations
 from types import MappingProxyType
 
 from partitions.ops.group_metrics import GROUPS, SHARE_GROUPS
-from partitions.ops.metric import PARTITION as _PARTITION
-from partitions.ops.metric import Kind, Metric, Section
-from partitions.ops.metric import alias as _alias
+from raftlog.metrics.metric import PARTITION as _PARTITION
+from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.metric import alias as _alias
+from raftlog.metrics.process import PROCESS
 
 KAFKA_QUOTAS = {
     "produce": "producer_byte_rate",
@@ -539,33 +540,6 @@ TRANSACTIONS = Section(
             (),
             "Partitions that do not know the end of a decided transaction yet, summed over the "
             "transactions. If it stays above 0, a partition has no leader.",
-        ),
-    ),
-)
-
-PROCESS = Section(
-    "Process",
-    (
-        Metric("process_cpu_seconds_total", _C, (), "CPU time of this process."),
-        Metric("process_resident_memory_bytes", _G, (), "Resident memory."),
-        Metric("process_virtual_memory_bytes", _G, (), "Virtual memory."),
-        Metric("process_open_fds", _G, (), "Open file descriptors."),
-        Metric("process_max_fds", _G, (), "Limit of open file descriptors."),
-        Metric("process_start_time_seconds", _G, (), "Start time, in seconds since 1970."),
-        Metric(
-            "python_gc_collections_total", _C, ("generation",), "Runs of the garbage collector."
-        ),
-        Metric(
-            "python_gc_objects_collected_total",
-            _C,
-            ("generation",),
-            "Objects freed by the garbage collector.",
-        ),
-        Metric(
-            "quorate_build_info",
-            _G,
-            ("version", "python", "cluster_id", "node_id"),
-            "Always 1; the labels identify the broker.",
         ),
     ),
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from partitions.coordinators.share_groups.traffic import GROUPS_MAX
-from partitions.ops.metric import PARTITION, Kind, Metric, Section, alias
+from raftlog.metrics.metric import PARTITION, Kind, Metric, Section, alias
 
 KAFKA_COUNTS = "kafka_server_group_coordinator_metrics_{}group_count"
 """Kafka's names for the numbers of groups."""

@@ -13,9 +13,9 @@ from typing import NamedTuple
 from partitions.coordinators.groups.assigned_groups import ASSIGNED_TYPES
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.runtime.coordinator import State
-from partitions.ops.exposition import Row, Rows, one
 from partitions.ops.group_metrics import KAFKA_COUNTS
 from partitions.ops.sources import Sources
+from raftlog.metrics.exposition import Row, Rows, one
 from raftlog.time_slices import slices
 
 GROUPS_MAX = 1000

@@ -13,8 +13,8 @@ from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.share_groups.records import NO_OFFSET, ShareKey
 from partitions.coordinators.share_groups.share_partition import AcknowledgeType
 from partitions.coordinators.share_groups.traffic import GroupTraffic, ShareTraffic
-from partitions.ops.exposition import Row, Rows
 from partitions.ops.sources import Sources
+from raftlog.metrics.exposition import Row, Rows
 
 PLACES_MAX = 2000
 """Partitions of groups with rows of their own, by group; four rows each."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from metadata.cluster.leaders import Leader
 from metadata.quorum.replica import MetadataReplica
@@ -23,6 +23,9 @@ from raftlog.core.progress import ProgressState
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Group
 from raftlog.types import ReplicaId
+
+if TYPE_CHECKING:
+    from metadata.store.member import Member
 
 PARTITIONS_MAX = 2000
 """Partitions with rows of their own, by topic and number; some fifteen rows each."""
@@ -74,6 +77,8 @@ class Sources:
     """The clients that are over their quotas."""
     properties: Properties | None = None
     """Of the broker's directory."""
+    store: Callable[[], Member | None] = lambda: None
+    """Its member of the embedded store."""
 
 
 class ReplicaStatistics(NamedTuple):

@@ -19,6 +19,7 @@ from raftlog.engine.timers import Schedule
 from raftlog.engine.wal_recycling import WalRecycler
 from raftlog.engine.wal_sync import Round, WalSync
 from raftlog.errors import CorruptLog, DiskFailed, PeerFault
+from raftlog.framing import PREFIX_BYTES
 from raftlog.histogram import HistogramCounts
 from raftlog.messages import SnapshotChunk
 from raftlog.ready import Ready, SoftState
@@ -203,6 +204,7 @@ class Engine:
             return
         self._in += 1
         self.links.spoke.add(replica.node)
+        self.links.traffic[replica.node].received_bytes += PREFIX_BYTES + len(frame)
         try:
             kind = frames.kind(frame)
             if kind == frames.RAFT:

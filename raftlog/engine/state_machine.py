@@ -150,6 +150,11 @@ class MachineReplica(AppliedLog, Generic[R]):
         return self._group
 
     @property
+    def engine(self) -> Engine | None:
+        """The engine that runs the group; None if this copy is out of service or not started."""
+        return None if self._group is None or self.offline_reason else self._engine
+
+    @property
     def snapshot_failed(self) -> str:
         """Why the last snapshot failed, so that the log was not compacted; "" if it succeeded."""
         return self._snapshots.failed

@@ -14,6 +14,7 @@ import cbor2
 
 from metadata import rpc
 from metadata.etcd import alarms, client_urls
+from metadata.host import client_connections
 from metadata.host.etcd import api_of
 from metadata.store import lessor, reads, upgrades, writes
 from metadata.store import operations as op
@@ -33,7 +34,7 @@ from raftlog.types import Configuration, Entry, EntryKind, LogPosition, ReplicaI
 from tests.fuzz import divided, joined
 from tests.fuzz.store import AUTH, LEASE, PASSWORD, STEP_S, running
 
-HELLO, TO_FOLLOWER, TO_LEADER, MEMBER, CLIENT = range(0, 10, 2)
+HELLO, TO_FOLLOWER, TO_LEADER, MEMBER, CLIENT_HELLO, CLIENT = range(0, 12, 2)
 """The options, beside AUTH."""
 _IDS = tuple([ReplicaId(number, bytes([number]) * 16) for number in (1, 2, 3)])
 _MINE = handshake.Hello("fuzz", _IDS[0], 1, handshake.CONTROL, voters=_IDS)
@@ -61,6 +62,8 @@ def run(given: bytes) -> bytes:
         if kind == HELLO:
             handshake.hello_bytes(PREFIX.pack(len(items[0])))
             handshake.check_hello(_MINE, handshake.decode_hello(items[0]), 2 if options else None)
+        elif kind == CLIENT_HELLO:
+            client_connections.decode_hello(items[0], PASSWORD * (options & AUTH))
         elif kind in (TO_FOLLOWER, TO_LEADER):
             _raft(kind, items)
         else:
@@ -108,6 +111,8 @@ def seeds() -> list[bytes]:
     hello = _MINE._replace(replica=_IDS[1], abandoned=_IDS[2:], met=(bytes(16), bytes(16)))
     found = [joined(HELLO, handshake.encode_hello(hello)[4:])]
     found += [joined((TO_FOLLOWER, TO_LEADER)[n % 2], *each) for n, each in enumerate(_messages())]
+    greeting = client_connections.encode_hello(nonce=bytes(32), member=False, login=True)
+    found.append(joined(CLIENT_HELLO | AUTH, greeting[4:]))
     login = _requests(("login", ["root", PASSWORD]))
     for each in _of_clients():
         found += [joined(CLIENT, *each), joined(CLIENT | AUTH, *login, *each)]

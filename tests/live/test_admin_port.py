@@ -14,8 +14,8 @@ import pytest
 
 from cli.shared_options import Address
 from partitions.ops.exported_metrics import METRICS
-from partitions.ops.exposition import OPENMETRICS, TEXT
 from partitions.ops.group_metrics import KAFKA_COUNTS, SHARE_GROUPS
+from raftlog.metrics.exposition import OPENMETRICS, TEXT
 from tests.live.cluster import Cluster
 from tests.live.conftest import Command
 from tests.live.raw import wait_for_leaders

@@ -25,7 +25,7 @@ from cli.shared_options import (
     output_option,
 )
 from cli.stacks import write_on_request
-from cli.terminal.output import echo, emit_json, note
+from cli.terminal.output import emit_json, note
 from raftlog.addresses import is_loopback
 
 if TYPE_CHECKING:
@@ -72,6 +72,11 @@ DESCRIPTORS_MAX = 2**20
     type=AddressText(port=2379),
     help="Also serve etcd's API at this address, gRPC and JSON, for etcdctl and other clients of "
     "etcd.",
+)
+@click.option(
+    "--metrics",
+    type=AddressText(port=2381),
+    help="Also serve /metrics and the health probes at this address, without TLS.",
 )
 @click.option(
     "--quota",
@@ -128,6 +133,7 @@ def serve(
     listen: Address | None,
     peers: tuple[tuple[Address, ...], ...],
     etcd: Address | None,
+    metrics: Address | None,
     quota_mib: float,
     history: int,
     max_transaction_keys: int,
@@ -154,7 +160,7 @@ def serve(
     others = [str(each) for some in peers for each in some]
     try:
         where = str(address), others, str(listen or address)
-        trio.run(_run, directory, where, limits, etcd, tls, output)
+        trio.run(_run, directory, where, limits, etcd, metrics, tls, output)
     except (Misconfigured, CorruptLog, MemberLost, NotAMember, Removed) as error:
         raise CommandFailed(f"{directory}: {error}", ExitCode.PRECONDITION) from error
     except (StoreError, DiskFailed, OSError) as error:
@@ -166,6 +172,7 @@ async def _run(
     where: tuple[str, list[str], str],
     limits: StoreLimits,
     etcd: Address | None,
+    metrics: Address | None,
     tls: PortsTls,
     output: str,
 ) -> None:
@@ -197,12 +204,9 @@ async def _run(
             )
             async with background(watch), member as store:
                 url = await store.serve_etcd(str(etcd), tls=tls.etcd or False) if etcd else None
+                monitoring = await store.serve_metrics(str(metrics)) if metrics else None
                 gc.freeze()  # scanning the modules would be half of every full collection
-                if output == "json":
-                    emit_json({"address": address} | ({"etcd": url} if url else {}))
-                else:
-                    echo(f"serving at {address}" + (f", etcd's API at {url}" if url else ""))
-                sys.stdout.flush()
+                _announce(address, url, monitoring, output)
                 if (
                     etcd
                     and not is_loopback(etcd.host)
@@ -213,3 +217,14 @@ async def _run(
                         "unless authentication is enabled"
                     )
                 await trio.sleep_forever()
+
+
+def _announce(address: str, etcd: str | None, metrics: str | None, output: str) -> None:
+    urls = {name: url for name, url in (("etcd", etcd), ("metrics", metrics)) if url}
+    if output == "json":
+        emit_json({"address": address} | urls)
+    else:
+        names = {"etcd": "etcd's API", "metrics": "metrics"}
+        more = "".join(f", {names[name]} at {url}" for name, url in urls.items())
+        echo(f"serving at {address}{more}")
+    sys.stdout.flush()

@@ -8,7 +8,7 @@ from http import HTTPStatus
 from itertools import chain
 from typing import Any, Final
 
-from metadata.etcd.call import OK, Call, Status
+from metadata.etcd.call import CANCELED, OK, Call, Method, Status
 from metadata.etcd.gateway.json_messages import write, write_pieces
 from metadata.etcd.gateway.responses import JSON, Responses
 from metadata.etcd.pieces import Large
@@ -24,15 +24,26 @@ _HTTP_STATUSES: Final = (
 class GatewayCall(Call):
     """One call, which is one HTTP request."""
 
-    __slots__ = ("_abort", "_body", "_has_started", "_many", "_responses")
+    __slots__ = (
+        "_abort",
+        "_began_us",
+        "_body",
+        "_code",
+        "_counters",
+        "_has_started",
+        "_many",
+        "_responses",
+    )
 
-    def __init__(self, responses: Responses, many: bool, abort: Callable[[], None]) -> None:
-        """`many` is whether the method has many responses. These are sent at once, a chunk each.
-        `abort` closes the connection."""
+    def __init__(self, responses: Responses, method: Method, abort: Callable[[], None]) -> None:
+        """If the method has many responses, these are sent at once, a chunk each. `abort` closes
+        the connection."""
         super().__init__()
         self._abort = abort
         self._responses = responses
-        self._many = many
+        self._many = method.many_responses
+        self._counters, self._began_us = method.counters, method.counters.start()
+        self._code = CANCELED
         self._has_started = False
         self._body = b"{}"
 
@@ -70,6 +81,7 @@ class GatewayCall(Call):
     def end(self, status: Status = OK) -> None:
         if self.ended:
             return
+        self._code = status.code
         if self._responses.missing_bytes:
             self._abort()  # HTTP has no other way to end in the middle
         elif status.code != OK.code and (self._many or not self._has_started):
@@ -96,6 +108,7 @@ class GatewayCall(Call):
         """End the call without a response."""
         if not self.ended:
             self.ended = True
+            self._counters.end(self._code, self._began_us)
             self.on_ended()
 
 

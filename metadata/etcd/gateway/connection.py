@@ -185,7 +185,7 @@ class GatewayConnection:
 
     def _start(self, method: Method, head: Request) -> None:
         """Start the call of a method."""
-        self._call = call = GatewayCall(self._responses, method.many_responses, self._end)
+        self._call = call = GatewayCall(self._responses, method, self._end)
         token = next((value for name, value in head.headers if name in _TOKENS), b"")
         call.token, call.common_name = token.removeprefix(b"Bearer "), self.common_name
         body = b"".join(self._body)

@@ -9,6 +9,7 @@ from typing import Any, Final
 from google.protobuf.message import DecodeError
 
 from metadata.etcd.call import (
+    CANCELED,
     INTERNAL,
     OK,
     REQUEST_BYTES_MAX,
@@ -120,6 +121,7 @@ class GrpcCall(Call):
         "waiting",
         "client_done",
         "_method",
+        "_began_us",
         "_calls",
         "_output",
         "_partial",
@@ -139,6 +141,7 @@ class GrpcCall(Call):
         self.client_done = False
         """Whether the client has ended its side of the stream."""
         self._method = method
+        self._began_us = method.counters.start()
         self._calls = calls
         self._output = calls.output
         self._partial: bytearray | None = None
@@ -222,6 +225,7 @@ class GrpcCall(Call):
 
     def _take(self, message: bytes | bytearray) -> None:
         method = self._method
+        method.counters.received_bytes += len(message)
         try:
             request = method.request.FromString(message)
         except DecodeError:
@@ -258,6 +262,7 @@ class GrpcCall(Call):
         if not self._answered:
             self._send_headers()
         message = response.SerializeToString()
+        self._method.counters.sent_bytes += len(message)
         size = len(message) + _PREFIX.size
         if (
             size > FRAME_BYTES_MAX
@@ -283,6 +288,7 @@ class GrpcCall(Call):
         elif not self.ended:
             if not self._answered:
                 self._send_headers()
+            self._method.counters.sent_bytes += size
             self._output.wait(self, _PREFIX.pack(0, size))
 
     def send_pieces(self, pieces: list[Buffer]) -> None:
@@ -308,6 +314,7 @@ class GrpcCall(Call):
         if self.ended:
             return
         self.ended = True
+        self._method.counters.end(status.code, self._began_us)
         if not self._answered:
             self._trailers = only_trailers(status)
         elif status.code:
@@ -338,6 +345,7 @@ class GrpcCall(Call):
         self._calls.credit.left += self._answered  # clients cancel all their watches at once
         if not self.ended:
             self.ended = True
+            self._method.counters.end(CANCELED, self._began_us)
             self._forget_requests()
             self.on_ended()
 

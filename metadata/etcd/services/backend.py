@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from hashlib import sha256
 from typing import Any, Final
 
 from metadata.etcd.alarms import Alarms
@@ -17,13 +16,13 @@ from metadata.store.errors import Refused, StoreError
 from metadata.store.member import Member
 from metadata.store.operations import Operation
 from metadata.store.state.keyspace import Keyspace
+from metadata.store.state.members import etcd_cluster_id, etcd_member_id
 from raftlog.time_slices import TimeSlices
 
 REQUEST_US: Final = 7_000_000
 """Time limit of a request that waits for a majority, the same as etcd's."""
 PENDING_MAX: Final = 100_000
 """Maximum requests that wait for a majority."""
-NODE_BITS: Final = 32
 SLICE_US: Final = 2_000
 """Reads of many keys, watches and waits for locks share slices of this length."""
 
@@ -73,8 +72,7 @@ class Backend:
     def __init__(self, member: Member, cluster_id: str) -> None:
         self.member = member
         self.auth, self.rights = member.machine.auth, member.machine.rights
-        digest = sha256(cluster_id.encode()).digest()
-        self.cluster_id = int.from_bytes(digest[:8], "big") >> 1  # members send each other ids
+        self.cluster_id = etcd_cluster_id(cluster_id)
         self.member_id = self.id_of(member.me.node)
         self._header: tuple[object, Any] = None, None
         self.work = _Work(member)
@@ -86,9 +84,8 @@ class Backend:
         return self.member.machine.keys
 
     def id_of(self, node: int) -> int:
-        """A member's id in etcd's API: its node id below some digits of the cluster's id, because
-        0 means no member."""
-        return (self.cluster_id >> NODE_BITS | 1) << NODE_BITS | node
+        """A member's id in etcd's API."""
+        return etcd_member_id(self.cluster_id, node)
 
     def header(self, revision: int = 0) -> Any:
         """The header of a response, as of `revision` or the present one. It is shared: messages

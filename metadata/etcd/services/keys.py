@@ -59,6 +59,7 @@ class KeyService:
             # Most reads only have a key: this takes half the time of the rest.
             packed = keys.packed(request.key)
             if packed is None or len(packed) <= CONGESTED_WHOLE_BYTES:
+                keys.operations.ranges += 1
                 found = [] if packed is None else [key_value(row_of(packed))]
                 header = self._backend.header()
                 call.reply(RangeResponse(header=header, kvs=found, count=len(found)))

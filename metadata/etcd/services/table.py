@@ -17,6 +17,7 @@ from metadata.etcd.services.leases import LeaseService
 from metadata.etcd.services.locks import ElectionService, LockService
 from metadata.etcd.services.maintenance import MaintenanceService
 from metadata.etcd.services.watches import WatchService
+from metadata.store.metrics.calls import CallCounters
 
 
 def methods_of(backend: Backend, urls: ClientUrls) -> list[Method]:
@@ -30,7 +31,12 @@ def methods_of(backend: Backend, urls: ClientUrls) -> list[Method]:
         *_auth_methods(backend),
         *health_methods(),
     ]
-    return list(map(Admission(backend).checked, methods))
+    return [_counted(backend, each) for each in map(Admission(backend).checked, methods)]
+
+
+def _counted(backend: Backend, method: Method) -> Method:
+    new = CallCounters(backend.member.reactor.now_us, method.many_requests, method.many_responses)
+    return method._replace(counters=backend.member.calls.setdefault(method.path, new))
 
 
 def _service(name: str, route: str) -> Callable[..., Method]:

@@ -15,6 +15,7 @@ from array import array
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from functools import partial
 from heapq import merge
 from itertools import chain
@@ -46,6 +47,18 @@ RUN_BYTES: Final = 2**30
 """The size that a `Run` is taken to have: it is not measured."""
 
 
+@dataclass(slots=True)
+class Operations:
+    """What this process has carried out, for metrics. It is no part of the replicated state."""
+
+    ranges: int = 0
+    puts: int = 0
+    deletes: int = 0
+    transactions: int = 0
+    grants: int = 0
+    revocations: int = 0
+
+
 class Keyspace:
     """All keys, as of `revision`, and their history since `compacted`."""
 
@@ -57,6 +70,7 @@ class Keyspace:
         self.history_bytes = 0
         """The part of `bytes_used` for superseded versions and deletions."""
         self.leases = LeaseTable()
+        self.operations = Operations()
         self._bytes = 0
         self._versions = Versions()
         """In the order of the last write, so that snapshots are the same on every member."""

@@ -360,6 +360,7 @@ class StoreMachine:
         if grant.lease in self.keys.leases:
             raise LeaseExists(f"there is a lease {grant.lease} already")
         self.keys.leases.grant(grant.lease, grant.ttl)
+        self.keys.operations.grants += 1
         self.on_lease(grant.lease, True)
 
     def _end(self, leases: Sequence[int]) -> None:
@@ -367,6 +368,7 @@ class StoreMachine:
         for lease in leases:
             self.keys.end_lease(lease)
             self.keys.commit()
+            self.keys.operations.revocations += 1
             self.on_lease(lease, False)
 
     # --- snapshots: a header and slices of five tables, as CBOR, each behind its length
@@ -418,6 +420,7 @@ class StoreMachine:
             self.on_restored()
 
         tables = {_ANSWERS: answers, _OBJECTS: objects, _AUTH: auth}
+        keys.operations = self.keys.operations
         keys.begin_restore(revision, compacted, _rows(parts, keys, tables), replaced)
         self.keys, self._work, self._restoring = keys, work(), True
 

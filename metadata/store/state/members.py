@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 from metadata.store.errors import InvalidRequest, NotAMember
 
 MEMBERS_MAX: Final = 64
+NODE_BITS: Final = 32
 
 
 class Listed(NamedTuple):
@@ -89,3 +91,13 @@ class Members:
         """Restore the list from a snapshot."""
         self.last, listed = captured
         self.listed = tuple([Listed(*member) for member in listed])
+
+
+def etcd_cluster_id(cluster_id: str) -> int:
+    """The store's id in etcd's API. It has 63 bits, because members send each other ids."""
+    return int.from_bytes(sha256(cluster_id.encode()).digest()[:8], "big") >> 1
+
+
+def etcd_member_id(cluster: int, node: int) -> int:
+    """A member's id there: its node id below some digits of the store's, because 0 means none."""
+    return (cluster >> NODE_BITS | 1) << NODE_BITS | node

@@ -37,6 +37,7 @@ def select(keys: Keyspace, wanted: Range, then_by: int = KEY) -> Steps[list[Any]
     `then_by` is a field by which only the first keys are sorted, one more than the limit: etcd does
     that for a request without an order.
     """
+    keys.operations.ranges += 1
     span = wanted.key, wanted.end, wanted.revision
     return _select(
         keys.counts(*span), [] if wanted.count_only else keys.batches(*span), wanted, then_by

@@ -43,6 +43,7 @@ ROW_BYTES: Final = (FIELDS + 1) * ITEM_BYTES
 def perform(keys: Keyspace, operation: Operation) -> Any:
     """Apply one of the four operations, as one revision if it has changes. Raises Refused."""
     if type(operation) is Put and not any(operation[2:]):  # most writes have no options
+        keys.operations.puts += 1
         keys.put(operation.key, operation.value, 0)
         keys.commit()
         return None
@@ -51,6 +52,7 @@ def perform(keys: Keyspace, operation: Operation) -> Any:
         _choose(keys, operation, branches)
         for each in _taken(operation, branches):
             _check(keys, each)
+        keys.operations.transactions += 1
     else:
         _check(keys, operation)
     answer = _do(keys, operation, branches)
@@ -108,11 +110,13 @@ def _put(keys: Keyspace, put: Put) -> Row | None:
         assert old is not None
         value = old[VALUE] if put.keep_value else value
         lease = old[LEASE] if put.keep_lease else lease
+    keys.operations.puts += 1
     previous = keys.put(put.key, value, lease)
     return row_of(previous) if put.previous and previous is not None else None
 
 
 def _delete(keys: Keyspace, delete: Delete) -> list[Any]:
+    keys.operations.deletes += 1
     rows = keys.delete(delete.key, delete.end)
     return [len(rows), _listed(rows) if delete.previous else []]
 
@@ -138,10 +142,9 @@ def read(keys: Keyspace, wanted: Range) -> list[Any]:
     """The answer to a range whose revision can be read, at once."""
     if is_plain_key(wanted):
         packed = keys.packed(wanted.key)
-        if packed is None:
-            return [[], False, 0]
-        if len(packed) < ANSWER_BYTES_MAX:
-            return [[row_of(packed)], False, 1]
+        if packed is None or len(packed) < ANSWER_BYTES_MAX:
+            keys.operations.ranges += 1
+            return [[], False, 0] if packed is None else [[row_of(packed)], False, 1]
     rows, more, count = finished(select(keys, wanted))
     return [_listed(rows), more, count]
 

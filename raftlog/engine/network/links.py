@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
 
 from raftlog.codec import encode
@@ -19,6 +20,7 @@ from raftlog.engine.network.heartbeats import (
 from raftlog.engine.network.peer import Peer
 from raftlog.engine.network.transport import Transport
 from raftlog.engine.reachability import Reachability
+from raftlog.histogram import Histogram
 from raftlog.messages import Message, TimeoutNow
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
@@ -27,6 +29,18 @@ from raftlog.types import Buffer, ReplicaId, Role
 STOPPED_FACTOR = 10
 """A silent peer is disconnected this many times later if its machine still acknowledges data: a new
 connection would only add work for a process that is late."""
+
+
+class Traffic:
+    """Counters of one peer."""
+
+    __slots__ = ("dropped", "received_bytes", "round_trip_us", "sent_bytes")
+
+    def __init__(self) -> None:
+        self.sent_bytes = self.received_bytes = 0
+        self.dropped = 0
+        """Messages of groups, while it was not connected."""
+        self.round_trip_us = Histogram()
 
 
 class Links:
@@ -56,6 +70,8 @@ class Links:
         self._outgoing: dict[tuple[int, bool], list[Buffer]] = {}
         self._stopped = False
         self.sent = self.beats = 0
+        self.traffic = defaultdict[int, Traffic](Traffic)
+        """By node id."""
         self.elections = self.leaderships = 0
         """Elections started by groups here, and those won with the first entry committed."""
         self.spoke: set[int] = set()
@@ -112,6 +128,7 @@ class Links:
         """Queue one group's message; dropped when the replica is not connected."""
         peer = self._peers.get(replica.node)
         if peer is None or not peer.up or peer.replica != replica:
+            self.traffic[replica.node].dropped += 1
             return
         if type(message) is TimeoutNow:
             self._reach.called.add(group_id)
@@ -139,6 +156,7 @@ class Links:
             return
         outgoing, self._outgoing = self._outgoing, {}
         for (node, bulk), buffers in outgoing.items():
+            self.traffic[node].sent_bytes += sum(map(len, buffers))
             self._transport.send(node, buffers, bulk=bulk)
 
     # --- heartbeats
@@ -194,7 +212,10 @@ class Links:
             reply = encode_reply(beat.sequence, agrees, refused)
             self.send_frame(replica.node, frames.HEARTBEAT_REPLY, [reply])
         else:
+            before = peer.answered_last
             woken = peer.answered(*decode_reply(body), self._groups, now)
+            if peer.answered_last != before:
+                self.traffic[replica.node].round_trip_us.add(now - peer.answered_us)
         for group in woken:
             self._touch(group)
 

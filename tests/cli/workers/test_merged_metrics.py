@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from cli.workers.merged_metrics import LABEL, merged
-from partitions.ops import exposition
+from partitions.ops.collector import TABLE
 from partitions.ops.exported_metrics import METRICS, WORKER_UP
 from raftlog.histogram import Histogram
+from raftlog.metrics import exposition
 from tests.partitions.ops.strict import parse
 
 
@@ -23,7 +24,7 @@ def page(connections: int, *, openmetrics: bool) -> bytes:
         ),
         *([exposition.one("quorate_ready", 1)] if connections > 1 else []),
     ]
-    return b"".join(exposition.pieces(rows, openmetrics=openmetrics))
+    return b"".join(exposition.pieces(TABLE, rows, openmetrics=openmetrics))
 
 
 @pytest.mark.parametrize("openmetrics", [False, True])

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from partitions.ops.collector import TABLE
 from partitions.ops.compaction import rows
-from partitions.ops.exposition import pieces
 from partitions.storage.compaction.job import Failure
+from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
 from tests.partitions.replicas.test_compaction import Rig
 
@@ -12,7 +13,7 @@ from tests.partitions.replicas.test_compaction import Rig
 def test_a_partition_that_cannot_be_compacted_has_a_row_with_the_reason() -> None:
     rig = Rig(900, 0)
     rig.end(Failure("the disk is full", False))
-    families = parse(b"".join(pieces(rows(rig.compactions), openmetrics=False)).decode())
+    families = parse(b"".join(pieces(TABLE, rows(rig.compactions), openmetrics=False)).decode())
     where = {"topic": "t", "partition": "0"}
     uncleanable = families["quorate_partition_uncleanable"]
     assert uncleanable.value(**where, reason="the disk is full") == 1

@@ -8,16 +8,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from partitions.ops.collector import TABLE
 from partitions.ops.exported_metrics import METRICS
-from partitions.ops.exposition import PIECE_LINES, Rows, one, pieces
 from raftlog.histogram import Histogram
+from raftlog.metrics.exposition import PIECE_LINES, Rows, one, pieces
 from tests.partitions.ops.strict import parse
 
 BY_TOPIC = "quorate_topic_batches_in_total"
 
 
 def text(*families: Rows | None, openmetrics: bool = False) -> str:
-    return b"".join(pieces(families, openmetrics=openmetrics)).decode()
+    return b"".join(pieces(TABLE, families, openmetrics=openmetrics)).decode()
 
 
 @given(st.text(min_size=1))
@@ -67,7 +68,7 @@ def test_aliases_follow_their_original_with_its_rows() -> None:
 
 def test_pieces_are_short_and_pauses_are_kept() -> None:
     rows = Rows(BY_TOPIC, lambda: (((str(n),), n) for n in range(5 * PIECE_LINES)))
-    found = list(pieces([rows, None], openmetrics=False))
+    found = list(pieces(TABLE, [rows, None], openmetrics=False))
     assert len(found) >= 6
     assert max(piece.count(b"\n") for piece in found) <= PIECE_LINES
     assert b"" in found

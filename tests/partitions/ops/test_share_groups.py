@@ -10,7 +10,7 @@ import pytest
 from partitions.coordinators.share_groups import traffic
 from partitions.coordinators.share_groups.share_partition import AcknowledgeType, Limits
 from partitions.ops import groups, share_groups
-from partitions.ops.exposition import Row, Rows
+from raftlog.metrics.exposition import Row, Rows
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing
 

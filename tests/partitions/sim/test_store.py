@@ -9,6 +9,7 @@ from metadata.store.member import Member
 from metadata.store.operations import Operation, Put
 from metadata.store.snapshots import GAP
 from partitions.testing import SimCluster
+from tests.partitions.sim.test_operations import told
 from tests.partitions.sim.test_recover import force_all
 
 SETTINGS = {"store.listener": "127.0.0.1:7"}
@@ -72,3 +73,13 @@ def test_without_its_setting_a_member_goes_on_for_the_others() -> None:
     cluster.brokers[2].crash()
     cluster.run(write(cluster, 3, Put(b"a", b"2")))
     assert cluster.run(value(cluster, 1, b"a")) == b"2"
+
+
+def test_the_admin_port_has_the_metrics_of_the_store() -> None:
+    cluster = SimCluster(1, settings=SETTINGS)
+    cluster.start()
+    cluster.run(write(cluster, 1, Put(b"a", b"1")))
+    families = told(cluster.brokers[1])
+    names = ("etcd_server_has_leader", "etcd_mvcc_put_total", "quorate_ready")
+    assert [families[name].value() for name in names] == [1, 1, 1]
+    assert len(families["etcd_network_active_peers"].samples) == 2

@@ -39,3 +39,15 @@ def alias(name: str, original: Metric, labels: tuple[str, ...] | None = None) ->
     """The rows of `original` under another name, with other labels if given."""
     labels = original.labels if labels is None else labels
     return Metric(name, original.kind, labels, original.meaning, original.name)
+
+
+def markdown(section: Section) -> str:
+    """A section of the documentation."""
+    head = [f"## {section.title}\n", "| name | type | labels | meaning |", "|---|---|---|---|"]
+    return "\n".join([*head, *map(_row, section.metrics), ""])
+
+
+def _row(metric: Metric) -> str:
+    labels = ", ".join(f"`{label}`" for label in metric.labels)
+    meaning = f"the same as `{metric.alias_of}`" if metric.alias_of else metric.meaning
+    return f"| `{metric.name}` | {metric.kind.value} | {labels} | {meaning} |"

@@ -9,8 +9,37 @@ import resource
 from collections.abc import Iterator
 from functools import cache, partial
 
-from partitions.ops.exposition import Row, Rows, one
 from raftlog import __version__, system
+from raftlog.metrics.exposition import Row, Rows, one
+from raftlog.metrics.metric import Kind, Metric, Section
+
+_C, _G = Kind.COUNTER, Kind.GAUGE
+PROCESS = Section(
+    "Process",
+    (
+        Metric("process_cpu_seconds_total", _C, (), "CPU time of this process."),
+        Metric("process_resident_memory_bytes", _G, (), "Resident memory."),
+        Metric("process_virtual_memory_bytes", _G, (), "Virtual memory."),
+        Metric("process_open_fds", _G, (), "Open file descriptors."),
+        Metric("process_max_fds", _G, (), "Limit of open file descriptors."),
+        Metric("process_start_time_seconds", _G, (), "Start time, in seconds since 1970."),
+        Metric(
+            "python_gc_collections_total", _C, ("generation",), "Runs of the garbage collector."
+        ),
+        Metric(
+            "python_gc_objects_collected_total",
+            _C,
+            ("generation",),
+            "Objects freed by the garbage collector.",
+        ),
+        Metric(
+            "quorate_build_info",
+            _G,
+            ("version", "python", "cluster_id", "node_id"),
+            "Always 1; the labels identify the broker or member.",
+        ),
+    ),
+)
 
 _started = cache(system.start_time)
 

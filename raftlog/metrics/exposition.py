@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from partitions.ops.exported_metrics import METRICS
-from partitions.ops.metric import Kind, Metric
 from raftlog.histogram import HistogramCounts
+from raftlog.metrics.metric import Kind, Metric, Section
 
 TEXT = "text/plain; version=0.0.4; charset=utf-8"
 OPENMETRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -30,12 +29,23 @@ class Rows(NamedTuple):
     make: Callable[[], Iterable[Row]]
 
 
+class Table:
+    """All metrics that a page may have."""
+
+    def __init__(self, *sections: Section) -> None:
+        self.names: dict[str, list[Metric]] = {}
+        """For each name of rows, its metric and then the aliases."""
+        metrics = [metric for section in sections for metric in section.metrics]
+        for metric in sorted(metrics, key=lambda each: bool(each.alias_of)):
+            self.names.setdefault(metric.alias_of or metric.name, []).append(metric)
+
+
 def one(name: str, value: Value) -> Rows:
     """A metric that has no labels."""
     return Rows(name, lambda: (((), value),))
 
 
-def pieces(families: Iterable[Rows | None], *, openmetrics: bool) -> Iterator[bytes]:
+def pieces(table: Table, families: Iterable[Rows | None], *, openmetrics: bool) -> Iterator[bytes]:
     """The whole text, at most PIECE_LINES lines at a time; what lies between two pieces is short.
 
     None among the families marks a pause for other tasks; it becomes an empty piece.
@@ -46,7 +56,7 @@ def pieces(families: Iterable[Rows | None], *, openmetrics: bool) -> Iterator[by
         if rows is None:
             yield b""
             continue
-        for metric in (METRICS[rows.name], *_ALIASES.get(rows.name, ())):
+        for metric in table.names[rows.name]:
             lines += _head(metric, openmetrics=openmetrics)
             for row in rows.make():
                 lines += _lines(metric, row)
@@ -64,17 +74,6 @@ def family(metric: Metric, rows: Iterable[Row], *, openmetrics: bool) -> list[st
     for row in rows:
         lines += _lines(metric, row)
     return lines
-
-
-def _aliases() -> dict[str, tuple[Metric, ...]]:
-    found: dict[str, tuple[Metric, ...]] = {}
-    for metric in METRICS.values():
-        if metric.alias_of:
-            found[metric.alias_of] = (*found.get(metric.alias_of, ()), metric)
-    return found
-
-
-_ALIASES = _aliases()
 
 
 def _joined(lines: list[str]) -> bytes:

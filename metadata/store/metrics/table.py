@@ -1,0 +1,73 @@
+"""The metrics of a store's member. Some gauges end in `_total`, as they do in etcd."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from raftlog.metrics.metric import Kind, Metric, Section
+
+_C, _G, _H = Kind.COUNTER, Kind.GAUGE, Kind.HISTOGRAM
+_METHOD: Final = ("grpc_method", "grpc_service", "grpc_type")
+
+
+def _section(title: str, *rows: tuple[str, Kind, str] | Metric) -> Section:
+    metrics = [row if isinstance(row, Metric) else Metric(*row[:2], (), row[2]) for row in rows]
+    return Section(title, tuple(metrics))
+
+
+CONSENSUS: Final = _section(
+    "Leader and proposals",
+    Metric("etcd_server_id", _G, ("server_id",), "Always 1; the label is the member's id in hex."),
+    ("etcd_server_has_leader", _G, "Whether this member knows a leader."),
+    ("etcd_server_is_leader", _G, "Whether this member leads."),
+    ("etcd_server_is_learner", _G, "Whether this member has no vote."),
+    ("etcd_server_leader_changes_seen_total", _C, "New leaders seen, including the first."),
+    ("etcd_server_proposals_committed_total", _G, "Commit index. An entry may have many writes."),
+    ("etcd_server_proposals_applied_total", _G, "Index of the last applied entry."),
+    ("etcd_server_proposals_pending", _G, "Writes through this member that are not applied yet."),
+    ("etcd_server_proposals_failed_total", _C, "Writes that timed out, or whose caller gave up."),
+    ("etcd_disk_wal_fsync_duration_seconds", _H, "Time of a sync of the write-ahead log."),
+)
+PEERS: Final = _section(
+    "Peers",
+    Metric("etcd_network_active_peers", _G, ("Local", "Remote"), "Whether the peer is heard."),
+    Metric("etcd_network_peer_round_trip_time_seconds", _H, ("To",), "Round trips of heartbeats."),
+    Metric("etcd_network_peer_sent_bytes_total", _C, ("To",), "Bytes of frames for the peer."),
+    Metric("etcd_network_peer_received_bytes_total", _C, ("From",), "Bytes of frames from it."),
+    Metric(
+        "etcd_network_peer_sent_failures_total",
+        _C,
+        ("To",),
+        "Raft messages that were dropped because the peer was not connected.",
+    ),
+)
+CALLS: Final = _section(
+    "Calls of etcd's API",
+    Metric("grpc_server_started_total", _C, _METHOD, "Calls begun, by gRPC or JSON."),
+    Metric("grpc_server_handled_total", _C, ("grpc_code", *_METHOD), "Calls ended."),
+    Metric("grpc_server_handling_seconds", _H, _METHOD, "Time of a call, for methods in use."),
+    ("etcd_network_client_grpc_received_bytes_total", _C, "Bytes of gRPC's requests."),
+    ("etcd_network_client_grpc_sent_bytes_total", _C, "Bytes of gRPC's responses."),
+    ("etcd_debugging_mvcc_watch_stream_total", _G, "Open streams of watches."),
+)
+DATA: Final = _section(
+    "Keys, watches and leases",
+    ("etcd_server_quota_backend_bytes", _G, "The quota."),
+    ("etcd_mvcc_db_total_size_in_bytes", _G, "What counts towards the quota."),
+    ("etcd_mvcc_db_total_size_in_use_in_bytes", _G, "The same: there is nothing to defragment."),
+    ("etcd_debugging_mvcc_keys_total", _G, "Keys."),
+    ("etcd_debugging_mvcc_current_revision", _G, "The revision."),
+    ("etcd_debugging_mvcc_compact_revision", _G, "The revision of the last compaction."),
+    ("etcd_mvcc_range_total", _C, "Reads of keys and ranges on this member."),
+    ("etcd_mvcc_put_total", _C, "Puts applied."),
+    ("etcd_mvcc_delete_total", _C, "Deletes applied."),
+    ("etcd_mvcc_txn_total", _C, "Transactions carried out."),
+    ("etcd_debugging_mvcc_watcher_total", _G, "Watches on this member."),
+    ("etcd_debugging_lease_granted_total", _C, "Leases granted."),
+    ("etcd_debugging_lease_revoked_total", _C, "Leases revoked or expired."),
+    ("etcd_server_lease_expired_total", _C, "Leases that this member has let expire as leader."),
+    ("etcd_debugging_auth_revision", _G, "The revision of users and roles."),
+    ("quorate_store_leases", _G, "Leases."),
+    ("quorate_store_feature_level", _G, "The store's feature level."),
+)
+SECTIONS: Final = (CONSENSUS, PEERS, CALLS, DATA)
