@@ -25,7 +25,7 @@ from cli.shared_options import (
     output_option,
 )
 from cli.stacks import write_on_request
-from cli.terminal.output import emit_json, note
+from cli.terminal.output import echo, emit_json, note
 from raftlog.addresses import is_loopback
 
 if TYPE_CHECKING:

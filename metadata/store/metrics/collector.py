@@ -60,7 +60,7 @@ def _plain(member: Member) -> list[Rows]:
         "etcd_debugging_mvcc_watcher_total": len(member.watchers),
         "etcd_debugging_lease_granted_total": counts.grants,
         "etcd_debugging_lease_revoked_total": counts.revocations,
-        "etcd_server_lease_expired_total": member.lessor.expired,
+        "etcd_debugging_server_lease_expired_total": member.lessor.expired,
         "etcd_debugging_auth_revision": member.machine.auth.revision,
         "quorate_store_leases": status.leases,
         "quorate_store_feature_level": status.feature_level,

@@ -65,7 +65,7 @@ DATA: Final = _section(
     ("etcd_debugging_mvcc_watcher_total", _G, "Watches on this member."),
     ("etcd_debugging_lease_granted_total", _C, "Leases granted."),
     ("etcd_debugging_lease_revoked_total", _C, "Leases revoked or expired."),
-    ("etcd_server_lease_expired_total", _C, "Leases that this member has let expire as leader."),
+    ("etcd_debugging_server_lease_expired_total", _C, "Leases that it has let expire as leader."),
     ("etcd_debugging_auth_revision", _G, "The revision of users and roles."),
     ("quorate_store_leases", _G, "Leases."),
     ("quorate_store_feature_level", _G, "The store's feature level."),

@@ -102,7 +102,11 @@ def test_writes_size_and_leases() -> None:
     counts = [scraped(store, 1, f"etcd_mvcc_{n}_total") for n in ("put", "delete", "range", "txn")]
     assert counts == [2, 1, 2, 1]
     assert scraped(store, 1, "etcd_server_quota_backend_bytes") == store.limits.quota_bytes
-    leases = ("debugging_lease_granted", "debugging_lease_revoked", "server_lease_expired")
+    leases = (
+        "debugging_lease_granted",
+        "debugging_lease_revoked",
+        "debugging_server_lease_expired",
+    )
     assert [scraped(store, 1, f"etcd_{name}_total") for name in leases] == [1, 0, 0]
     store.service.run(10)
     assert [scraped(store, 1, f"etcd_{name}_total") for name in leases] == [1, 1, 1]
