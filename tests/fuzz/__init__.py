@@ -2,7 +2,7 @@
 
 Each has `seeds()`, which our own encoders generate, and `run(data)`, which raises only for a bug.
 An input begins with a byte of options. Where it is a list, SEPARATOR divides it, and the target
-adds lengths and checksums, so that mutations get past them. Every input meets a new store.
+adds lengths and checksums, so that mutations get past them. No store outlives its input.
 """
 
 from __future__ import annotations

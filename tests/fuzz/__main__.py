@@ -42,6 +42,7 @@ def fuzz(name: str, seconds: int) -> None:
         "rss_limit_mb": RESIDENT_MB,
         "max_len": INPUT_BYTES,
         "artifact_prefix": f"{corpus.parent}/",
+        "entropic_scale_per_exec_time": 1,
         "print_final_stats": 1,
         "verbosity": 0,
     }

@@ -7,9 +7,10 @@ from metadata.etcd.gateway.json_messages import write
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import methods, sessions
 from tests.fuzz.store import AUTH, BYTEWISE, TOKENS, converse
-from tests.metadata.etcd.gateway.client import chunk, post
+from tests.metadata.etcd.gateway.client import GatewayClient, chunk, post
 
-FRAMED = 8
+FRAMED, NO_STORE = 8, 16
+"""Without a store, inputs run many times as fast."""
 _PAGES = ("/version", "/metrics", "/health?serializable=true&exclude=NOSPACE", "/readyz?verbose")
 _CHUNKED = b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n"
 
@@ -22,7 +23,10 @@ def run(given: bytes) -> bytes:
     options, items = divided(given)
     if options & FRAMED:
         items = [_request(options, each) for each in items if len(each) >= 2]
-    return converse(options, items, grpc=False)
+    if not options & NO_STORE:
+        return converse(options, items, grpc=False)
+    client = GatewayClient(lambda started: started.call.reply(started.request))
+    return b"".join(map(client.send, items))
 
 
 def _request(options: int, item: bytes) -> bytes:
@@ -39,8 +43,9 @@ def seeds() -> list[bytes]:
             if method.routes
         ]
         if items:
-            found += [joined(FRAMED, *items), joined(FRAMED | AUTH, *items)]
+            found += [joined(FRAMED | how, *items) for how in (0, AUTH, NO_STORE)]
             found.append(joined(AUTH, *[_request(AUTH, each) for each in items]))
     body = chunk(b'{"key":"YQ==",') + chunk(b'"sortOrder":"DESCEND","limit":1e1}') + chunk(b"")
-    found.append(joined(BYTEWISE, _CHUNKED + b"Expect: 100-continue\r\n\r\n", body))
+    head = _CHUNKED + b"Expect: 100-continue\r\n\r\n"
+    found += [joined(how, head, body) for how in (BYTEWISE, NO_STORE)]
     return found + [joined(0, post(page, b"", verb="GET")) for page in _PAGES]

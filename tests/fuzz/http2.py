@@ -9,9 +9,10 @@ from metadata.etcd.grpc.frames import frame
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import sessions
 from tests.fuzz.store import AUTH, BYTEWISE, LATE_READER, TOKENS, converse
-from tests.metadata.etcd.grpc.client import FIELDS, START, data, packed
+from tests.metadata.etcd.grpc.client import FIELDS, START, GrpcClient, data, packed
 
-FRAMED = 8
+FRAMED, NO_STORE = 8, 16
+"""Without a store, inputs run many times as fast."""
 _PRIORITY, _CONTINUATION, _PADDED, _HAS_PRIORITY = 2, 9, 8, 32
 
 
@@ -19,7 +20,15 @@ def run(given: bytes) -> bytes:
     options, items = divided(given)
     if options & FRAMED:
         items = [START, *[max(0, len(each) - 6).to_bytes(3) + each for each in items]]
-    return converse(options, items, grpc=True)
+    if not options & NO_STORE:
+        return converse(options, items, grpc=True)
+    client = GrpcClient(lambda started: started.call.reply(started.request))
+    for item in items:
+        client.send(item)
+    assert client.kept_bytes <= frames.HEAD_BYTES + frames.FRAME_BYTES_MAX
+    client.connection.lost()
+    assert all(each.call.ended for each in client.started)
+    return b"".join(each.payload for each in client.frames)
 
 
 def seeds() -> list[bytes]:
@@ -40,5 +49,5 @@ def seeds() -> list[bytes]:
         sent += [frame(frames.PING, 0, 0, bytes(8)), frame(_PRIORITY, 0, 1, bytes(5))]
         sent += [frame(frames.RST_STREAM, 0, 1, bytes(4)), frame(frames.GOAWAY, 0, 0, bytes(8))]
         found.append(joined((0, AUTH, BYTEWISE, LATE_READER)[number % 4], START, *sent))
-        found.append(joined(FRAMED, *[each[3:] for each in sent]))
+        found += [joined(FRAMED | how, *[each[3:] for each in sent]) for how in (0, NO_STORE)]
     return found
