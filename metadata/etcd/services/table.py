@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 from metadata.etcd import messages
 from metadata.etcd.call import Method, Serve
@@ -43,7 +44,7 @@ def _service(name: str, route: str) -> Callable[..., Method]:
     """A function that describes the methods of one service."""
 
     def method(
-        rpc: str, path: str, request: str, serve: Serve, *others: str, **streams: bool
+        rpc: str, path: str, request: str, serve: Serve, *others: str, **streams: Any
     ) -> Method:
         routes = (f"/v3/{route}{path}", *others)
         return Method(
