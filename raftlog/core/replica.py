@@ -25,11 +25,11 @@ from raftlog.storage import LogReader
 from raftlog.types import MAX_TERM, HardState, ReplicaId, Role, SnapshotMeta
 
 MAX_HELD_MESSAGES = 1024
+"""The most messages held until the term is durable; further ones are dropped, as by a network."""
 QUICK_TERMS = 2
 DOUBLINGS_MAX = 4
 """After QUICK_TERMS terms in a row without a leader, each candidate waits twice as long for its
 votes as the last one, up to so many times."""
-"""The most messages held until the term is durable; further ones are dropped, as by a network."""
 
 
 @dataclass(slots=True)
@@ -116,9 +116,9 @@ class Replica:
         self.installing: SnapshotMeta | None = None
         self.soft_dirty = True
         self.pledged_until_us = 0
-        self.terms_without_leader = 0
         """Until this time the replica votes for no candidate, even after a restart, because a
         leader may have a lease from it (lease reads only)."""
+        self.terms_without_leader = 0
         self.joined_after = -1
         """See `is_joining`."""
         self.outbound: Throttle | None = None
