@@ -9,7 +9,9 @@ The parts are STALE, and then frames: the chunks of the log's snapshot, and its 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import groupby, islice
+from operator import itemgetter
 from struct import Struct
 from typing import Final
 
@@ -94,43 +96,56 @@ def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
 def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | None]:
     """None for each step of work, and then the state after the replica's whole log. That is a copy,
     unless everything is applied. Raises CannotSave."""
-    parts, content = parts_of_replica(replica), bytearray()
-    if replica.applied == replica.log.last().index:
-        assert isinstance(replica.machine, StoreMachine)
-        yield replica.machine
-        return
-    for part in parts:
-        content += part
-        yield None
-    try:
-        machine = replayed(content)
-    except ValueError as failure:
-        raise CannotSave(str(failure)) from failure
-    del content
+    parts, machine = parts_of_replica(replica), replica.machine
+    if replica.busy or replica.applied < replica.log.last().index:
+        machine = StoreMachine()
+        try:
+            yield from _replay(machine, islice(parts, 1, None))
+        except ValueError as failure:
+            raise CannotSave(str(failure)) from failure
+    assert isinstance(machine, StoreMachine)
     yield machine
 
 
-def replayed(content: bytes | bytearray) -> StoreMachine:
+def replayed(content: bytes) -> StoreMachine:
     """The state after all parts of this member's own log. Raises ValueError."""
-    machine, (snapshot, entries) = StoreMachine(), unframed(content)
-    try:
-        if snapshot is not None:
-            machine.restore(snapshot)
-        for entry in entries:
-            machine.apply(bytes(entry), ZERO_POSITION)
-    except CorruptLog as failure:
-        raise ValueError(str(failure)) from failure
+    machine = StoreMachine()
+    for _ in _replay(machine, [memoryview(content)[len(STALE) :]]):
+        pass
     return machine
 
 
-def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[memoryview]]:
+def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[bytes]]:
     """The log's snapshot, if it has one, and its entries. Raises ValueError."""
-    chunks, entries = list[memoryview](), list[memoryview]()
-    view, at = memoryview(content), len(STALE)
-    while at + _FRAME.size <= len(view):
-        kind, length = _FRAME.unpack_from(view, at)
-        at += _FRAME.size + length
-        (chunks if kind == _CHUNK else entries).append(view[at - length : at])
-    if at != len(view):
-        raise ValueError("the snapshot ends inside one of its parts")
+    chunks, entries = list[bytes](), list[bytes]()
+    for kind, body in _frames([memoryview(content)[len(STALE) :]]):
+        (chunks if kind == _CHUNK else entries).append(body)
     return b"".join(chunks) if chunks else None, entries
+
+
+def _replay(machine: StoreMachine, parts: Iterable[bytes | memoryview]) -> Iterator[None]:
+    """The steps that bring a new machine to the end of these parts. Raises ValueError."""
+    try:
+        for kind, frames in groupby(_frames(parts), key=itemgetter(0)):
+            bodies = (body for _, body in frames)
+            if kind == _CHUNK:
+                machine.begin_restore(bodies)
+                while machine.step():
+                    yield
+            else:
+                for entry in bodies:
+                    machine.apply(entry, ZERO_POSITION)
+                    yield
+    except CorruptLog as failure:
+        raise ValueError(str(failure)) from failure
+
+
+def _frames(parts: Iterable[bytes | memoryview]) -> Iterator[tuple[int, bytes]]:
+    for part in parts:
+        at = 0
+        while at + _FRAME.size <= len(part):
+            kind, length = _FRAME.unpack_from(part, at)
+            at += _FRAME.size + length
+            yield kind, bytes(part[at - length : at])
+        if at != len(part):
+            raise ValueError("the snapshot ends inside one of its parts")
