@@ -1,0 +1,104 @@
+"""What the name of each anomaly means, in one line."""
+
+from __future__ import annotations
+
+from typing import Final
+
+_CYCLES: Final = {
+    "G0": "write cycle: transactions overwrote each other's writes",
+    "G1c": "circular information flow: transactions read or overwrote each other's writes",
+    "G-single": "read skew: a transaction missed a write of one that comes before it",
+    "G-nonadjacent": "transactions saw the writes of others in contradicting orders",
+    "G2-item": "write skew: transactions missed each other's writes",
+}
+_ORDERS: Final = {
+    "": "",
+    "-process": ", given the order within each process",
+    "-realtime": ", given that what has completed comes before what begins later",
+}
+_STEPS: Final = {
+    "nonmonotonic-poll": "a consumer went back to an earlier offset",
+    "nonmonotonic-send": "a producer's later record has an earlier offset",
+    "poll-skip": "a consumer skipped records",
+    "send-skip": "other records are between those of a producer",
+}
+
+MEANINGS: Final = {
+    **{name + end: said + how for name, said in _CYCLES.items() for end, how in _ORDERS.items()},
+    **_STEPS,
+    **{f"int-{name}": f"{said}, within one operation" for name, said in _STEPS.items()},
+    # transactions
+    "G1a": "aborted read: a write that had failed was read",
+    "G1b": "intermediate read: a value was read that its transaction replaced before the commit",
+    "cyclic-versions": "each of some values of a key has to be older than the others",
+    "dirty-update": "a committed write builds on one that had failed",
+    "duplicate-elements": "a list has a value more often than it was appended",
+    "future-read": "a transaction read a value before it wrote that value",
+    "garbage-read": "a value was read that nobody wrote",
+    "incompatible-order": "two reads of a list disagree: neither is the beginning of the other",
+    "internal": "a read contradicts earlier reads or writes of its own transaction",
+    "long-fork": "two reads saw two writes in opposite orders",
+    "lost-append": "an acknowledged append is missing in a later read",
+    "lost-update": "two transactions read the same version of a key, and both changed it",
+    # logs
+    "duplicate": "a record that was sent once is at several offsets",
+    "inconsistent-offsets": "clients disagree on the record at an offset",
+    "lost-write": "an acknowledged record is missing",
+    "precommitted-read": "a transaction polled its own record before the commit",
+    "unexpected": "something was read that no operation accounts for",
+    "unseen": "an acknowledged record is missing in the last reads",
+    "copy-order": "a copy has records in another order than its source",
+    "duplicate-copy": "a record was copied more often than it may be",
+    "lost-copy": "a record is missing in the copy",
+    "repeated-copy": "a member polled a record again without a rebalance",
+    "lost-deletion": "the deletion of a key is missing in a compacted topic",
+    "lost-value": "the latest value of a key is missing in a compacted topic",
+    "lost-change": "a broker does not know an acknowledged change of a topic",
+    # groups
+    "generation-order": "a group went back to an earlier generation",
+    "lost-commit": "an acknowledged commit of an offset was lost or undone",
+    "two-owners": "two members of one generation had the same partition",
+    "zombie-commit": "the commit of an expelled member was accepted",
+    "forgotten-deliveries": "the count of a record's deliveries did not rise",
+    "overtaken": "a later record was delivered before a released one",
+    "redelivered": "a record was delivered after it had been accepted or rejected",
+    "too-many-deliveries": "a record's count of deliveries is beyond the limit",
+    "two-holders": "two workers had the lock of a record at once",
+    # registers, sets, accounts, numbers
+    "nonlinearizable": "no order of the operations fits both their results and their times",
+    "duplicated": "a read of a set has an element twice",
+    "lost": "an element that was added is missing at the end",
+    "misplaced": "a read of a set fits no moment between its invocation and completion",
+    "stale": "an element that was added was missing for a while",
+    "negative-value": "an account was overdrawn",
+    "nil-balance": "an account had no balance",
+    "wrong-total": "the balances do not add up to the total",
+    "counter-out-of-bounds": "no choice of the additions so far gives the value that was read",
+    "duplicate-id": "the same id was generated twice",
+    # locks and watches
+    "duplicate-token": "two holders of a lock got the same fencing token",
+    "overlapping-holds": "two processes held the lock at once",
+    "token-order": "a later holder of a lock got a lower fencing token",
+    "use-after-loss": "a former holder used the lock after its successor",
+    "duplicate-event": "a watch delivered a change twice",
+    "event-order": "a watch delivered changes out of order",
+    "missing-event": "a watch left out a change",
+    "revision-order": "a later change has a lower revision",
+    "shared-revision": "two changes have the same revision",
+    "torn-transaction": "only a part of a transaction was seen",
+    "unexpected-event": "a watch delivered a change that nobody made",
+    # nodes
+    "ended": "a node stopped by itself",
+    "stuck": "the system accepted no writes after all faults were healed",
+    "AssertionError": "an invariant of Raft was violated",
+    "CorruptLog": "a broker rejected its own log",
+    "PeerFault": "a broker rejected the message of another one",
+    "Refused": "a batch was refused without a reason",
+    "Violation": "replicas differ, or a broker continued after an error that must end it",
+    "WatermarkWentBack": "a client received a lower high watermark than before",
+}
+
+
+def explained(name: str) -> str:
+    """The name with its meaning. Users' checkers may have names of their own."""
+    return f"{name} ({MEANINGS[name]})" if name in MEANINGS else name
