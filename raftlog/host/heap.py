@@ -24,7 +24,7 @@ class Heap:
         """The least memory beside the data since the last trim."""
 
     def tidy(self, data_bytes: int) -> None:
-        """Call it whenever some megabytes were allocated; `data_bytes` of them are still in use."""
+        """Call it whenever some megabytes were allocated or freed; `data_bytes` are in use."""
         if (beside := _beside(data_bytes)) is None:
             return
         if self._least is None or beside < self._least:

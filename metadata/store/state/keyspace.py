@@ -409,11 +409,17 @@ class Keyspace:
     ) -> None:
         """Like `restore`, with a step for each part. The memory of `replaced` is freed first."""
         self.revision, self.compacted = revision, compacted
-        self._work = chain(replaced._release(), self._restore(parts))
+        replaced._work = None
+        self._work = chain(self._release(replaced), self._restore(parts))
 
-    def _release(self) -> Iterator[None]:
-        self._work = None
-        return chain(self._live.release(), self._gone.release(), self._versions.release())
+    def _release(self, replaced: Keyspace) -> Iterator[None]:
+        """Its versions count here until they are freed."""
+        self._bytes = replaced._bytes
+        yield from chain(replaced._live.release(), replaced._gone.release())
+        for freed in replaced._versions.release():
+            self._bytes -= freed
+            yield
+        self._bytes = 0
 
     def _restore(self, parts: Iterable[Iterable[Row]]) -> Iterator[None]:
         oldest, firsts = self.compacted or 1, array("Q")

@@ -217,8 +217,8 @@ class StoreMachine:
         """Called when a lease was granted (True) or has ended (False)."""
         self.on_restored: Callable[[], None] = lambda: None
         self.on_allocated: Callable[[int], None] = lambda bytes_used: None
-        """Called after every few megabytes of entries or of a snapshot."""
-        self._allocated = 0
+        """Called after every few megabytes of entries or of a snapshot, or that were freed."""
+        self._allocated = self._noted = 0
         self.in_steps = False
         """Whether `apply` only begins its work, and leaves the rest to `step`."""
         self._work: Iterator[None] | None = None
@@ -236,15 +236,21 @@ class StoreMachine:
 
     def _counted(self, data: bytes) -> bytes:
         self._allocated += len(data)
-        if self._allocated >= ALLOCATED_BYTES:
-            self._allocated = 0
-            self.on_allocated(self.keys.bytes_used)
+        self._note_memory()
         return data
+
+    def _note_memory(self) -> None:
+        used = self.keys.bytes_used
+        if self._allocated + abs(used - self._noted) >= ALLOCATED_BYTES:
+            self._allocated, self._noted = 0, used
+            self.on_allocated(used)
 
     def step(self) -> bool:
         """Continue what `apply` or `begin_restore` has begun; False if nothing was left."""
         if self._work is not None and next(self._work, self) is self:
             self._work = None
+        elif self._work is not None:
+            self._note_memory()
         return self._work is not None
 
     @property

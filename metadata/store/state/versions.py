@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from metadata.store.state.index import Batch
+from metadata.store.state.packing import cost_of
 
 CHUNK_MAX: Final = 56
 
@@ -112,9 +113,10 @@ class Versions:
             )
         return self._frozen
 
-    def release(self) -> Iterator[None]:
-        """Free everything, in steps. These versions cannot be used any more."""
+    def release(self) -> Iterator[int]:
+        """Free everything; yields what each step counts towards the quota. These versions cannot
+        be used any more."""
         self._frozen = None
         while self._chunks:
-            del self._chunks[-1], self._numbers[-1]
-            yield
+            del self._numbers[-1]
+            yield sum(map(cost_of, self._chunks.pop()))
