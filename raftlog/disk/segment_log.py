@@ -374,6 +374,10 @@ class SegmentLog:
         part, done = self._reader.read(cursor, max_bytes)
         return self._meta, part, done
 
+    def read_ahead_job(self, cursor: int, size: int) -> Callable[[], None]:
+        """A blocking job, after which `read_snapshot` of these bytes does not wait for the disk."""
+        return partial(self._reader.read_ahead, cursor, size)
+
     def snapshot_job(self, meta: SnapshotMeta, parts: Sequence[bytes]) -> Callable[[], None]:
         """A blocking job, for any thread, that durably writes a snapshot next to the current one.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from crc32c import crc32c
@@ -157,6 +157,12 @@ class SnapshotReader:
         if crc != (header.crc if done else self._crcs.setdefault(cursor + wanted, crc)):
             raise content_has_changed(self._path)
         return part, done
+
+    def read_ahead(self, cursor: int, size: int) -> None:
+        """Bring bytes into the page cache; for any thread. Errors are left for `read` to find."""
+        with suppress(OSError, CorruptLog), self._opened() as (file, _):
+            for at in range(cursor, cursor + size, _PIECE_BYTES):
+                file.pread(_PIECE_BYTES, at)
 
     @contextmanager
     def _opened(self) -> Iterator[tuple[File, SnapshotHeader]]:

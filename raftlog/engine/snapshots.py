@@ -53,6 +53,8 @@ GROWTH_WHILE_SENT = 2.0
 SENT_US = 30_000_000
 """...or by that, within this time after a follower got a chunk: with a newer snapshot, its transfer
 would begin again."""
+AHEAD_BYTES = 4 * 1024 * 1024
+"""A large snapshot is read this far ahead of a follower, on the background lane."""
 ENTRY_BYTES = 1024
 """What an entry counts beside its payload, for the time of its replay."""
 
@@ -253,6 +255,9 @@ class Snapshots:
         snapshot that changed on the disk.
         """
         self._sent_until_us = self._now_us() + SENT_US
+        if self._size >= LARGE_BYTES and not cursor % AHEAD_BYTES:
+            job = self._log.read_ahead_job(cursor + AHEAD_BYTES, AHEAD_BYTES)
+            self._engine.reactor.offload(job, _released, background=True)
         return self._log.read_snapshot(cursor, max_bytes)
 
     @property
