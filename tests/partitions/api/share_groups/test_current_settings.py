@@ -14,7 +14,7 @@ from tests.partitions.api.groupkit import go_on
 from tests.partitions.api.share_groups.kit import GROUP, Member, error_of, heartbeat, sharing, spans
 from tests.partitions.api.share_groups.test_offsets import alteration, offsets
 
-_, ACCEPT, RELEASE, REJECT, _ = AcknowledgeType
+_, ACCEPT, RELEASE, REJECT, *_ = AcknowledgeType
 
 
 def catch_up(services: FakeServices, rules: GroupRules) -> None:
