@@ -101,7 +101,7 @@ def api_of(member: Member, cluster_id: str, url: str) -> Api:
 def monitoring_of(member: Member, cluster_id: str) -> Api:
     """Only the metrics and probes."""
     member.backend = member.backend or Backend(member, cluster_id)
-    return Api({}, {}, pages_of(member, cluster_id), probes_of(member.backend))
+    return Api({}, {}, pages_of(member.backend), probes_of(member.backend))
 
 
 async def start_metrics(

@@ -72,6 +72,7 @@ class Backend:
     def __init__(self, member: Member, cluster_id: str) -> None:
         self.member = member
         self.auth, self.rights = member.machine.auth, member.machine.rights
+        self.cluster_name = cluster_id
         self.cluster_id = etcd_cluster_id(cluster_id)
         self.member_id = self.id_of(member.me.node)
         self._header: tuple[object, Any] = None, None

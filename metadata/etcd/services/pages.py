@@ -7,17 +7,17 @@ from collections.abc import Callable
 from typing import Any
 
 from metadata.etcd.gateway.connection import Page
+from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.maintenance import VERSION
-from metadata.store.member import Member
 from metadata.store.metrics import collector
 from raftlog.metrics.exposition import TEXT
 
 
-def pages_of(member: Member, cluster_id: str) -> dict[str, Callable[[], Page]]:
+def pages_of(backend: Backend) -> dict[str, Callable[[], Page]]:
     """The pages by path."""
     return {
         "/version": _version,
-        "/metrics": lambda: Page(TEXT, 200, collector.page(member, cluster_id)),
+        "/metrics": lambda: Page(TEXT, 200, collector.page(backend.member, backend.cluster_name)),
     }
 
 
