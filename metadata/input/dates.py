@@ -32,16 +32,22 @@ _DAY_AND_TIME: Final = re.compile(
     r"(?: ?(?:z|utc|gmt))?(?(hour)(?: ?(?P<zone>[+-]\d\d(?::?\d\d)?))?)",
     re.ASCII,
 )
+_YEAR_LAST: Final = re.compile(r"(.+) (\d\d?:\d\d:\d\d(?: \S+){0,2}) (\d{4})", re.ASCII)
+"""As `date` and Java print it."""
+_DAY_MS: Final = 86_400_000
+_DAYS_AGO: Final = {"today": 0, "yesterday": 1}
 
 
 def moment_ms(text: str, now_ms: int) -> int:
     """A date with or without time and zone, milliseconds since 1970, `@` and seconds since 1970,
-    `now`, or a duration before `now_ms`."""
+    `now`, `today`, `yesterday`, or a duration before `now_ms`."""
     if len(text) > CHARACTERS_MAX:
         raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
     text = " ".join(text.split())
     if text.lower() == "now":
         return now_ms
+    if text.lower() in _DAYS_AGO:
+        return (now_ms // _DAY_MS - _DAYS_AGO[text.lower()]) * _DAY_MS
     if re.fullmatch("@[0-9]{1,10}", text):
         return int(text[1:]) * 1000
     if re.fullmatch("[0-9]+", text) and not re.fullmatch("(19|20)[0-9]{6}", text):
@@ -78,6 +84,8 @@ def _calendar(text: str) -> datetime:
         # Python takes any character for the T, so it would read a zone as the time of day.
         if not re.fullmatch(r"[0-9-]{8,10}[+-][0-9:]+", text):
             return datetime.fromisoformat(text)
+    if parts := _YEAR_LAST.fullmatch(text):
+        text = parts.expand(r"\1 \3 \2")
     found = _DAY_AND_TIME.fullmatch(text.lower())
     if found is None:
         raise ValueError(_FORMS)

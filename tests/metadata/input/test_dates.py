@@ -18,6 +18,7 @@ FORMS = (
     "%Y/%m/%d %H:%M:%S%z",
     "%a, %d %b %Y %H:%M:%S %z",
     "%B %d, %Y %I:%M:%S %p %z",
+    "%a %b %d %H:%M:%S %z %Y",
 )
 
 
@@ -65,7 +66,10 @@ def test_a_damaged_time_is_read_or_refused() -> None:
         ("2026-12-01 00:00:00,250", 250),
         ("2026-12-01 00:01 UTC", 60_000),
         ("2026-12-01t00:00:01z", 1000),
+        ("Tue Dec  1 12:00:01 AM UTC 2026", 1000),
         ("now", 0),
+        ("today", 0),
+        ("Yesterday", -86_400_000),
         ("1h", -3_600_000),
         ("2 minutes ago", -120_000),
         ("0", -NOW),
@@ -83,6 +87,7 @@ def test_forms(text: str, after_now_ms: int) -> None:
         ("01/02/26", "four digits"),
         ("2026-02-30", "no such day"),
         ("2026-12-01 10:00 CST", "is like"),
+        ("Tue Dec 1 10:00:00 CST 2026", "is like"),
         ("2026-12-01+02:00", "is like"),
         ("1969-12-31", "before 1970"),
     ],
