@@ -23,12 +23,12 @@ def read_pem(path: str, pkcs12: Callable[[bytes], str] | None = None) -> str:
     caller has its password. Raises InvalidFile."""
     data = read_bytes(path, CERTIFICATES)
     if data[:4] in _JAVA_STORES:
-        raise InvalidFile(path, _conversion(path, _JAVA_STORES[data[:4]], to_pem=pkcs12 is None))
+        raise InvalidFile(path, _refusal(path, _JAVA_STORES[data[:4]], to_pem=pkcs12 is None))
     if data.startswith(_DER_SEQUENCE):
         content = data[2 + (data[1] & 0x7F) :]
         if content.startswith(_PKCS12_VERSION):
             if pkcs12 is None:
-                raise InvalidFile(path, _conversion(path, "PKCS12", to_pem=True))
+                raise InvalidFile(path, _refusal(path, "PKCS12", to_pem=True))
             return pkcs12(data)
         if content.startswith(_DER_SEQUENCE):
             return ssl.DER_cert_to_PEM_cert(data)
@@ -39,7 +39,13 @@ def read_pem(path: str, pkcs12: Callable[[bytes], str] | None = None) -> str:
     raise InvalidFile(path, "it is not in PEM format, and no store or certificate of another kind")
 
 
-def _conversion(path: str, form: str, *, to_pem: bool) -> str:
+def _refusal(path: str, form: str, *, to_pem: bool) -> str:
+    commands = conversion(path, form, to_pem=to_pem)
+    return f"it is a {form} store, and not in PEM format. Convert it with {commands}"
+
+
+def conversion(path: str, form: str, *, to_pem: bool) -> str:
+    """The commands that convert a store to PKCS12, or to PEM."""
     old = str(expanded(path))
     stem, extension = os.path.splitext(old)
     stem += "-new" if extension.lower() in (".p12", ".pem") else ""
@@ -52,4 +58,4 @@ def _conversion(path: str, form: str, *, to_pem: bool) -> str:
         store = new
     if to_pem:
         steps += [f"`openssl pkcs12 -in {store} -out {shell_word(f'{stem}.pem')}`"]
-    return f"it is a {form} store, and not in PEM format. Convert it with {', then '.join(steps)}"
+    return ", then ".join(steps)

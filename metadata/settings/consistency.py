@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from metadata.input.certificates import conversion
 from metadata.settings.addresses import Endpoint, parse_address, require_reachable
 from metadata.settings.definition import ConfigValue
 from metadata.settings.effective import BrokerLayers, broker_value, group_limits, group_value
@@ -108,9 +109,10 @@ def _certificates(
 
     for store in ("keystore", "truststore"):
         if given(f"ssl.{store}.type") == "JKS":
+            path = given(f"ssl.{store}.location") or f"{store}.jks"
             yield (
                 f"ssl.{store}.type: JKS can only be read by Java. For listener {listener}, convert "
-                "the file to PEM, and set the type to PEM"
+                f"the file with {conversion(path, 'JKS', to_pem=True)}, and set the type to PEM"
             )
     chain, key = given("ssl.keystore.certificate.chain"), given("ssl.keystore.key")
     if bool(chain) != bool(key):

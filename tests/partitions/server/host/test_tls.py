@@ -155,7 +155,7 @@ def test_what_cannot_be_used_is_refused_by_name(changes: dict[str, str], problem
     ("changes", "problem"),
     [
         ({"ssl__keystore__key": ""}, "must be set together"),
-        ({"ssl__keystore__type": "JKS"}, "can only be read by Java"),
+        ({"ssl__keystore__type": "JKS"}, "read by Java.*`keytool -importkeystore .*`openssl "),
         ({"ssl__client__auth": "required", "ssl__truststore__certificates": ""}, "truststore"),
         (
             {"security__inter__broker__protocol": "SSL", "ssl__truststore__certificates": ""},
