@@ -35,6 +35,8 @@ RECORDS_MAX = 100_000
 """In a batch of the source; the records of a larger one are not copied."""
 HEADERS_MAX = 5_000
 """In a batch, besides those of its first letter; a record with more is not copied."""
+_ANY_BYTES = "surrogateescape"
+"""Names of headers are copied also if they are not UTF-8."""
 _REJECTED = "Offset rejected by client."
 _EXHAUSTED = "Offset delivery count exceeded the threshold."
 _TOO_LARGE = " The record is not copied: it is too large for this topic."
@@ -120,7 +122,7 @@ class _Encoder:
         write_bytes(body, record.value)
         write_varint(body, len(others) + len(_NAMES))
         for name, value in others:
-            write_bytes(body, name.encode())
+            write_bytes(body, name.encode(errors=_ANY_BYTES))
             write_bytes(body, value)
         body += self._place
         write_bytes(body, b"%d" % record.offset)
@@ -220,7 +222,9 @@ def _decoded(
             if _headers_count(data, content) > HEADERS_MAX:
                 yield _Source(left[0], Record(offset), _TOO_MANY_HEADERS)
             else:
-                record, _ = decode_record(data, at, header.base_offset, header.base_timestamp)
+                record, _ = decode_record(
+                    data, at, header.base_offset, header.base_timestamp, _ANY_BYTES
+                )
                 yield _Source(left[0], record)
         at = start + size
 

@@ -163,6 +163,19 @@ def test_a_record_that_cannot_be_decoded() -> None:
     assert b"cannot be decoded" in (about(found(letters)[0])["message"] or b"")
 
 
+def test_a_header_name_that_is_not_utf8_is_copied() -> None:
+    services, replica, letters = burying(records=0)
+    replica.keep([Record(-1, 1000, None, value, (("caf?", b"1"),)) for value in (b"a", b"b")])
+    replica.batches[0] = bytes(replica.batches[0]).replace(b"caf?", b"caf\xe9", 1)
+    reject(services, 0, 1)
+    go_on(services)
+    copies = iter_records(letters.batches[0], errors="surrogateescape")
+    assert [(each.value, each.headers[0][0]) for each in copies] == [
+        (b"a", "caf\udce9"),
+        (b"b", "caf?"),
+    ]
+
+
 Change = dict[str, Any]
 
 
