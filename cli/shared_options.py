@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import isnan
 from typing import Any, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from cli.input import destination, profiles
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, Address, AddressList, AddressText
@@ -103,6 +104,34 @@ class Target:
     def step_s(self, usual_s: float) -> float:
         """The time for one of several questions; see `step_s`."""
         return step_s(usual_s, self.timeout_s)
+
+    def without(self, *names: str) -> Target:
+        """The same without these client settings, so that the command's own values count."""
+        rest = tuple([each for each in self.client_settings if each[0] not in names])
+        return replace(self, client_settings=rest)
+
+
+def is_given(parameter: str) -> bool:
+    """Whether this parameter of the running command is on the command line."""
+    source = click.get_current_context().get_parameter_source(parameter)
+    return source is ParameterSource.COMMANDLINE
+
+
+def kafkas_property_option(advice: str) -> Callable[[Command], Command]:
+    """Refuse `--property` of Kafka's console tools with `advice`. click would suggest
+    `--command-property`, which is something else."""
+
+    def refuse(ctx: click.Context, parameter: click.Parameter, given: tuple[str, ...]) -> None:
+        if given and not ctx.resilient_parsing:
+            ctx.fail(f"There is no --property: {advice}")
+
+    return click.option(
+        *("--property", "--reader-property", "--formatter-property"),
+        multiple=True,
+        hidden=True,
+        expose_value=False,
+        callback=refuse,
+    )
 
 
 def step_s(usual_s: float, timeout_s: float) -> float:

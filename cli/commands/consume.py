@@ -24,6 +24,7 @@ from cli.records.rendering import (
     ENCODINGS,
     FORMAT_HELP,
     Printer,
+    exact_headers,
     formatter,
     json_lines,
 )
@@ -31,6 +32,8 @@ from cli.shared_options import (
     Address,
     Command,
     Target,
+    is_given,
+    kafkas_property_option,
     output_option,
     partitions_option,
     passed_as,
@@ -188,6 +191,7 @@ def _selection(given: dict[str, Any]) -> Selection:
 @click.option(
     "--value-encoding", type=click.Choice(ENCODINGS), default="text", help="How values are printed."
 )
+@kafkas_property_option("for print.key and the like use --format '%k\\t%s\\n' or --output json")
 @output_option
 @target_options
 def consume(
@@ -214,13 +218,15 @@ def consume(
     limited with --until-end, --until, --last and --timeout-ms.
     """
     encodings = (key_encoding, value_encoding)
-    terminal = sys.stdout.isatty()
+    terminal, headers = sys.stdout.isatty(), exact_headers(target)
     if output == "json":
-        printer = json_lines(*encodings, terminal=terminal)
+        printer = json_lines(*encodings, terminal=terminal, headers=headers)
     else:
-        printer = formatter(as_given(template), *encodings, terminal=terminal)
+        printer = formatter(as_given(template), *encodings, terminal=terminal, headers=headers)
     if group is not None:
         refuse_partitions(wanted)
+        if is_given("offset") or is_given("from_beginning"):
+            target = target.without("auto.offset.reset")
         start = str(wanted.offset)
         reader = GroupReader(group, wanted.topics, start, count, wanted.until_end, commit)
         shown = consume_group(reader, count, printer, target, idle_ms)

@@ -18,7 +18,14 @@ from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
 from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
 from cli.records.rendering import ENCODINGS
-from cli.shared_options import Header, Target, output_option, target_options
+from cli.shared_options import (
+    Header,
+    Target,
+    is_given,
+    kafkas_property_option,
+    output_option,
+    target_options,
+)
 from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts, Terminated
 from cli.terminal.output import emit_json, note
@@ -35,6 +42,19 @@ BUFFER_KIB = RECORDS.bytes_max // 1024 + 2048
 """Of records that wait to be sent: the longest line fits. librdkafka's default is 1 GiB."""
 FLUSH_S = 0.2
 """Interval of checks for Ctrl-C."""
+_ACKS = ("acks", "request.required.acks")
+_RETRIES = ("retries", "message.send.max.retries")
+_IN_FLIGHT = ("max.in.flight.requests.per.connection", "max.in.flight")
+GUARANTEES = ("enable.idempotence", *_ACKS, *_RETRIES, *_IN_FLIGHT)
+"""The client settings that decide whether each record is stored, and only once."""
+_SETTINGS_OF_OPTIONS = {
+    "acks": _ACKS,
+    "idempotent": ("enable.idempotence",),
+    "linger_ms": ("linger.ms", "queue.buffering.max.ms"),
+    "batch_bytes": ("batch.size",),
+    "compression": ("compression.type", "compression.codec"),
+    "delivery_timeout_s": ("message.timeout.ms", "delivery.timeout.ms"),
+}
 
 
 @dataclass(slots=True)
@@ -157,6 +177,7 @@ class Tally:
     show_default=True,
     help="Time after which an unacknowledged record counts as failed.",
 )
+@kafkas_property_option("for parse.key and key.separator use --key-separator '\\t'")
 @output_option
 @target_options
 def produce(
@@ -188,9 +209,13 @@ def produce(
         raise CommandFailed("--idempotent needs --acks all", ExitCode.USAGE)
     how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null))
     lines = reader(source, form, how)
+    for option, names in _SETTINGS_OF_OPTIONS.items():
+        target = target.without(*names) if is_given(option) else target
+    if acks != "all":
+        target, idempotent = target.without("enable.idempotence"), False
     settings = {
         "acks": acks,
-        "enable.idempotence": acks == "all" if idempotent is None else idempotent,
+        "enable.idempotence": _can_be_idempotent(target) if idempotent is None else idempotent,
         "linger.ms": linger_ms,
         "batch.size": batch_bytes,
         "compression.type": compression,
@@ -206,6 +231,19 @@ def produce(
     common: Headers = [(name, os.fsencode(value)) for name, value in headers]
     tally = Tally()
     send_all(client, topic, partition, common, lines, tally, delivery_timeout_s, output)
+
+
+def _can_be_idempotent(target: Target) -> bool:
+    """False, with a warning, if a client setting rules it out."""
+    for name, text in target.client_settings:
+        if (
+            (name in _ACKS and text in ("0", "1"))
+            or (name in _RETRIES and text == "0")
+            or (name in _IN_FLIGHT and text.isdigit() and text not in ("1", "2", "3", "4", "5"))
+        ):
+            note(f"quorate: warning: the producer is not idempotent, because of {name}={text}")
+            return False
+    return True
 
 
 def reader(source: Path, form: str, how: Text) -> Iterator[Outgoing]:
@@ -327,6 +365,8 @@ def _refused(tally: Tally, error: KafkaError) -> CommandFailed:
     advice = ""
     if error.code() == error.MSG_SIZE_TOO_LARGE:
         advice = "; -X message.max.bytes=10MB and the topic's max.message.bytes allow larger ones"
+    elif error.code() == error._UNKNOWN_PARTITION:
+        advice = "; the topic lacks the partition of this line: choose one with --partition"
     return CommandFailed(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
 
 

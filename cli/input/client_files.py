@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cli.input import java_clients
+from cli.input.providers import resolved
 from metadata.input import files
 from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties
@@ -35,8 +36,9 @@ GUARDED: Final = (
     *("ssl.endpoint.identification.algorithm", *_OF_JAVA, *_OF_LIBRDKAFKA),
 )
 _GUARDED_BEGINNINGS: Final = ("ssl", "tls", "sasl", "security", "enablessl", "bootstrap")
-_OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id")
-"""With these from an application's file, a command would commit its offsets, or fence it."""
+_OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
+"""With these from an application's file, a command would commit its offsets, fence it, or never
+see the end of a partition."""
 _NAMES_SHOWN: Final = 20
 _NAME_CHARACTERS_MAX: Final = 80
 
@@ -60,7 +62,8 @@ class ClientSettings(NamedTuple):
 def read_client_file(path: Path) -> ClientSettings:
     """Raises InvalidFile. A relative path in it is tried here, and then beside the file."""
     text = files.read_text(path, files.CLIENT_SETTINGS, latin1=True)
-    found = translated(_of_librdkafka(text) or parse_properties(text, path), str(path))
+    given = _of_librdkafka(text) or parse_properties(text, path)
+    found = translated(resolved(given, path), str(path))
     for name, value in found.settings.items():
         if is_path(name) and value and not os.path.exists(value):
             beside = path.parent / value

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 import click
 
 Command = TypeVar("Command", bound=Callable[..., Any])
+
+_TYPESET_OPTION = re.compile("[\u2010-\u2015\u2212]+-?[A-Za-z][A-Za-z.-]*(=.*)?")
+"""What Word and wikis make of `--partitions`. Taken for a name, it would be without effect, and its
+value would be another name."""
 
 
 class _Names(click.Argument):
@@ -16,6 +21,11 @@ class _Names(click.Argument):
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
+        words = opts.get(self.name or "")
+        if isinstance(words, tuple) and len(words) > 1 and not ctx.resilient_parsing:
+            for word in filter(_TYPESET_OPTION.fullmatch, words):
+                cause = f"{word.partition('=')[0]} begins with a typographic dash; type - or --"
+                raise click.BadParameter(cause, ctx, self)
         more = opts.get(f"{self.name}_option")
         if isinstance(more, list):
             own = opts.get(self.name or "")

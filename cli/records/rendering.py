@@ -17,8 +17,11 @@ from metadata.input.units import ESCAPE, unescape
 if TYPE_CHECKING:
     from confluent_kafka import Message
 
+    from cli.shared_options import Target
+
 Printer = Callable[["Message"], bytes]
 Encoder = Callable[[bytes], bytes]
+HeaderReader = Callable[["Message"], Any]
 
 DEFAULT_FORMAT = r"%s\n"
 ENCODINGS = ("text", "hex", "base64")
@@ -35,14 +38,52 @@ FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
 _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
 
 
+def headers_of(message: Message) -> Any:
+    """CommandFailed if a name is not UTF-8, which Kafka stores and confluent-kafka cannot read.
+
+    Do not ask such a message again: it then returns a list that crashes Python.
+    """
+    try:
+        return message.headers() or ()
+    except (UnicodeDecodeError, SystemError):
+        raise CommandFailed(
+            f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "
+            f"partition {message.partition()}"
+        ) from None
+
+
+def exact_headers(target: Target) -> HeaderReader:
+    """Like `headers_of`, but fetches a record again if a name is not UTF-8."""
+    stored = failed = None
+
+    def read(message: Message) -> Any:
+        nonlocal stored, failed
+        if message is not failed:
+            try:
+                return headers_of(message)
+            except CommandFailed:
+                failed = message
+        from cli.kafka.fetching import StoredHeaders
+
+        stored = stored or StoredHeaders(target)
+        return stored.of(message)
+
+    return read
+
+
 def formatter(
-    template: str, key: str = "text", value: str = "text", *, terminal: bool = False
+    template: str,
+    key: str = "text",
+    value: str = "text",
+    *,
+    terminal: bool = False,
+    headers: HeaderReader = headers_of,
 ) -> Printer:
     """Compile a --format template (kcat's letters) into a function of a record.
 
     `terminal`: escape what it would obey. CommandFailed for unknown letters.
     """
-    fields = _fields(_ENCODERS[key], _ENCODERS[value])
+    fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
     if terminal:
         fields = {
             name: _escaping(field, LAYOUT if name == "%s" else "") for name, field in fields.items()
@@ -73,7 +114,7 @@ def _escaping(field: Printer, keep: str) -> Printer:
     return lambda message: for_terminal(printable(field(message), keep))
 
 
-def _fields(key: Encoder, value: Encoder) -> dict[str, Printer]:
+def _fields(key: Encoder, value: Encoder, headers: HeaderReader) -> dict[str, Printer]:
     return {
         "%%": lambda message: b"%",
         "%t": lambda message: (message.topic() or "").encode(),
@@ -83,33 +124,27 @@ def _fields(key: Encoder, value: Encoder) -> dict[str, Printer]:
         "%s": lambda message: value(_bytes(message.value())),
         "%K": lambda message: b"%d" % len(_bytes(message.key())),
         "%S": lambda message: b"%d" % len(_bytes(message.value())),
-        "%h": _headers,
+        "%h": lambda message: _headers(headers(message)),
         "%T": lambda message: b"%d" % message.timestamp()[1],
     }
 
 
-def headers_of(message: Message) -> Any:
-    """CommandFailed if a name is not UTF-8, which Kafka stores and confluent-kafka cannot read."""
-    try:
-        return message.headers() or ()
-    except (UnicodeDecodeError, SystemError):
-        raise CommandFailed(
-            f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "
-            f"partition {message.partition()}; a --format without %h prints the rest"
-        ) from None
-
-
-def _headers(message: Message) -> bytes:
+def _headers(headers: Any) -> bytes:
     """`name=value`, separated by commas."""
-    parts = ((header[0].encode(), _bytes(header[1])) for header in headers_of(message))
-    return b",".join(b"%b=%b" % part for part in parts)
+    return b",".join(b"%b=%b" % (_bytes(name), _bytes(value)) for name, value in headers)
 
 
 def _bytes(data: bytes | str | None) -> bytes:
-    return data.encode() if isinstance(data, str) else data or b""
+    return data.encode(errors="surrogateescape") if isinstance(data, str) else data or b""
 
 
-def json_lines(key: str = "text", value: str = "text", *, terminal: bool = False) -> Printer:
+def json_lines(
+    key: str = "text",
+    value: str = "text",
+    *,
+    terminal: bool = False,
+    headers: HeaderReader = headers_of,
+) -> Printer:
     """Records as lines of JSON, which `quorate produce --input json` accepts.
 
     With the encoding `text`, bytes that are not UTF-8 become {"base64": ...}; with another, all
@@ -124,7 +159,7 @@ def json_lines(key: str = "text", value: str = "text", *, terminal: bool = False
             "timestamp_ms": message.timestamp()[1],
             "key": json_value(message.key(), key),
             "value": json_value(message.value(), value),
-            "headers": [[each[0], json_value(each[1], "text")] for each in headers_of(message)],
+            "headers": [[json_value(name), json_value(data)] for name, data in headers(message)],
         }
         line = json.dumps(record, ensure_ascii=False)
         return (printable_json(line) if terminal else line).encode() + b"\n"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from cli.commands.produce import BUFFER_KIB, require_topic
+from cli.commands.produce import BUFFER_KIB, GUARANTEES, require_topic
 from cli.exits import CommandFailed
 from cli.kafka import clients, configs
 from cli.shared_options import Target
@@ -35,7 +35,7 @@ def require_settings(name: str, target: Target) -> None:
 
 
 def sender(name: str, target: Target) -> Any:
-    """A producer for this queue."""
+    """A producer for this queue. Client settings cannot make it lose messages."""
     settings = {
         "enable.idempotence": True,
         "enable.sparse.connections": False,
@@ -45,6 +45,6 @@ def sender(name: str, target: Target) -> Any:
         # Workers read the whole batch to get one message of it.
         "batch.num.messages": 50,
     }
-    client = clients.producer(target, **settings)
+    client = clients.producer(target.without(*GUARANTEES), **settings)
     require_topic(client, name, -1, target)
     return client

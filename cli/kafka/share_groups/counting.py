@@ -6,17 +6,15 @@ from contextlib import suppress
 from typing import Any
 
 from cli.kafka.connection import NoAnswer, attempt
+from cli.kafka.fetching import fetch
 from cli.kafka.topic_partitions import Place
 from cli.shared_options import Address, Target
-from partitions import wire
 from partitions.client_connection import Connection
 from partitions.errors import KafkaError
 from partitions.records import BatchHeader, iter_records, with_visibility
 
 BYTES_MAX = 16 * 1024 * 1024
 """What one counter reads."""
-FETCH_BYTES = 1024 * 1024
-VERSION = 11
 
 
 class RecordCounter:
@@ -49,7 +47,7 @@ class RecordCounter:
     def _count(self, connection: Connection, place: Place, at: int, end: int) -> int:
         count = 0
         while at < end and self._left > 0:
-            part, before = self._fetch(connection, place, at), at
+            part, before = fetch(connection, place, at, committed=self._committed), at
             self._left -= len(part.records or b"")
             aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
             for header, batch, shown in with_visibility(part.records or b"", aborted):
@@ -61,22 +59,6 @@ class RecordCounter:
             if at == before:
                 break
         return count + max(0, end - at)
-
-    def _fetch(self, connection: Connection, place: Place, offset: int) -> Any:
-        types = wire.messages(wire.ApiKey.FETCH)
-        part = types.FetchPartition(
-            partition=place[1], fetch_offset=offset, partition_max_bytes=FETCH_BYTES
-        )
-        question = types.FetchRequest(
-            max_wait=0,
-            min_bytes=0,
-            max_bytes=FETCH_BYTES,
-            isolation_level=int(self._committed),
-            topics=[types.FetchTopic(topic=place[0], partitions=[part])],
-        )
-        answer = connection.call(wire.ApiKey.FETCH, VERSION, question)
-        parts = [part for topic in answer.responses for part in topic.partitions]
-        return parts[0] if parts else types.PartitionData(records=b"")
 
 
 def _records_in(header: BatchHeader, batch: memoryview, first: int, end: int) -> int:

@@ -1,0 +1,80 @@
+"""Kafka's `config.providers`: values such as `${file:/etc/kafka/secrets.properties:password}`."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from metadata.input import files
+from metadata.input.files import InvalidFile
+from metadata.input.properties import Property, parse_properties
+from metadata.input.text import is_utf8
+
+_PROVIDERS: Final = "config.providers"
+_VARIABLE: Final = re.compile(r"\$\{([^${}:]+):(?:([^{}:]*):)?([^{}]*)\}")
+_VARIABLES_MAX: Final = 100
+_RESTRICTIONS: Final = ("allowed.paths", "allowlist.pattern")
+
+
+def resolved(given: Sequence[Property], path: Path) -> list[Property]:
+    """The settings with the values of their variables. As in Kafka, only those of providers that
+    the file declares are variables. Raises InvalidFile."""
+    values = {each.name: each.value for each in given}
+    declared = {name.strip() for name in values.get(_PROVIDERS, "").split(",")}
+    count = 0
+
+    def replaced(found: re.Match[str]) -> str:
+        nonlocal count
+        if found[1] not in declared:
+            return found[0]
+        count += 1
+        if count > _VARIABLES_MAX:
+            raise ValueError(f"more than {_VARIABLES_MAX} variables")
+        return _value(values, found[1], found[2] or "", found[3])
+
+    result = []
+    for each in given:
+        if each.name != _PROVIDERS and not each.name.startswith(f"{_PROVIDERS}."):
+            try:
+                result.append(each._replace(value=_VARIABLE.sub(replaced, each.value)))
+            except ValueError as error:
+                raise InvalidFile(path, f"{each.name[:80]}: {error}", each.line) from None
+    return result
+
+
+def _value(values: Mapping[str, str], provider: str, place: str, key: str) -> str:
+    kind = values.get(f"{_PROVIDERS}.{provider}.class", "").rpartition(".")[2]
+    if kind not in _KINDS:
+        raise ValueError(f"the class of its provider is none of {', '.join(_KINDS)}")
+    for name in _RESTRICTIONS:
+        if f"{_PROVIDERS}.{provider}.param.{name}" in values:
+            raise ValueError(f"its provider's {name} is not supported")
+    try:
+        return _KINDS[kind](place, key)
+    except KeyError:
+        raise ValueError(f"there is no {key[:80]!r} in {place or 'the environment'}") from None
+
+
+def _from_file(place: str, key: str) -> str:
+    text = files.read_text(files.expanded(place).absolute(), files.PASSWORDS, latin1=True)
+    return {each.name: each.value for each in parse_properties(text, place)}[key]
+
+
+def _from_directory(place: str, key: str) -> str:
+    return files.read_text(files.expanded(place).absolute() / key, files.PASSWORDS).strip()
+
+
+def _from_environment(place: str, key: str) -> str:
+    if not is_utf8(os.environ[key]):
+        raise ValueError(f"{key} is not UTF-8")
+    return os.environ[key]
+
+
+_KINDS: Final[dict[str, Callable[[str, str], str]]] = {
+    "FileConfigProvider": _from_file,
+    "DirectoryConfigProvider": _from_directory,
+    "EnvVarConfigProvider": _from_environment,
+}
