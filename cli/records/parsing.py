@@ -21,6 +21,10 @@ _ACCEPTED = frozenset((*_KNOWN, *_OF_KCAT, "topic", "offset", "tstype", "broker"
 """With the fields of `quorate consume --output json` and `kcat -J` that are ignored."""
 _BETWEEN = re.compile(r"[\s{:,]*")
 _DECODER = json.JSONDecoder()
+_INDENTED = (
+    "each record needs a line of its own: `jq -c .` writes that, `jq -c '.[]'` for a list, and "
+    "PowerShell's `ConvertTo-Json -Compress` for one record"
+)
 
 Headers = list[tuple[str, bytes | None]]
 
@@ -75,7 +79,12 @@ def json_records(source: Source) -> Iterator[Outgoing]:
             text, errors = line.decode(errors="surrogateescape"), "surrogateescape"
         if not text or text.isspace():
             continue
-        found = parse_json(text, source, number)
+        try:
+            found = parse_json(text, source, number)
+        except InvalidFile:
+            if text.strip() in ("[", "{"):
+                raise InvalidFile(source, _INDENTED, number) from None
+            raise
         if errors != "strict" and not (isinstance(found, dict) and "payload" in found):
             decoded(line, source, number)  # only kcat writes any bytes into its strings
         try:
@@ -174,7 +183,9 @@ def _headers(found: Any, errors: str) -> Headers | None:
         for pair in pairs
     )
     if not shaped:
-        raise ValueError("headers: a list of [name, value] or an object is expected")
+        raise ValueError("headers: a list of [name as text, value] or an object is expected")
+    if any("\0" in name for name, _ in pairs):
+        raise ValueError("a header's name has a NUL, at which the client library would cut it")
     # The client library crashes on a name that it cannot encode.
     return [(name.encode().decode(), _bytes(value, errors)) for name, value in pairs]
 

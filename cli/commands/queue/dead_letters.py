@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable, Iterator
+from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -10,10 +13,11 @@ import click
 from cli.commands.consume import consume_partitions, places_of, read_ranges
 from cli.commands.produce import Tally, send_all
 from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
+from cli.exits import CommandFailed
 from cli.kafka import clients
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
-from cli.records.rendering import headers_of, json_lines
+from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import for_terminal, note
@@ -26,6 +30,7 @@ HEADERS = "__dlq.errors."
 """What brokers add (KIP-1191)."""
 REJECTED = b"Offset rejected by client"
 EXHAUSTED = b"Offset delivery count exceeded the threshold"
+NOT_COPIED = b"The record is not copied"
 
 
 @click.command(
@@ -48,15 +53,17 @@ def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
     if replay:
         send_again(name, letters, output, target)
         return
-    printer = json_lines(terminal=sys.stdout.isatty()) if output == "json" else line
+    headers = exact_headers(target)
+    as_json = json_lines(terminal=sys.stdout.isatty(), headers=headers)
+    printer = as_json if output == "json" else partial(line, read_headers=headers)
     shown = consume_partitions(Selection((letters,), until_end=True), None, printer, target)
     note(f"{shown} dead letters")
 
 
-def line(message: Message) -> bytes:
+def line(message: Message, read_headers: HeaderReader = headers_of) -> bytes:
     """A dead letter as text: which message it was, as in the worker's log, why it is here, and its
     value."""
-    headers: Any = dict(headers_of(message))
+    headers: Any = dict(read_headers(message))
     value: Any = message.value() or b""
     offset, partition, deliveries, why = [
         headers.get(HEADERS + name) or b"?"
@@ -80,7 +87,8 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
         places = places_of(clients.metadata(source, target), wanted)
         ranges = ranges_of(source, places, wanted, target)
         copied = [TopicPartition(*place, each.stop) for place, each in ranges.items() if each]
-        found = (revived(each) for batch in read_ranges(source, ranges, target) for each in batch)
+        reviver = Reviver(queue, exact_headers(target))
+        found = reviver.messages(chain.from_iterable(read_ranges(source, ranges, target)))
         send_all(sender(queue, target), queue, -1, [], found, Tally(), SENT_S, output)
     finally:
         source.close()
@@ -88,10 +96,40 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
         client = clients.admin(target)
         for future in client.delete_records(copied, request_timeout=target.timeout_s).values():
             clients.result_of(future, target, f"deleting what was copied from {letters}")
+    if reviver.missing:
+        raise CommandFailed(f"{reviver.missing} dead letters had no copy of their message")
 
 
-def revived(letter: Message) -> Outgoing:
-    """The message as it was sent first."""
-    key, value, headers = letter.key(), letter.value(), headers_of(letter)
-    own: Any = [each for each in headers if not each[0].startswith(HEADERS)]
-    return Outgoing(key, value, own)
+class Reviver:
+    """Makes messages of dead letters, and counts those that have no copy of theirs."""
+
+    def __init__(self, queue: str, read_headers: HeaderReader) -> None:
+        self._queue = queue
+        self._read_headers = read_headers
+        self.missing = 0
+
+    def messages(self, letters: Iterable[Message]) -> Iterator[Outgoing]:
+        """The messages as they were sent first. In the names of headers, bytes that are not UTF-8
+        are replaced, as Java's clients do: the client library cannot send them."""
+        for letter in letters:
+            headers = self._read_headers(letter)
+            about = dict(headers)
+            if NOT_COPIED in (about.get(HEADERS + "message") or b""):
+                self._tell_missing(about)
+                continue
+            own = [
+                (name.encode(errors="surrogateescape").decode(errors="replace"), value)
+                for name, value in headers
+                if not name.startswith(HEADERS)
+            ]
+            yield Outgoing(letter.key(), letter.value(), own)
+
+    def _tell_missing(self, about: dict[str, bytes | None]) -> None:
+        self.missing += 1
+        offset, partition = [
+            printable(about.get(HEADERS + name) or b"?") for name in ("offset", "partition")
+        ]
+        note(
+            f"quorate: message {offset} of partition {partition} is not sent again: its dead "
+            f"letter has no copy. It stays in the topic {self._queue} until its retention ends"
+        )

@@ -84,7 +84,9 @@ def test_lines_of_json() -> None:
     ("line", "said"),
     [
         ("[1]", "an object|a JSON object"),
-        ("{", "line 1"),
+        ('{"', "line 1"),
+        ('[\n {"value": "x"}\n]', "line 1: each record needs a line of its own"),
+        (r'{"headers": [["a\u0000b", "x"]]}', "NUL"),
         ('{"valeu": "x"}', "'valeu' is not known"),
         ('{"value": "a", "payload": "b"}', "only one"),
         ('{"value": "caf\udce9"}', "not UTF-8"),

@@ -1,0 +1,61 @@
+"""Names of headers that the client library cannot read."""
+
+from __future__ import annotations
+
+import json
+
+from cli.commands.queue.dead_letters import Reviver
+from cli.exits import ExitCode
+from cli.input.addresses import parse_addresses
+from cli.kafka import fetching
+from cli.kafka.connection import attempt
+from cli.records.parsing import Outgoing
+from cli.records.rendering import headers_of
+from partitions import wire
+from partitions.records import Record, build_batch
+from tests.cli.records.test_parsing import Shown
+
+
+def store(mock, topic):
+    """Mock brokers check no CRC. Only the leader takes the batch."""
+    names = ("caf?", "plain", "caf?")
+    records = [Record(value=b"v", headers=((name, b"1"), ("b", None))) for name in names]
+    batch = bytes(build_batch(records, base_timestamp=1)).replace(b"caf?", b"caf\xe9")
+    types = wire.messages(wire.ApiKey.PRODUCE)
+    part = types.PartitionProduceData(index=0, records=batch)
+    data = [types.TopicProduceData(name=topic, partition_data=[part])]
+    request = types.ProduceRequest(acks=-1, timeout=10_000, topic_data=data)
+    mock.create(topic)
+    for address in parse_addresses(mock.bootstrap, 0):
+        attempt(address, 10, lambda connection: connection.call(wire.ApiKey.PRODUCE, 7, request))
+
+
+def test_they_are_printed_exactly(quorate, mock, monkeypatch):
+    store(mock, "odd")
+    fetches, fetch = [], fetching.fetch
+    monkeypatch.setattr(fetching, "fetch", lambda *given: fetches.append(1) or fetch(*given))
+    result = quorate("consume", "odd", "-p", "0", "-e", "-o", "json", "-b", mock.bootstrap)
+    names = ({"base64": "Y2Fm6Q=="}, "plain", {"base64": "Y2Fm6Q=="})
+    found = [json.loads(line)["headers"] for line in result.out.splitlines()]
+    assert found == [[[name, "1"], ["b", None]] for name in names]
+    assert len(fetches) == 1
+    twice = quorate("consume", "odd", "-p", "0", "-c", "1", "-f", "%h %h", "-b", mock.bootstrap)
+    assert (twice.code, twice.out.count("=1,b=")) == (ExitCode.OK, 2)
+
+
+def test_a_record_that_is_gone_is_named(quorate, mock, monkeypatch):
+    store(mock, "gone")
+    monkeypatch.setattr(fetching, "_headers_from", lambda *given: {})
+    result = quorate("consume", "gone", "-p", "0", "-e", "-o", "json", "-b", mock.bootstrap)
+    assert result.code == ExitCode.FAILED and "offset 0 of gone partition 0" in result.err
+
+
+def test_a_replay_replaces_them_and_sends_no_empty_messages(capfd):
+    why, offset = "__dlq.errors.message", ("__dlq.errors.offset", b"7")
+    letters = [
+        Shown(None, None, [offset, (why, b"Rejected. The record is not copied: it is too large.")]),
+        Shown(b"k", b"v", [("caf\udce9", b"1"), offset, (why, b"Rejected.")]),
+    ]
+    reviver = Reviver("jobs", headers_of)
+    assert list(reviver.messages(letters)) == [Outgoing(b"k", b"v", [("caf\ufffd", b"1")])]
+    assert reviver.missing == 1 and "message 7 " in capfd.readouterr().err
