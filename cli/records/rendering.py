@@ -54,7 +54,8 @@ def headers_of(message: Message) -> Any:
 
 def exact_headers(target: Target) -> HeaderReader:
     """Like `headers_of`, but fetches a record again if a name is not UTF-8."""
-    stored = failed = None
+    stored: Any = None
+    failed: Message | None = None
 
     def read(message: Message) -> Any:
         nonlocal stored, failed
