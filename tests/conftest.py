@@ -26,14 +26,20 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 if has_profile():
     os.environ["QUORATE_PROFILE"] = "none"
 
+SHARED = os.environ.pop("SHARED_TESTS", "")
+"""A directory, for processes that share the tests of a step. Not for those that tests start."""
+
 # Deadlines measure the machine, not the code; a slow build server is not a failing property.
+# `make test` always tries the same examples, and pytest by itself new ones.
 settings.register_profile(
-    "quorate", deadline=None, max_examples=100, suppress_health_check=[HealthCheck.too_slow]
+    "quorate",
+    deadline=None,
+    derandomize=bool(SHARED),
+    max_examples=100,
+    suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("quorate")
 
-SHARED = os.environ.pop("SHARED_TESTS", "")
-"""A directory, for processes that share the tests of a step. Not for those that tests start."""
 SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim", "soak": r"mark\.soak|tests\.soak"}
 """What the text of a module has if it has tests with this marker."""
 

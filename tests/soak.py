@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from random import Random
 
 import pytest
+
+SEEDS = [1, pytest.param(Random().getrandbits(32), marks=pytest.mark.soak, id="drawn")]
+"""`make test` always tries the same inputs, and `make soak` new ones."""
 
 
 def first(count: int, cases: Iterable[object]) -> list[object]:

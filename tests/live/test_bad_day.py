@@ -95,6 +95,7 @@ def test_killed(kafka):
 """
 
 
+@pytest.mark.soak
 def test_bad_days_by_hand_and_by_a_seed(project: Path) -> None:
     tests = {
         "test_election.py": files(DOCS / "start/testing.md")["test_election.py"],

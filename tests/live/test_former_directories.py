@@ -29,10 +29,12 @@ from tests.live.cluster import running
 from tests.live.waiting import wait_for
 from tests.releases import clients, reading, unpack
 from tests.releases.broker import PATIENCE_S, Broker
+from tests.soak import first
 
 pytestmark = pytest.mark.live
 
 LEVELS = {"a653724": 1, "4a8d1fa": 2, "b50a729": 3, "322b3de": 4}
+RELEASES = ("a653724", "322b3de")
 
 
 def known_to(former: Any, now: Any) -> Any:
@@ -105,7 +107,9 @@ def test_every_former_level_has_directories() -> None:
     assert set(LEVELS.values()) >= set(range(1, LEVEL_MAX))
 
 
-@pytest.mark.parametrize("commit", LEVELS)
+@pytest.mark.parametrize(
+    "commit", first(2, sorted(LEVELS, key=lambda commit: commit not in RELEASES))
+)
 def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_path: Path) -> None:
     written = unpack(commit, tmp_path)
     broker = Broker(tmp_path / "broker", LEVELS[commit])

@@ -59,6 +59,7 @@ def another_broker(data: Path, wanted: Properties, *more: str) -> Iterator[Path]
 
 
 @pytest.mark.usefixtures("short_sessions")
+@pytest.mark.soak
 def test_a_new_broker_joins_through_one_address_and_replaces_a_lost_one(
     cluster: Cluster, quorate: Command, tmp_path: Path
 ) -> None:

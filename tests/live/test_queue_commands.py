@@ -87,6 +87,7 @@ def test_locks_last_as_long_as_the_command(
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.soak
 def test_a_signal_lets_the_command_finish(
     shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path, number: signal.Signals
 ) -> None:
@@ -144,6 +145,7 @@ def test_a_topic_becomes_a_queue(
     assert (found["value"], found["source"]) == ("7", "group")
 
 
+@pytest.mark.soak
 def test_markers_and_aborted_messages_are_neither_open_nor_done(
     shared_cluster: Cluster, shared_quorate: Command, tmp_path: Path
 ) -> None:

@@ -38,11 +38,14 @@ def test_it_is_there_with_any_majority_of_the_brokers(cluster: Cluster) -> None:
         assert [member.node for member in store.members()] == [1, 2, 3]
         with pytest.raises(InvalidRequest, match="metadata quorum"):
             store.add_member("127.0.0.1:1")
-    with (
-        metadata.blocking.connect(*addresses, timeout=1) as stranger,
-        pytest.raises(Unavailable, match="secret"),
-    ):
-        stranger.get("number")
+    with metadata.blocking.connect(*addresses, timeout=0.2) as stranger:
+
+        def refusal() -> str:
+            with pytest.raises(Unavailable) as raised:
+                stranger.get("number")
+            return str(raised.value)
+
+        wait_for(lambda: "secret" in refusal(), 60, "the reason")
 
 
 def test_clients_of_etcd_use_it(cluster: Cluster) -> None:

@@ -15,10 +15,11 @@ import pytest
 from google.protobuf.json_format import MessageToDict, ParseDict
 
 from metadata.etcd import messages
-from metadata.store.operations import Operation
+from metadata.store.operations import Compact, Operation
 from raftlog import free_ports
 from tests.metadata.store import etcd
 from tests.metadata.store.histories import Histories, dated
+from tests.soak import SEEDS
 
 pytestmark = pytest.mark.live
 
@@ -101,14 +102,16 @@ def request_of(operation: Operation, random: Random) -> tuple[str, Any]:
     return path, message
 
 
-def test_any_history_is_answered_alike(tmp_path: Path) -> None:
-    first = Random().getrandbits(32)
+@pytest.mark.parametrize("first", SEEDS)
+def test_any_history_is_answered_alike(tmp_path: Path, first: int) -> None:
     with (
         etcd.running(tmp_path, etcd.NEWEST) as original,
         store(tmp_path / "store") as port,
         closing(Server(original.port)) as theirs,
         closing(Server(port)) as ours,
     ):
+        # Only a new etcd accepts a compaction to revision 0, which does nothing.
+        theirs.ask(*request_of(Compact(0), Random(0)))
         revision = 1
         for seed in range(first, first + HISTORIES):
             random = Random(seed)

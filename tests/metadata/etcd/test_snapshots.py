@@ -18,6 +18,7 @@ from metadata.store.auth.table import Auth
 from metadata.store.snapshots import successor
 from metadata.store.state.keyspace import Keyspace
 from raftlog.errors import CannotSave, Misconfigured
+from tests.soak import SEEDS
 
 DAMAGED = 200
 
@@ -117,9 +118,11 @@ def moved(random: Random, database: bytearray) -> None:
 
 
 @pytest.mark.parametrize("damage", [overwritten, moved])
-def test_hostile_files_are_read_or_refused(damage: Callable[[Random, bytearray], None]) -> None:
+@pytest.mark.parametrize("seed", SEEDS)
+def test_hostile_files_are_read_or_refused(
+    damage: Callable[[Random, bytearray], None], seed: int
+) -> None:
     """With a correct SHA-256. A value may be another one then, but nothing else happens."""
-    seed = Random().getrandbits(32)
     original = file_of(filled(Keyspace(), 60))[:-DIGEST_BYTES]
     refused = 0
     for number in range(seed, seed + DAMAGED):

@@ -61,12 +61,13 @@ async def test_what_changes_from_now_on_is_for_a_majority_to_say(three: Members)
         await three.start(number)
     for number in (1, 2, 3):
         assert await three.said(number) == OPEN
-    async with connect(three.addresses[2], timeout=1) as store:
+    async with connect(three.addresses[2]) as store:
         revision = await store.put("key", "value")
         three.pause(1)
         three.pause(2)
         async with store.watch("key", after=revision - 1) as events:
             assert (await anext(events)).value == b"value"
+    async with connect(three.addresses[2], timeout=1) as store:
         with pytest.raises(Unavailable):
             async with store.watch("key"):
                 pytest.fail("it has begun")
@@ -88,6 +89,7 @@ async def test_one_is_killed_while_they_found_it(three: Members, killed: int, mo
         await voting(store, *three.addresses)
 
 
+@pytest.mark.soak
 async def test_a_wiped_directory_is_replaced(three: Members) -> None:
     for number in (1, 2, 3):
         await three.start(number)

@@ -66,7 +66,10 @@ async def test_members_share_a_secret_with_their_clients(
         async with connect(*addresses, secret="secret") as store:
             assert await store.put("key", "value")
         for secret, reason in (("", "has a secret"), ("other", "a different secret")):
-            async with connect(*addresses, secret=secret, timeout=0.5) as store:
+            async with connect(*addresses, secret=secret, timeout=0.1) as store:
+                with trio.fail_after(60):
+                    while reason not in store.problem:  # noqa: ASYNC110
+                        await trio.sleep(0.01)
                 with pytest.raises(Unavailable, match=reason):
                     await store.put("key", "value")
 

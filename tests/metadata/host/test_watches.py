@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import signal
 import threading
+from contextlib import AsyncExitStack, suppress
 
 import pytest
 import trio
@@ -12,7 +13,7 @@ import trio
 import metadata.aio
 import metadata.blocking
 from metadata.host.client import connect
-from metadata.store.errors import Closed
+from metadata.store.errors import Closed, Unavailable
 
 
 async def test_an_event_comes_to_who_asks_again(member: str) -> None:
@@ -26,7 +27,12 @@ async def test_an_event_comes_to_who_asks_again(member: str) -> None:
 
 
 async def test_a_quiet_watch_outlasts_the_time_out(member: str) -> None:
-    async with connect(member, timeout=0.1) as store, store.watch("a") as events:
+    async with connect(member, timeout=0.1) as store, AsyncExitStack() as stack:
+        events = None
+        with trio.fail_after(60):
+            while events is None:
+                with suppress(Unavailable):  # a busy machine needs longer
+                    events = await stack.enter_async_context(store.watch("a"))
         connection = store.connection
         with trio.move_on_after(0.5):
             await anext(events)

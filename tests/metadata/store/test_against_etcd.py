@@ -20,7 +20,7 @@ from raftlog.types import LogPosition
 from tests.metadata.store.etcd import NEWEST, Answer, Etcd, Event, running
 from tests.metadata.store.histories import LEASES, Histories, dated
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 HISTORIES = 100
 LENGTH = 50

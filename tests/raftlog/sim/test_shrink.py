@@ -26,6 +26,7 @@ from raftlog.testing.simulation.options import Options
 from raftlog.testing.simulation.runner import Failure, run_seed
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import under
+from tests.soak import first
 
 pytestmark = pytest.mark.sim
 
@@ -89,7 +90,7 @@ def shrunk_of(name: str) -> tuple[Failure, Shrunk]:
     return failure, shrink(options, failure)
 
 
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", first(1, CASES))
 def test_a_failure_shrinks_to_a_short_schedule(
     name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -133,6 +134,7 @@ def test_the_search_ends_when_it_has_played_enough() -> None:
         assert play(search.schedule).invariant == failure.invariant
 
 
+@pytest.mark.soak
 def test_of_a_verdict_about_progress_only_the_options_shrink() -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("raftlog.testing.shrinking.shrink.RUNS_MAX", 15)
@@ -166,6 +168,7 @@ def test_a_failing_run_shows_its_schedule_and_keeps_it(
     assert main(["--replay", str(tmp_path / "missing.txt")]) == 2
 
 
+@pytest.mark.soak
 def test_shrinking_does_not_depend_on_hash_seeds() -> None:
     program = (
         "from pytest import MonkeyPatch\n"
