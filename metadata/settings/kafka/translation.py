@@ -7,20 +7,28 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from metadata.settings.definition import ConfigDef, Never, OneOf
+from metadata.settings.definition import ConfigDef, Never, OneOf, Whole
 from metadata.settings.errors import InvalidConfig
-from metadata.settings.kafka.listeners import translate_listeners
+from metadata.settings.kafka.listeners import (
+    ADVERTISED,
+    CONTROLLERS,
+    LISTENERS,
+    PROTOCOLS,
+    VOTERS,
+    translate_listeners,
+)
 from metadata.settings.kafka.result import Translation
 from metadata.settings.table import ALIASES, BROKER_CONFIGS, broker_definition
 
 _SECURITY: Final = re.compile(
-    r"(^|[._-])(ssl|tls|sasl|jaas|acls?|auth|rbac|ldap|fips|super|users?|policy)($|[._-])"
+    r"(^|[._-])(ssl|tls|sasl|jaas|acls?|auth|rbac|ldap|fips|super|users?|(?<!cleanup\.)policy)"
+    r"($|[._-])"
     r"|secur|authori[sz]|authenticat|oauth|kerberos|principal|passw|credential|secret|certific"
     r"|keystore|truststore|encrypt|^config\.providers|^max\.connections\.per\.ip\.overrides"
 )
 """Names of settings that protect something. It errs on the side of refusing."""
 _AS_A_CLIENT: Final = re.compile(
-    r"(zookeeper|confluent\.(metrics\.reporter|license|telemetry)|producer|consumer)\..*"
+    r"(zookeeper|confluent\.(metrics\.reporter|license|telemetry)|producer|consumer|log4j2?)\..*"
     r"|(listener\.name\..+\.)?("
     r"sasl\.mechanism\.(inter\.broker|controller)\.protocol"
     r"|sasl\.(login|client)\..+|sasl\.kerberos\.(kinit|min|ticket)\..+"
@@ -29,7 +37,14 @@ _AS_A_CLIENT: Final = re.compile(
     r"|ssl\.(keystore|truststore)\.password|ssl\.allow\.(dn|san)\.changes"
     r"|ssl\.secure\.random\.implementation)"
 )
-"""Those among them that only say how Kafka connects to others, or how Java reads its stores."""
+"""Those among them that only say how Kafka connects to others, what it logs, or how Java reads its
+stores."""
+_WITHOUT_MEANING: Final = frozenset(
+    [("broker.id", "-1"), ("security.protocol", "PLAINTEXT"), ("ssl.client.authentication", "NONE")]
+)
+"""These ask for nothing: any id, and no protection."""
+_LISTS: Final = ("process.roles", LISTENERS, ADVERTISED, PROTOCOLS, CONTROLLERS, VOTERS)
+_BATCH_BYTES: Final = "message.max.bytes"
 _PREFERRED: Final[tuple[tuple[str, ...], ...]] = (
     ("node.id", "broker.id"),
     ("log.dirs", "log.dir"),
@@ -53,6 +68,7 @@ def translate(
     """
     result = Translation()
     rest = {name: text.strip() for name, text in given.items() if text.strip()}
+    _normalize(rest, result)
     for names in _PREFERRED:
         for name in [name for name in names if name in rest][1:]:
             result.ignored.append(name)
@@ -68,6 +84,22 @@ def translate(
         _sort(name, text, result)
     _complete(result)
     return result
+
+
+def _normalize(rest: dict[str, str], result: Translation) -> None:
+    """Rewrite the values that Kafka accepts, and that quorate's own settings would not."""
+    for name, text in list(rest.items()):
+        if (name, text.upper()) in _WITHOUT_MEANING:
+            result.ignored.append(name)
+            del rest[name]
+        elif name in _LISTS:
+            rest[name] = ",".join(filter(None, map(str.strip, text.split(",")))) or text
+    if alone := re.fullmatch(r"([0-9]+)@(?:0\.0\.0\.0|\[::\])?:([0-9]+)", rest.get(VOTERS, "")):
+        rest[VOTERS] = f"{alone[1]}@127.0.0.1:{alone[2]}"
+    rule, size = broker_definition(_BATCH_BYTES).rule, rest.get(_BATCH_BYTES, "")
+    if isinstance(rule, Whole) and re.fullmatch("[0-9]{1,10}", size) and int(size) > rule.high:
+        rest[_BATCH_BYTES] = str(rule.high)
+        result.notes.append(f"{_BATCH_BYTES} is {rule.high} instead of {size}: that is its limit")
 
 
 def _sort(name: str, text: str, result: Translation) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from metadata.settings.environment import kafka_variables, setting_name
-from metadata.settings.kafka.listeners import ADVERTISED, BOOTSTRAP, LISTENERS, VOTERS
+from metadata.settings.kafka.listeners import ADVERTISED, BOOTSTRAP, CONTROLLERS, LISTENERS, VOTERS
 from metadata.settings.kafka.result import Translation
 from metadata.settings.kafka.translation import translate
 from metadata.settings.logins import PLAIN_MODULE
@@ -20,8 +20,11 @@ from metadata.settings.logins import PLAIN_MODULE
 SECRETS: Final = "/etc/kafka/secrets"
 """Where names of files are relative to."""
 _CLUSTER_IDS: Final = ("kraft.cluster.id", "cluster.id")
+_CONTROLLER: Final = re.compile(r"(?<![\w-])CONTROLLER://", re.IGNORECASE)
 _JAAS_OPTION: Final = "-Djava.security.auth.login.config="
-_SECURITY_OPTION: Final = re.compile(r"-D(java\.security|javax\.net\.ssl|jdk\.tls|jdk\.certpath)")
+_SECURITY_OPTION: Final = re.compile(
+    r"-D(java\.security(?!\.egd=|\.debug=)|javax\.net\.ssl|jdk\.tls|jdk\.certpath)"
+)
 _JAAS_SECTION: Final = re.compile(
     r'(?<![\w.])(?:([\w-]{1,64})\.)?KafkaServer\s*\{((?:[^"{}]|"(?:[^"\\]|\\.)*+")*+)\}'
 )
@@ -68,6 +71,8 @@ def read_variables(
     _java_options(given, spellings, refused, read)
     if LISTENERS not in given and ADVERTISED in given:
         given[LISTENERS] = re.sub(r"://(\[[^]]*\]|[^:,]*)", "://", given[ADVERTISED])
+    if "zookeeper.connect" not in given and _CONTROLLER.search(given.get(LISTENERS, "")):
+        given.setdefault(CONTROLLERS, "CONTROLLER")  # as in the server.properties of the images
     result = translate(given, host=host, overrides=overrides)
     result.refused |= refused
     if "zookeeper.connect" in given and not {VOTERS, BOOTSTRAP} & {*given, *overrides}:

@@ -7,6 +7,7 @@ import pytest
 from metadata.settings import InvalidSettings, load_settings
 from metadata.settings.environment import is_injected, unused_variables
 from metadata.settings.kafka import translate
+from metadata.settings.kafka.variables import read_variables
 
 COMBINED = {
     "process.roles": "broker,controller",
@@ -97,6 +98,7 @@ def test_logins_between_brokers_need_a_secret_or_a_closed_port(protocols):
         ("sasl.enabled.mechanisms", "PLAIN,AWS_MSK_IAM"),
         ("listener.name.outside.plain.sasl.server.callback.handler.class", "io.example.Handler"),
         ("ssl.client.authentication", "required"),
+        ("security.protocol", "SASL_SSL"),
         ("client.passwords", "hidden-word"),
         ("security.inter.broker.protocol", "SLL"),
         ("process.roles", "controller"),
@@ -117,6 +119,10 @@ def test_the_rest_is_named_in_one_warning():
         "unclean.leader.election.enable": "true",
         "sasl.mechanism.inter.broker.protocol": "PLAIN",
         "log.retention.hours": "1",
+        "cleanup.policy": "compact",
+        "log4j.logger.kafka.authorizer.logger": "DEBUG",
+        "security.protocol": "PLAINTEXT",
+        "ssl.client.authentication": "none",
     }
     settings, found = loaded(rest | {"log.retention.ms": "5000"}, SECRET)
     assert found.warnings() == [f"without effect in quorate: {', '.join(sorted(rest))}"]
@@ -129,6 +135,43 @@ def test_the_rest_is_named_in_one_warning():
 def test_a_mistake_is_reported(name, text):
     with pytest.raises(InvalidSettings, match=name):
         loaded({name: text})
+
+
+def test_lists_may_have_spaces_and_a_last_comma():
+    lists = {name: text.replace(",", ", ") + "," for name, text in COMBINED.items() if "," in text}
+    assert loaded(lists)[1] == loaded()[1]
+
+
+@pytest.mark.parametrize("host", ["", "0.0.0.0", "[::]"])
+def test_the_only_voter_needs_no_host(host):
+    settings, _ = loaded({"controller.quorum.voters": f"2@{host}:9093"})
+    assert settings.voters[0][:3] == (2, "127.0.0.1", 9093)
+
+
+def test_an_id_that_kafka_would_generate_is_left_to_the_caller():
+    found = translate({"broker.id": "-1"})
+    assert (found.settings, found.ignored) == ({}, ["broker.id"])
+
+
+def test_a_batch_size_above_the_limit_is_lowered_with_a_warning():
+    settings, found = loaded({"message.max.bytes": "104857600"}, SECRET)
+    assert settings.integer("message.max.bytes") == 64 << 20
+    assert "instead of 104857600" in found.warnings()[0]
+
+
+def of_an_image(**variables):
+    return read_variables(variables, {}, "here", str, {}).translation
+
+
+def test_images_know_the_listener_of_the_controller_by_its_name():
+    found = of_an_image(KAFKA_CFG_LISTENERS="PLAINTEXT://:9092,CONTROLLER://:9093")
+    assert found.settings["listeners"] == "PLAINTEXT://:9092"
+    assert found.settings["peer.listener"] == ":9093"
+
+
+def test_only_options_of_java_that_protect_something_are_refused():
+    assert of_an_image(KAFKA_OPTS="-Djava.security.egd=file:/dev/./urandom").ignored == ["opts"]
+    assert "opts" in of_an_image(KAFKA_OPTS="-Djava.security.properties=/strict").refused
 
 
 def test_large_requests_get_room():
