@@ -55,6 +55,18 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- end }}
 {{- end -}}
 
+{{/* (list RESULT PREFIX SETTINGS). `--set settings.num.partitions=3` makes nested maps. */}}
+{{- define "quorate.flatten" -}}
+{{- range $part, $value := index . 2 -}}
+{{- $name := print (index $ 1) $part -}}
+{{- if kindIs "map" $value -}}
+{{- include "quorate.flatten" (list (first $) (print $name ".") $value) -}}
+{{- else -}}
+{{- $_ := set (first $) $name $value -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The settings that all brokers share, as TOML. */}}
 {{- define "quorate.settings" -}}
 {{- $own := list "node.id" "broker.id" "log.dirs" "log.dir" "listeners" "advertised.listeners" "peer.listener" "peer.advertised.listener" "admin.listener" "controller.quorum.voters" "peer.secret" -}}
@@ -66,15 +78,25 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- $_ := set $all "ssl.truststore.location" (printf "/etc/quorate/tls/%s" .Values.tls.ca) -}}
 {{- $_ := set $all "security.inter.broker.protocol" (ternary "SSL" "PLAINTEXT" .Values.tls.betweenBrokers) -}}
 {{- end -}}
-{{- if and .Values.logins.enabled .Values.logins.accessRules -}}
+{{- $hasRules := and .Values.logins.enabled .Values.logins.accessRules -}}
+{{- if $hasRules -}}
 {{- $_ := set $all "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
-{{- $_ := set $all "super.users" (printf "User:%s" .Values.logins.admin) -}}
 {{- end -}}
-{{- range $name, $value := .Values.settings -}}
+{{- $given := dict -}}
+{{- include "quorate.flatten" (list $given "" .Values.settings) -}}
+{{- range $name, $value := $given -}}
 {{- if has $name $own -}}
 {{- fail (printf "settings: %s is set by the chart" $name) -}}
 {{- end -}}
+{{- if and (kindIs "float64" $value) (gt (float64 $value) 9007199254740992.0) -}}
+{{- fail (printf "settings: Helm rounds a number as large as that of %s: put it in quotes" $name) -}}
+{{- end -}}
 {{- $_ := set $all $name $value -}}
+{{- end -}}
+{{- if $hasRules -}}
+{{- $further := get $all "super.users" -}}
+{{- $further = ternary $further (list $further) (kindIs "slice" $further) -}}
+{{- $_ := set $all "super.users" (prepend $further (printf "User:%s" .Values.logins.admin) | compact | join ";") -}}
 {{- end -}}
 {{- range $name, $value := $all -}}
 {{ toJson $name }} = {{ toJson $value }}

@@ -3,7 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-headless
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -19,7 +19,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   selector: {{- include "quorate.selector" . | nindent 4 }}
@@ -33,7 +33,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-{{ $index }}-external
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "quorate.labels" $ | nindent 4 }}
   {{- $dns := dict "external-dns.alpha.kubernetes.io/hostname" (printf "%s-%d.%s" $name $index $domain) }}
   annotations: {{- merge (dict) $.Values.external.annotations $dns | toYaml | nindent 4 }}

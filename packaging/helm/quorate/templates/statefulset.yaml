@@ -1,11 +1,11 @@
 {{- $name := include "quorate.name" . }}
 {{- $domain := include "quorate.domain" . }}
-{{- $host := .Values.listenHost }}
+{{- $host := regexReplaceAll "^([0-9a-fA-F]*:.*)$" .Values.listenHost "[${1}]" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-headless
@@ -19,23 +19,27 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "quorate.selector" . | nindent 8 }}
-        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
-      annotations:
-        checksum/settings: {{ include "quorate.settings" . | sha256sum | quote }}
-        {{- if .Values.metrics.annotations }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9644"
-        prometheus.io/path: /metrics
+        {{- $selector := include "quorate.selector" . | fromYaml }}
+        {{- range $label, $_ := $selector }}
+        {{- if hasKey ($.Values.podLabels | default dict) $label }}{{ fail (printf "podLabels: %s is set by the chart" $label) }}{{ end }}
         {{- end }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- merge $selector (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      annotations:
+        {{- $own := dict "checksum/settings" (include "quorate.settings" . | sha256sum) }}
+        {{- if .Values.metrics.annotations }}
+        {{- $own = merge $own (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9644" "prometheus.io/path" "/metrics") }}
+        {{- end }}
+        {{- merge (dict) (.Values.podAnnotations | default dict) $own | toYaml | nindent 8 }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      imagePullSecrets:
+        {{- range . }}
+        - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
+        {{- end }}
       {{- end }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
@@ -78,7 +82,8 @@ spec:
       containers:
         - name: broker
           {{- $repository := required "image.repository: build packaging/Containerfile, and push it to a registry of yours" .Values.image.repository }}
-          image: {{ printf "%s:%s" $repository (required "image.tag is not set" .Values.image.tag) | quote }}
+          {{- $tag := required "image.tag is not set" .Values.image.tag | toJson | trimAll "\"" }}
+          image: {{ printf "%s:%s" $repository $tag | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}

@@ -1,0 +1,80 @@
+"""What the chart makes of values, as users write them."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import textwrap
+import tomllib
+
+import pytest
+
+from jepsen.systems.kafka_jars import Missing
+from tests.containers.engine import PACKAGING, PATIENCE_S
+from tests.containers.release import CHART
+from tests.interop import conda
+
+pytestmark = pytest.mark.soak
+
+PAGE = PACKAGING.parent / "docs/operate/containers.md"
+
+
+def template(values="", *flags, image=None):
+    """The installation of the manual, with these values; the objects, or else the error."""
+    try:
+        helm = conda.program("kubernetes-helm", "helm")
+    except Missing as missing:
+        pytest.skip(str(missing))
+    documented = re.search(r"helm install quorate \S+ (.*)", PAGE.read_text())[1].split()
+    done = subprocess.run(
+        [helm, "template", "quorate", CHART, "-f", "-", *(image or documented), *flags],
+        input=values,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_S,
+        check=False,
+    )
+    return done.stderr if done.returncode else done.stdout
+
+
+def settings(objects):
+    return tomllib.loads(textwrap.dedent(re.search(r"broker.toml: \|\n((    .*\n)+)", objects)[1]))
+
+
+def test_the_tag_may_be_a_number():
+    assert 'image: "registry.example/quorate:1"' in template()
+    assert 'quorate:20261226"' in template(
+        "image: {tag: 20261226}", image=["--set=image.repository=quorate"]
+    )
+
+
+@pytest.mark.parametrize("users", ['"User:a;User:b"', '["User:a", "User:b"]'])
+def test_further_super_users_do_not_lock_the_admin_out(users):
+    found = template(f"{{logins: {{enabled: true}}, settings: {{super.users: {users}}}}}")
+    assert settings(found)["super.users"] == "User:admin;User:a;User:b"
+
+
+def test_settings_may_be_nested():
+    found = settings(
+        template("settings: {log.retention.ms: 3d}", "--set=settings.num.partitions=3")
+    )
+    assert (found["num.partitions"], found["log.retention.ms"]) == (3, "3d")
+    assert "set by the chart" in template("", "--set=settings.node.id=3")
+
+
+def test_a_number_that_helm_rounds_is_refused():
+    assert "in quotes" in template("settings: {log.roll.ms: 9223372036854775807}")
+
+
+def test_no_key_of_a_pod_is_written_twice():
+    found = template('podAnnotations: {prometheus.io/scrape: "false"}')
+    assert re.findall("prometheus.io/scrape: (.*)", found) == ['"false"']
+    assert "set by the chart" in template("podLabels: {app.kubernetes.io/name: kafka}")
+
+
+def test_usual_spellings():
+    values = '{enabled: true, listenHost: "::", image: {pullSecrets: [a, {name: b}]}}'
+    found = template(values, "--namespace=123")
+    assert '"[::]:9192"' in found
+    assert '- {"name":"a"}' in found and '- {"name":"b"}' in found
+    assert set(re.findall("namespace: (.*)", found)) == {'"123"'}
