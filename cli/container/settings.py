@@ -26,7 +26,7 @@ from metadata.settings.loading import (
     environment_name,
 )
 from metadata.settings.table import ALIASES
-from raftlog.addresses import join
+from raftlog.addresses import is_loopback, join
 
 DATA: Final = "/var/lib/quorate"
 KAFKAS_VOLUMES: Final = {
@@ -41,6 +41,12 @@ KAFKAS_FILES: Final = (
 )
 """Where these images look for a mounted file."""
 PEER_PORT: Final = 9192
+INTERNAL_FACTORS: Final = (
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "share.coordinator.state.topic.replication.factor",
+)
+"""Groups and transactions do not work while there are fewer brokers than these say: 3."""
 
 
 class Container(NamedTuple):
@@ -94,14 +100,25 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
     }
     given = {_canonical(name): text for name, text in (in_file | added | own).items()}
     added |= {name: text for name, text in _defaults(given, host).items() if name not in given}
+    factors = _internal_factors(given)
+    added |= factors
     dropped = kafka_variables(environment)
     result = {name: text for name, text in environment.items() if name not in dropped}
     result |= {environment_name(name): text for name, text in added.items()}
-    return Container(
+    settings, warnings = (
         load(config, (), environment=result),
+        kafkas.translation.warnings(kafkas.spelled),
+    )
+    if INTERNAL_FACTORS[0] in factors and not is_loopback(settings.peer_listener.host):
+        warnings.append(
+            f"the state of groups and transactions gets as many replicas as there are voters: "
+            f"{factors[INTERNAL_FACTORS[0]]}. With more brokers, set {', '.join(factors)}"
+        )
+    return Container(
+        settings,
         config,
         result,
-        kafkas.translation.warnings(kafkas.spelled),
+        warnings,
         kafkas.cluster_id,
         {**kafkas.users, **_first_user(environment)},
         tuple(environment.get(HOSTS, "").replace(",", " ").split()),
@@ -132,7 +149,7 @@ def _defaults(given: Mapping[str, str], host: str) -> dict[str, str]:
     found = {
         "node.id": "1",
         "log.dirs": next(iter(mounted), DATA),
-        "admin.listener": "0.0.0.0:9644",
+        "admin.listener": ":9644",
         "auto.replica.refill.enable": "true",
     }
     if LISTENERS not in given:
@@ -147,6 +164,15 @@ def _defaults(given: Mapping[str, str], host: str) -> dict[str, str]:
             if str(voter.node) == given.get("node.id", found["node.id"]):
                 host, port = voter.host, voter.port
     return found | {"peer.listener": f":{port}", "peer.advertised.listener": join(host, port)}
+
+
+def _internal_factors(given: Mapping[str, str]) -> dict[str, str]:
+    """Those that are not given, in a cluster with fewer than three voters."""
+    voters = (given.get(VOTERS) or given.get(BOOTSTRAP, "")).count(",") + 1
+    factor = given.get(INTERNAL_FACTORS[0], str(voters)).strip()  # it tells of further brokers
+    if voters >= 3 or factor not in ("1", "2"):
+        return {}
+    return {name: factor for name in INTERNAL_FACTORS if name not in given}
 
 
 def _first_user(environment: Mapping[str, str]) -> dict[str, str]:

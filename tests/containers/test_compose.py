@@ -57,7 +57,7 @@ def test_a_compose_file_is_founded_once_and_keeps_its_records(file, tmp_path):
 
         brokers = [engine.start(spec) for spec in specs]
         assert len(wait_until_healthy(brokers[0])["voters"]) == len(specs)
-        assert brokers[0].run("quorate consume words --until-end") == WORDS
+        assert brokers[0].run("quorate consume words --until-end --group readers") == WORDS
         assert brokers[0].exec(FOUND).returncode == 5
 
         for each in brokers:

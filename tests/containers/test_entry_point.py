@@ -8,7 +8,7 @@ import pytest
 
 from cli.container import decisions, volume
 from cli.container.decisions import Refusal, Seat, Wait
-from cli.container.settings import read_container
+from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import Waiting
 from cli.exits import CommandFailed
 from cli.main import main
@@ -58,6 +58,20 @@ def test_without_variables_it_is_one_broker_for_this_machine():
     settings = read_container(None, {}).settings
     assert settings.advertised_listeners[0].address == "localhost:9092"
     assert settings.peer_listener.host == "127.0.0.1"
+    assert settings.admin_listener.address == ":9644"  # voters may have only IPv6 addresses
+
+
+@pytest.mark.parametrize("voters", [0, 1, 2, 3, 5])
+def test_groups_and_transactions_work_with_few_brokers(voters):
+    variables = {
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": ",".join(f"{n + 1}@b{n}:9192" for n in range(voters)),
+        "QUORATE_PEER_SECRET": "a" * 32,
+    }
+    found = read_container(None, variables)
+    assert {found.settings.integer(name) for name in INTERNAL_FACTORS} == {min(voters or 1, 3)}
+    assert bool(found.warnings) == (voters in (1, 2))
+    chosen = read_container(None, variables | {"KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "4"})
+    assert [chosen.settings.integer(name) for name in INTERNAL_FACTORS] == [4, 3, 3]
 
 
 def test_later_layers_win_and_the_broker_gets_the_same_settings(tmp_path):

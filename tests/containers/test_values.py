@@ -9,6 +9,7 @@ import tomllib
 
 import pytest
 
+from cli.container.settings import INTERNAL_FACTORS
 from jepsen.systems.kafka_jars import Missing
 from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.containers.release import CHART
@@ -52,6 +53,12 @@ def test_the_tag_may_be_a_number():
 def test_further_super_users_do_not_lock_the_admin_out(users):
     found = template(f"{{logins: {{enabled: true}}, settings: {{super.users: {users}}}}}")
     assert settings(found)["super.users"] == "User:admin;User:a;User:b"
+
+
+@pytest.mark.parametrize("replicas", [1, 4])
+def test_internal_topics_need_no_more_brokers_than_there_are(replicas):
+    found = settings(template(f"{{replicas: {replicas}, voters: 1}}"))
+    assert {found[name] for name in INTERNAL_FACTORS} == {min(replicas, 3)}
 
 
 def test_settings_may_be_nested():

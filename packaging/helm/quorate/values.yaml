@@ -13,8 +13,8 @@ replicas: 3
 voters: 3
 
 # Settings of the brokers (docs/reference/configuration.md), such as `log.retention.ms: 3d`. The chart
-# sets ids, listeners and directories itself. default.replication.factor is 3 unless there are fewer
-# brokers. The admin is added to super.users.
+# sets ids, listeners and directories itself. The replication factors, also of the internal topics, are 3
+# unless there are fewer brokers. The admin is added to super.users.
 settings: {}
 # Further variables. Use them for settings that are secret, with valueFrom.
 extraEnv: []

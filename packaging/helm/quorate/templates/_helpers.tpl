@@ -72,7 +72,9 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- $own := list "node.id" "broker.id" "log.dirs" "log.dir" "listeners" "advertised.listeners" "peer.listener" "peer.advertised.listener" "admin.listener" "controller.quorum.voters" "peer.secret" -}}
 {{- $protocol := include "quorate.protocol" . -}}
 {{- $all := dict "listener.security.protocol.map" (printf "CLIENTS:%s,EXTERNAL:%s" $protocol $protocol) -}}
-{{- $_ := set $all "default.replication.factor" (max 1 (min 3 .Values.replicas)) -}}
+{{- range list "default" "offsets.topic" "transaction.state.log" "share.coordinator.state.topic" -}}
+{{- $_ := set $all (print . ".replication.factor") (max 1 (min 3 $.Values.replicas)) -}}
+{{- end -}}
 {{- if .Values.tls.enabled -}}
 {{- $_ := set $all "ssl.keystore.location" (printf "/etc/quorate/tls/%s" .Values.tls.keyAndChain) -}}
 {{- $_ := set $all "ssl.truststore.location" (printf "/etc/quorate/tls/%s" .Values.tls.ca) -}}
