@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import nullcontext
@@ -12,13 +13,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from jepsen.checkers import availability, crashes
-from jepsen.checkers.verdict import Verdict, merged
+from jepsen.checkers import crashes
+from jepsen.checkers.coverage import CUT
+from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import kind_of
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
-from jepsen.histories.operation import Op
+from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
 from jepsen.live.runner import Plan, Run, Watch
@@ -26,7 +28,7 @@ from jepsen.reports.report import report
 from jepsen.systems import SYSTEMS
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import System
-from jepsen.workloads import WORKLOADS
+from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
 from metadata.input.files import InvalidFile, read_json
@@ -37,6 +39,11 @@ NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
+NO_FAULT: Final = "none of the requested faults is supported"
+OF_THE_RUN: Final = ("not injectable", "faults", "broken on purpose")
+"""Figures that no history shows."""
+EXCEPTION: Final = re.compile(r"[A-Z][A-Za-z]\w*")
+"""The names of anomalies that a simulation finds inside the brokers."""
 log = logging.getLogger(__name__)
 
 
@@ -108,8 +115,8 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     verdict = judge(history_of(directory), options.workload)
     if left_out:
         verdict.figures["not injectable"] = left_out
-    if verdict.valid and len(left_out) == len(options.plan.faults) > 0:
-        verdict.valid = None  # nothing of what was requested was tested
+    if len(left_out) == len(options.plan.faults) > 0:
+        verdict.doubt(NO_FAULT)
     if options.plan.faults and not verdict.figures["availability"]:
         verdict.figures["faults"] = "none was injected: extend the run, or select supported faults"
     if options.mutants:
@@ -165,7 +172,9 @@ def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> di
         system.start()
         with files.Recorder(directory / HISTORY) as history:
             run = Run(plan, system, workload, history.append, directory)
+            history.append(Op(INFO, NEMESIS, RUN))
             run.go(watch)
+            run.record(INFO, NEMESIS, (RUN, "done"))
             if run.stuck:
                 system.dump()
     finally:
@@ -183,8 +192,21 @@ def history_of(path: Path) -> Iterable[Op]:
 
 def judge(history: Iterable[Op], workload: str) -> Verdict:
     """Check the workload's guarantees, the recovery after the heal, and crashes of nodes."""
-    promises = WORKLOADS[workload]().judge(history)
-    return merged([promises, availability.judge(history), crashes.judge(history)])
+    return judging.judge(history, WORKLOADS[workload]())
+
+
+def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
+    """Add to the verdict of a run's history what only the run itself has seen."""
+    if not results["ended"]:
+        verdict.doubt(CUT)
+        return
+    figures, anomalies = results["verdict"]["figures"], results["verdict"]["anomalies"]
+    verdict.figures |= {name: figures[name] for name in OF_THE_RUN if name in figures}
+    if len(figures.get("not injectable", ())) == len(results["faults"]) > 0:
+        verdict.doubt(NO_FAULT)
+    if results["system"] == "simulated":
+        for name in filter(EXCEPTION.fullmatch, anomalies):
+            verdict.valid, verdict.anomalies[name] = False, anomalies[name]
 
 
 def write_results(

@@ -4,10 +4,11 @@ Each checker is for one kind of workload: `queue` for logs like Kafka's (with th
 `logs`), `copies` for copied logs, `offsets` for consumer groups, `share_groups` for workers (with
 the locks of `deliveries`), `tables` for compacted topics, `topics` for topic administration,
 `linearizability` for registers, `locks`, `watches`, `sets`, `bank`, and the package `transactions`.
-Two checkers are for all workloads: `availability` (does the system accept writes after the heal?)
-and `crashes` (did nodes stop by themselves?).
+Three checkers are for all workloads: `availability` (does the system accept writes after the
+heal?), `crashes` (did nodes stop by themselves?) and `coverage` (was enough tested?).
 
 Checkers are pure functions from a history to a `verdict.Verdict`. An operation with an unknown
 outcome may have taken effect or not, whichever avoids an anomaly. Every anomaly is tested with
-short histories that have it, and with similar ones that do not.
+short histories that have it, and with similar ones that do not. Every checker is also tested with
+damage to the history of a simulated run.
 """

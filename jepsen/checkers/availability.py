@@ -4,7 +4,8 @@ Slow recovery is not an anomaly, because systems do not promise a time. A system
 recover is `stuck`, which is one.
 
 The availability of a key is only known while clients write it, so its time starts with the first
-attempt. Simultaneous faults share a row, because each of them may have caused the unavailability.
+attempt, and ends with the last one if clients go on with other keys. Simultaneous faults share a
+row, because each of them may have caused the unavailability.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, HEAL, INVOKE, NEMESIS, OK, Op
+from jepsen.histories.operation import FAIL, HEAL, INVOKE, NEMESIS, OK, RUN, Op
 
 SECOND: Final = 1_000_000_000
 STUCK_S: Final = 20
@@ -24,6 +25,8 @@ LAST_READS_S: Final = 90
 `queue.IDLE_POLLS_MAX` times for lost records."""
 PENDING_S: Final = 1
 """A write without a completion counts as failed after this time."""
+IDLE_S: Final = 1
+"""Clients have left a key if they write others, and do not try it for this time."""
 WHOLE: Final = "the system"
 """The key of writes that affect the whole system."""
 OF_WHOLE: Final = frozenset(
@@ -66,6 +69,14 @@ def written(f: str, value: Any) -> list[Hashable]:
     return [WHOLE] if f in OF_WHOLE else []
 
 
+class _Failures(NamedTuple):
+    """Consecutive failed writes of a key, from the first invocation to the last completion."""
+
+    begun: int
+    ended: int
+    attempts: int
+
+
 class _WritesSince:
     """The results of writes since a certain moment."""
 
@@ -84,22 +95,43 @@ class _WritesSince:
         """The first and the last failed attempt since the last success."""
         self._longest_gap = 0
         """The longest time between two successful writes of a key, if others failed in between."""
+        self._failures: dict[Hashable, _Failures] = {}
+        """Those of `_failing` since clients last left the key."""
+        self._longest_left = 0
+        """The longest of the failures before a key's first success, after which clients left it."""
 
-    def add(self, invoke: Op, ended: int | None) -> None:
-        """Add a write that has completed, or failed if `ended` is None."""
-        if ended is not None and invoke.time < self._invoked_since:
+    def add(self, invoke: Op, keys: list[Hashable], ended: int, *, succeeded: bool) -> None:
+        """Add a write that has completed, or is overdue."""
+        if succeeded and invoke.time < self._invoked_since:
             return
         begun = max(invoke.time, self._moment)
-        for key in {WHOLE, *written(invoke.f, invoke.value)}:
+        for key in dict.fromkeys((*keys, WHOLE)):
+            if key in self._failures:
+                self._end_if_left(key, begun, is_last=succeeded)
             self._tried[key] = min(begun, self._tried.get(key, begun))
-            if ended is not None:
+            if succeeded:
                 self._took.setdefault(key, ended)
-                first, _ = self._failing.pop(key, (begun, begun))
-                self._note_gap(key, min(first, begun), ended)
+                self._failing.pop(key, None)
+                failures = self._failures.pop(key, None)
+                self._note_gap(key, min(failures.begun, begun) if failures else begun, ended)
                 self._took_last[key] = ended
             elif begun >= self._took_last.get(key, 0):
                 first, last = self._failing.get(key, (begun, begun))
                 self._failing[key] = min(first, begun), max(last, begun)
+                first, _, attempts = self._failures.get(key, (begun, ended, 0))
+                self._failures[key] = _Failures(min(first, begun), ended, attempts + 1)
+
+    def _end_if_left(self, key: Hashable, now: int, *, is_last: bool) -> None:
+        """Do not count the time in which clients wrote other keys instead. `is_last`: no further
+        failure follows, so that a single one was an abort, and no outage."""
+        begun, ended, attempts = self._failures[key]
+        is_left = now - ended >= IDLE_S * SECOND or (is_last and attempts == 1 and now > ended)
+        if is_left and self._took_last.get(WHOLE, 0) > ended:
+            del self._failures[key]
+            if key in self._took:
+                self._note_gap(key, begun, ended)
+            else:
+                self._longest_left = max(self._longest_left, ended - self._tried.pop(key))
 
     def failing(self) -> dict[Hashable, float]:
         """The keys that accept no writes, with the seconds of failed attempts.
@@ -123,13 +155,18 @@ class _WritesSince:
         if not self._took or self.failing().keys() - self._took.keys():
             return None
         longest = max(took - self._tried[key] for key, took in self._took.items())
-        return round(longest / SECOND, 3)
+        return round(max(longest, self._longest_left) / SECOND, 3)
 
     def longest_s(self, until: int) -> float | None:
         """The longest time in which some key accepted no writes."""
-        first = self.seconds()
         for key in self.failing():
-            self._note_gap(key, self._failing[key][0], until)
+            if key in self._failures:
+                self._end_if_left(key, until, is_last=True)
+            if key in self._failures:
+                self._note_gap(key, self._failures[key].begun, until)
+            else:
+                del self._failing[key]
+        first = self.seconds()
         return None if first is None else max(first, round(self._longest_gap / SECOND, 3))
 
 
@@ -162,30 +199,32 @@ class _Seen:
     def __init__(self) -> None:
         self.fault_sets = [_FaultSet(healed=_WritesSince(0, 0))]
         """The first item has no faults: a system may also be stuck without them."""
-        self._open: dict[int | str, Op] = {}
+        self._open: dict[int | str, tuple[Op, list[Hashable]]] = {}
+        """The invocation of each process, and the keys that it writes."""
         self._written = 0
         """The time of the last invocation of a write."""
         self._now = 0
 
     def add(self, op: Op) -> None:
+        if op.f == RUN and op.process == NEMESIS:
+            return
         self._now = op.time
         if op.process == NEMESIS:
             self._disturb(op)
         elif op.type == INVOKE:
-            self._open[op.process] = op
-            if written(op.f, op.value):
+            keys = written(op.f, op.value)
+            self._open[op.process] = op, keys
+            if keys:
                 self._written = op.time
         else:
-            invoke = self._open.pop(op.process)
-            if op.type != FAIL or op.f not in CONDITIONAL:
-                self._note(invoke, op.time if op.type == OK else None)
+            invoke, keys = self._open.pop(op.process)
+            if keys and (op.type != FAIL or op.f not in CONDITIONAL):
+                self._note(invoke, keys, succeeded=op.type == OK)
 
-    def _note(self, invoke: Op, ended: int | None) -> None:
-        if not written(invoke.f, invoke.value):
-            return
+    def _note(self, invoke: Op, keys: list[Hashable], *, succeeded: bool) -> None:
         for since in (self.fault_sets[-1].since, self.fault_sets[-1].healed):
             if since is not None:
-                since.add(invoke, ended)
+                since.add(invoke, keys, self._now, succeeded=succeeded)
 
     def _disturb(self, op: Op) -> None:
         """Process a line of the nemesis: without a value, something begins, else it is complete."""
@@ -204,9 +243,9 @@ class _Seen:
             self.fault_sets[-1].since = _WritesSince(op.time, op.time)
 
     def _note_pending(self) -> None:
-        for invoke in self._open.values():
-            if self._now - invoke.time >= PENDING_S * SECOND:
-                self._note(invoke, None)
+        for invoke, keys in self._open.values():
+            if keys and self._now - invoke.time >= PENDING_S * SECOND:
+                self._note(invoke, keys, succeeded=False)
 
     def finish(self) -> Iterator[str]:
         """Process the end of the history, and describe what is stuck."""

@@ -1,34 +1,53 @@
 """Checks that transfers between accounts keep the total. Jepsen's name for this is bank.
 
 Clients `read` the balances of all accounts at once. All other operations only move money, so a read
-with another total has seen part of a transfer.
+with another total has seen part of a transfer. The total is that of `open`, which has the first
+balances. Jepsen's histories have no such operation: there, it is the total of most reads.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections import Counter
+from collections.abc import Iterable, Mapping, Set
+from typing import Any
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import Op
-from jepsen.histories.subhistories import indexed, successes
+from jepsen.histories.operation import INVOKE, OK, Op
 
 
-def judge(history: Iterable[Op], total: int, *, overdrafts: bool = False) -> Verdict:
+def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool = False) -> Verdict:
     """Balances may only be negative with `overdrafts`."""
-    reads = successes(indexed(history), "read")
+    reads, opened = list[Op](), dict[Any, int]()
+    for op in history:
+        if op.f == "read" and op.type == OK:
+            reads.append(op)
+        elif op.f == "open" and op.type == INVOKE:
+            opened |= op.value
+    if total is None and opened:
+        total = sum(opened.values())
+    elif total is None and reads:
+        ((total, _),) = Counter(_sum(read.value) for read in reads).most_common(1)
     anomalies: dict[str, list[str]] = {}
     for read in reads:
-        name = _fault(read.value.values(), total, overdrafts)
+        name = _fault(read.value, opened.keys(), total, overdrafts)
         if name:
-            anomalies.setdefault(name, []).append(f"process {read.process} read {read.value}")
+            said = f"process {read.process} read {read.value} at {read.time / 1e9:.6f} s"
+            anomalies.setdefault(name, []).append(said)
     valid = not anomalies if reads else None
     return Verdict(valid, {**anomalies}, {"reads": len(reads), "total": total})
 
 
-def _fault(balances: Collection[int | None], total: int, overdrafts: bool) -> str | None:
-    known = [balance for balance in balances if balance is not None]
-    if len(known) < len(balances):
+def _sum(balances: Mapping[Any, Any]) -> int:
+    return sum(filter(None, balances.values()))
+
+
+def _fault(
+    balances: Mapping[Any, Any], accounts: Set[Any], total: int | None, overdrafts: bool
+) -> str | None:
+    if None in balances.values() or not accounts <= balances.keys():
         return "nil-balance"
-    if sum(known) != total:
+    if 0 < len(accounts) < len(balances):
+        return "unexpected-key"
+    if _sum(balances) != total:
         return "wrong-total"
-    return "negative-value" if min(known) < 0 and not overdrafts else None
+    return "negative-value" if min(balances.values(), default=0) < 0 and not overdrafts else None

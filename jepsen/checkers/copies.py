@@ -7,7 +7,7 @@ poll a record twice without a rebalance, and a record must not have more copies 
 transactions, it must have only `once`.
 
 At the end, a process polls all keys from the beginning. Only records that it finds have been
-copied.
+copied. All sends and polls must agree on the record at each offset.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
     pairs = [_Pair(seen, key, shift, once) for key in sorted(seen.sent)]
     count: Counter[str] = Counter()
     anomalies: dict[str, list[Any]] = {}
-    for name, sentence in chain(seen.repeated, *pairs):
+    for name, sentence in chain(seen.found, *pairs):
         count[name] += 1
         if count[name] <= EXAMPLES_MAX:
             anomalies.setdefault(name, []).append(sentence)
@@ -45,7 +45,10 @@ def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
         "anomalies": dict(count),
     }
     done = bool(copied) and seen.complete() and not left
-    return Verdict(False if anomalies else done or None, anomalies, figures)
+    verdict = Verdict(not anomalies, anomalies, figures)
+    if verdict.valid and not done:
+        verdict.doubt("no final read has all records and their copies")
+    return verdict
 
 
 class _Seen:
@@ -62,7 +65,10 @@ class _Seen:
         """How many copy operations contained each record."""
         self.unknown = 0
         """Copy operations with an unknown outcome, which may have contained any record."""
-        self.repeated: list[Found] = []
+        self.known: defaultdict[int, dict[int, Any]] = defaultdict(dict)
+        """The values of all successful sends and polls, by offset."""
+        self.found: list[Found] = []
+        """The anomalies of single operations."""
         self._next: defaultdict[int | str, dict[int, int]] = defaultdict(dict)
         """The next offset of each process, by key."""
         self._idle: dict[int | str, bool] = {}
@@ -72,7 +78,7 @@ class _Seen:
 
     def complete(self) -> bool:
         """True if everything that is known to exist was polled."""
-        ends = {key: max(told.values()) for key, told in self.told.items() if told}
+        ends = {key: max(known) for key, known in self.known.items() if known}
         reached = all(max(self.logs[key], default=-1) >= end for key, end in ends.items())
         return reached or any(self._idle.values())
 
@@ -85,6 +91,7 @@ class _Seen:
         if invoke.f == POLL:
             self._idle[invoke.process] = value is not None and not list(polled(value))
             for key, records in polled(value or ()):
+                self._poll(invoke, int(key), records)
                 self.logs[int(key)].update((offset, value) for offset, value in records)
         elif invoke.f not in (SEND, COPY):
             self._next.pop(invoke.process, None)
@@ -100,18 +107,35 @@ class _Seen:
             if what == SEND:
                 offset, sent = rest[1]
                 self.told[rest[0]][sent] = offset
+                self._place(invoke, rest[0], offset, sent)
             elif what == REBALANCE:
                 for key in rest[0]:
                     places.pop(key, None)
             else:
                 for text, records in rest[0].items():
                     key = int(text)
-                    if records[0][0] < places.get(key, 0):
-                        who = f"process {invoke.process}'s copy at {invoke.time / 1e9:.6f} s"
-                        again = f"offset {records[0][0]} of log {key} again"
-                        self.repeated.append(("repeated-copy", f"{who} polled {again}"))
-                    places[key] = records[-1][0] + 1
+                    self._poll(invoke, key, records)
                     self.copiers.update((key, value) for _, value in records)
+
+    def _poll(self, invoke: Op, key: int, records: list[Any]) -> None:
+        places = self._next[invoke.process]
+        for offset, value in records:
+            if offset < places.get(key, 0):
+                name = "repeated-copy" if invoke.f == COPY else "nonmonotonic-poll"
+                said = f"polled offset {offset} of log {key} after {places[key] - 1}"
+                self.found.append((name, f"{_named(invoke)} {said}"))
+            places[key] = offset + 1
+            self._place(invoke, key, offset, value)
+
+    def _place(self, invoke: Op, key: int, offset: int, value: Any) -> None:
+        known = self.known[key].setdefault(offset, value)
+        if known != value:
+            said = f"has {value!r} at offset {offset} of log {key}, which had {known!r}"
+            self.found.append(("inconsistent-offsets", f"{_named(invoke)} {said}"))
+
+
+def _named(invoke: Op) -> str:
+    return f"process {invoke.process}'s {invoke.f} at {invoke.time / 1e9:.6f} s"
 
 
 class _Pair:
@@ -131,23 +155,48 @@ class _Pair:
         told = seen.told[key + shift] if self._complete else ()
         copied = (self.place[value] for value in (*self.copies, *told) if value in self.place)
         self._reached = max(copied, default=-1)
-        self.left = len(self.place) - 1 - self._reached
-        """Records after the last copied one. The run may have ended before their turn."""
+        self.left = sum(self.place.get(value, -1) > self._reached for value in seen.told[key])
+        """Acknowledged records after the last copied one. The run may have ended too early."""
+        self._shift = shift
 
     def __iter__(self) -> Iterator[Found]:
+        yield from self._source()
+        yield from self._order()
+        yield from self._target()
+
+    def _source(self) -> Iterator[Found]:
+        source, _ = self._names
+        known = self._seen.known[self._key]
+        for value, times in Counter(known.values()).items():
+            if value not in self._seen.sent[self._key]:
+                yield "unexpected", f"{source} has {value!r}, whose send failed or never began"
+            elif times > 1:
+                yield "duplicate", f"{value!r} is in {source} {times} times"
+            elif self._complete and value not in self.place:
+                yield "lost-write", f"{value!r} was acknowledged or polled, but is not in {source}"
+
+    def _order(self) -> Iterator[Found]:
         source, target = self._names
-        for value in self._seen.told[self._key] if self._complete else ():
-            if value not in self.place:
-                yield "lost-write", f"{value!r} was acknowledged, but is not in {source}"
+        known, read = (
+            each[self._key + self._shift] for each in (self._seen.known, self._seen.logs)
+        )
+        for offset, value in known.items() if self._complete else ():
+            if offset not in read and value in self.copies:
+                yield "lost-copy", f"{value!r} was acknowledged at offset {offset} of {target}"
         for value, place in self.place.items():
             if place <= self._reached and value not in self.copies:
                 yield "lost-copy", f"{value!r} of {source} is not in {target}, a later record is"
         for before, after in pairwise(self.copies):
             if self.place[after] < self.place[before]:
                 yield "copy-order", f"{target} has {before!r} before {after!r}, unlike {source}"
+
+    def _target(self) -> Iterator[Found]:
+        source, target = self._names
         for value, times in Counter(self.target).items():
+            polls = self._seen.copiers[self._key, value] + self._seen.unknown
             if value not in self._seen.sent[self._key]:
                 yield "unexpected", f"{target} has {value!r}, which was never sent to {source}"
-            polls = self._seen.copiers[self._key, value] + self._seen.unknown
+            elif not polls:
+                yield "G1a", f"{target} has {value!r}, but no copy of it can have succeeded"
             if times > (1 if self._once else max(polls, 1)):
                 yield "duplicate-copy", f"{value!r} of {source} is in {target} {times} times"

@@ -85,6 +85,10 @@ class Log:
     def __init__(self, key: int) -> None:
         self.key = key
         self.records: defaultdict[int, Record] = defaultdict(Record)
+        self.sends: dict[Any, tuple[int, str]] = {}
+        """Begin and outcome of the send of each value."""
+        self.unheld: list[tuple[int, int | str, int]] = []
+        """Offset, process and end of acknowledgements that succeeded without a delivery."""
         self.polls: list[list[Delivery]] = []
         """Those that returned records, by their begin."""
         self.unknown: list[tuple[int, int]] = []
@@ -144,7 +148,7 @@ class Deliveries:
 
     def _end(self, begun: int, ended: int, invoke: Op, end: Op) -> None:
         if invoke.f == "send":
-            self._send(end)
+            self._send(begun, invoke, end)
         elif invoke.f in ("poll", "acknowledge"):
             log = self._log(invoke.value["key"])
             if invoke.value["done"] and end.type != FAIL:
@@ -158,8 +162,10 @@ class Deliveries:
             for key, offset in end.value:
                 self._log(key).records[offset].has_letter = True
 
-    def _send(self, end: Op) -> None:
-        log = self._log(end.value[0][1])
+    def _send(self, begun: int, invoke: Op, end: Op) -> None:
+        log = self._log(invoke.value[0][1])
+        for _, _, sent in invoke.value:
+            log.sends[sent[1] if type(sent) is list else sent] = begun, end.type
         log.idle_polls.clear()
         if end.type == OK:
             for _, _, (offset, value) in end.value:
@@ -180,6 +186,8 @@ class Deliveries:
                     if delivery.process == end.process:
                         delivery.kind, delivery.asked, delivery.answered = kind, begun, ended
                         break
+                else:
+                    log.unheld.append((offset, end.process, ended))
 
     def _poll(self, log: Log, begun: int, ended: int, end: Op) -> None:
         if end.type == INFO:

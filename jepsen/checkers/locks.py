@@ -2,6 +2,7 @@
 
 `acquire` returns a fencing token, higher than all earlier ones. `use` sends it to the protected
 resource, which refuses tokens lower than the highest one so far. `release` also has the token.
+Only their successful completions need to show it: a process has the token of its last `acquire`.
 
 A lock that expires may have two holders at the same time, because a paused holder does not know
 that it has lost the lock. So this is a separate anomaly.
@@ -17,12 +18,13 @@ from itertools import accumulate
 from operator import attrgetter
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import Call, Op
-from jepsen.histories.subhistories import Success, indexed, successes
+from jepsen.histories.operation import OK, Call, Op
+from jepsen.histories.subhistories import Success, indexed, successes, value_of
 
 
 def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
     """Check a history. Overlapping holds are always reported, but allowed if the lock `expires`."""
+    history = list(history)
     calls = indexed(history)
     acquired, uses = successes(calls, "acquire"), successes(calls, "use")
     tokens = Counter(each.value for each in acquired)
@@ -30,7 +32,8 @@ def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
         "duplicate-token": [f"{token} was given {n} times" for token, n in tokens.items() if n > 1],
         "token-order": list(_lower(acquired)),
         "use-after-loss": list(_lower(uses)),
-        "overlapping-holds": list(_overlaps(_holds(acquired, calls))),
+        "unexpected": list(_foreign(calls, history)),
+        "overlapping-holds": list(_overlaps(_holds(calls))),
     }
     anomalies = {name: examples for name, examples in anomalies.items() if examples}
     wrong = anomalies.keys() - ({"overlapping-holds"} if expires else set())
@@ -49,16 +52,38 @@ def _lower(found: list[Success]) -> Iterator[str]:
             yield f"{_name(each)} after {_name(highest[earlier - 1])}"
 
 
-def _holds(acquired: list[Success], calls: list[Call]) -> list[Success]:
+def _foreign(calls: list[Call], history: list[Op]) -> Iterator[str]:
+    """Operations that succeeded with another token than their process was given."""
+    tokens = {}
+    for call in calls:
+        (_, process, f, *_), token = call.invoke, value_of(call)
+        if call.end is None or call.end.type != OK:
+            continue
+        if f == "acquire":
+            tokens[process] = token
+        elif token is not None and token != tokens.get(process, token):
+            who = f"process {process}'s {f} at {history[call.end.time].time / 1e9:.6f} s"
+            yield f"{who} had token {token}, but it was given {tokens[process]}"
+
+
+def _holds(calls: list[Call]) -> list[Success]:
     """The time of each hold: from its grant to the invocation of its release, or its last use."""
-    last = {
-        (call.invoke.process, call.invoke.value): call.invoke.time
-        for call in sorted(calls, key=lambda call: call.invoke.f == "release")
-    }
-    return [
-        each._replace(begun=each.ended, ended=last.get((each.process, each.value), each.ended))
-        for each in acquired
-    ]
+    holds: list[Success] = []
+    places: dict[int | str, int] = {}
+    """The current hold of each process."""
+    for call in calls:
+        invoke, end = call
+        place = places.pop(invoke.process, None)
+        if invoke.f == "acquire":
+            if end is not None and end.type == OK:
+                places[invoke.process] = len(holds)
+                holds.append(Success(end.time, end.time, invoke.process, value_of(call)))
+        elif place is not None:
+            begun, _, process, token = holds[place]
+            holds[place] = Success(begun, invoke.time, process, token)
+            if invoke.f != "release":
+                places[process] = place
+    return holds
 
 
 def _overlaps(holds: list[Success]) -> Iterator[str]:

@@ -14,6 +14,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
+from math import inf
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
@@ -65,6 +66,8 @@ class Log:
         """Records before this offset may have been deleted."""
         self.precommitted: list[Any] = []
         """Values polled by the transaction that sent them."""
+        self.early: dict[Any, int] = {}
+        """When values were first polled whose send had not completed."""
         self.read: set[Any] = set()
         """Values polled by successful operations."""
         self.order: list[tuple[int, Any]] = []
@@ -86,10 +89,10 @@ class Log:
             self._others.add((record[0], record[1]))
 
     def poll(
-        self, number: int, records: list[Record], before: tuple[int, int] | None, ended_ok: bool
+        self, number: int, records: list[Record], before: tuple[int, int] | None, end: Op
     ) -> None:
         """Add polled records. `before` is the previous operation and its last offset."""
-        start = records[0][0]
+        start, ended_ok = records[0][0], end.type == OK
         if before is not None and before[1] != start - 1:
             self.jumps.append(Jump(number, before[0] == number, before[1], start))
         offsets = range(start, start + len(records))
@@ -99,6 +102,8 @@ class Log:
             return
         for record in records:
             self.see(record)
+            if record[1] not in self.writer:
+                self.early.setdefault(record[1], end.time)
         if ended_ok:
             self.read.update(value for _, value in records)
         for (one, _), (other, _) in pairwise(records):
@@ -162,6 +167,8 @@ class VersionOrders:
         """Successful operations that sent records."""
         self.since: list[tuple[int, Call]] = []
         """Operations that completed after the last send with a known outcome."""
+        self.doubtful: dict[int, float] = {}
+        """Transactions with an unknown outcome, and the time of their completion."""
         self._logs = _Logs()
         self._unsure: list[tuple[int, Log, Record]] = []
         """Records sent by operations with an unknown outcome."""
@@ -191,9 +198,11 @@ class VersionOrders:
         outcome = INFO if end is None else end.type
         if invoke.f in (SEND, POLL, TXN):
             value = invoke.value if end is None or end.value is None else end.value
-            self._work(number, self._clients[invoke.process], outcome, value)
+            self._work(number, end or invoke._replace(type=INFO), value)
             if invoke.f == TXN:
                 self._compare(number, value)
+                if outcome == INFO:
+                    self.doubtful[number] = inf if end is None else end.time
         elif invoke.f in (ASSIGN, SUBSCRIBE, CRASH) and outcome != FAIL:
             self._move(invoke)
         elif invoke.f == TRIM:
@@ -207,7 +216,8 @@ class VersionOrders:
         kept = set() if client.adrift else {self._logs[key] for key in invoke.value or ()}
         client.polled = {log: client.polled[log] for log in client.polled.keys() & kept}
 
-    def _work(self, number: int, client: _Client, outcome: str, value: Any) -> None:
+    def _work(self, number: int, end: Op, value: Any) -> None:
+        client, outcome = self._clients[end.process], end.type
         sent, polled = client.sent, client.polled
         if outcome != OK:
             sent, polled = sent.copy(), polled.copy()
@@ -223,7 +233,7 @@ class VersionOrders:
                 for key, records in micro[1].items():
                     if records:
                         log = self._logs[key]
-                        log.poll(number, records, polled.get(log), outcome == OK)
+                        log.poll(number, records, polled.get(log), end)
                         polled[log] = number, records[-1][0]
 
     def _compare(self, number: int, value: Any) -> None:

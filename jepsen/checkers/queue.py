@@ -15,6 +15,10 @@ The operations are those of Jepsen's workload for Kafka, `jepsen.tests.kafka`:
 After the last send, a process assigns all logs to itself, and polls from the beginning until there
 are no more records. Without this final read, missing records are unknown, so a history is neither
 valid nor has lost records. So a run can be checked at any time.
+
+If one record of a `txn` with an unknown outcome was read, it has committed, and all the others must
+be there. They were sent before its completion, so the final read has passed them if it has a record
+that was sent later. Otherwise it has to wait for them.
 """
 
 from __future__ import annotations
@@ -54,11 +58,11 @@ def judge(history: Iterable[Op], *, subscribed: bool = False) -> Verdict:
     final = _FinalRead(orders)
     counts: Counter[str] = Counter()
     anomalies: dict[str, list[Any]] = {}
-    for name, example in chain.from_iterable(_Judged(log, orders, final) for log in orders.logs):
+    logs = [_Judged(log, orders, final) for log in orders.logs]
+    for name, example in chain.from_iterable(logs):
         counts[name] += 1
         if counts[name] <= EXAMPLES_MAX:
             anomalies.setdefault(name, []).append(example)
-    valid = True if final.complete else None
     figures = {
         "operations": dict(Counter(map(attrgetter("f"), orders.invoked.values()))),
         "logs": len(orders.logs),
@@ -67,7 +71,11 @@ def judge(history: Iterable[Op], *, subscribed: bool = False) -> Verdict:
         "polled": sum(len(log.read) for log in orders.logs),
         "anomalies": dict(counts),
     }
-    verdict = Verdict(False if counts.keys() - ALLOWED else valid, anomalies, figures)
+    if orders.doubtful:
+        figures["unknown but committed"] = len(orders.doubtful.keys() & orders.committed)
+    verdict = Verdict(not counts.keys() - ALLOWED, anomalies, figures)
+    if verdict.valid and (not final.complete or any(log.unread for log in logs)):
+        verdict.doubt("no final read has all records")
     verdict.allow(ALLOWED)
     return verdict
 
@@ -79,6 +87,12 @@ class _Judged:
         self._log = log
         self._orders = orders
         self._final = final
+        doubtful = orders.doubtful.keys() & orders.committed
+        left = log.writer.keys() - log.read if doubtful and not log.start else ()
+        self.unread = self._by_offset(
+            value for value in left if log.writer[value] in doubtful and value not in log.offset_of
+        )
+        """Records without a known offset, of transactions of which others were read."""
 
     def __iter__(self) -> Iterator[Found]:
         yield from self._places()
@@ -87,6 +101,7 @@ class _Judged:
         yield from self._send_order()
         if self._final.reached_all or self._final.ended:
             yield from self._lost()
+            yield from self._torn()
         if self._final.ended:
             yield from self._unseen()
 
@@ -109,6 +124,9 @@ class _Judged:
             yield "G1a", f"{self._sent(value)} was read, although the send had failed"
         for value in log.precommitted:
             yield "precommitted-read", f"{self._sent(value)} was polled by the same transaction"
+        for value, time in log.early.items():
+            if value in log.writer and time < self._orders.invoked[log.writer[value]].time:
+                yield "future-read", f"{self._sent(value)} was polled before, at {time / 1e9:.6f} s"
 
     def _lost(self) -> Iterator[Found]:
         log = self._log
@@ -120,6 +138,17 @@ class _Judged:
                 if committed and log.start <= log.offset_of[value] <= reached:
                     said = f"was never read, although offset {reached} was"
                     yield "lost-write", f"{self._sent(value)} {said}"
+
+    def _torn(self) -> Iterator[Found]:
+        if not self.unread:
+            return
+        log, orders = self._log, self._orders
+        sends = (orders.invoked[log.writer[value]] for value in log.read & log.writer.keys())
+        latest = max((send.time for send in sends), default=0)
+        for value in self.unread:
+            if self._final.is_idle or orders.doubtful[log.writer[value]] < latest:
+                said = "was never read, although another record of the transaction was"
+                yield "lost-write", f"{self._sent(value)} {said}"
 
     def _unseen(self) -> Iterator[Found]:
         """Acknowledged records that were never polled, or are missing in the final read."""
@@ -217,7 +246,9 @@ class _FinalRead:
         """A reader polled the last record of each log. Records that it skipped are missing."""
         self.complete = any(map(self._is_complete, done))
         """Such a reader also started at the first record of each log."""
-        self.ended = self.complete or any(reader.idle_polls >= IDLE_POLLS for reader in readers)
+        self.is_idle = any(reader.idle_polls >= IDLE_POLLS for reader in readers)
+        """A reader has waited for more."""
+        self.ended = self.complete or self.is_idle
         """The final read is over, so all records that were not polled are missing."""
 
     def reached(self, key: str) -> int:

@@ -17,6 +17,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import pairwise
 from typing import Any, Final
 
 from jepsen.checkers.deliveries import (
@@ -32,7 +33,7 @@ from jepsen.checkers.deliveries import (
 )
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import Op
+from jepsen.histories.operation import FAIL, Op
 
 EXAMPLES_MAX: Final = 10
 NAMES: Final = {ACCEPT: "accepted", REJECT: "rejected", RELEASE: "released"}
@@ -54,8 +55,10 @@ def judge(history: Iterable[Op], limit: int) -> Verdict:
         counts[name] += 1
         if counts[name] <= EXAMPLES_MAX:
             anomalies.setdefault(name, []).append(sentence)
-    valid = False if anomalies else group.is_complete() or None
-    return Verdict(valid, anomalies, {**group.figures(), "anomalies": dict(counts)})
+    verdict = Verdict(not anomalies, anomalies, {**group.figures(), "anomalies": dict(counts)})
+    if verdict.valid and not group.is_complete():
+        verdict.doubt("it is not known what became of every record")
+    return verdict
 
 
 class _Group:
@@ -80,6 +83,8 @@ class _Group:
 
     def anomalies(self) -> Iterator[Found]:
         for log in self._logs:
+            yield from self._sources(log)
+            yield from self._responses(log)
             for offset, record in log.records.items():
                 for name, sentence in self._of_record(log, record):
                     yield name, f"offset {offset} of key {log.key} {sentence}"
@@ -87,6 +92,37 @@ class _Group:
                 for offset in log.missing():
                     if log.is_drained() or self._has_failed(log.records[offset]):
                         yield "lost-write", self._lost(log, offset)
+
+    def _sources(self, log: Log) -> Iterator[Found]:
+        """Compare the records with the sends, each of which makes one attempt."""
+        offsets: dict[Any, int] = {}
+        for offset, record in log.records.items():
+            for value in record.values:
+                begun, outcome = log.sends.get(value, (0, None))
+                if value == REPLACED:
+                    continue
+                if outcome is None:
+                    name, said = "unexpected", "was never sent"
+                elif outcome == FAIL:
+                    name, said = "G1a", "was delivered, although its send had failed"
+                elif record.deliveries and record.deliveries[0].ended < begun:
+                    name, said = "future-read", "was delivered before it was sent"
+                elif offsets.setdefault(value, offset) != offset:
+                    name, said = "duplicate", f"is also at offset {offsets[value]}"
+                else:
+                    continue
+                yield name, f"{value!r} at offset {offset} of key {log.key} {said}"
+
+    def _responses(self, log: Log) -> Iterator[Found]:
+        for poll in log.polls:
+            for one, other in pairwise(poll):
+                if other.offset <= one.offset:
+                    said = f"had offset {other.offset} of key {log.key} after {one.offset}"
+                    yield "int-nonmonotonic-poll", f"{self._named(one)} {said}"
+        for offset, process, ended in log.unheld:
+            at_s = self._deliveries.times[ended] / 1e9
+            said = f"was acknowledged at {at_s:.6f} s by process {process}, which never got it"
+            yield "unexpected", f"offset {offset} of key {log.key} {said}"
 
     def _has_failed(self, record: Record) -> bool:
         """Is it certain that the record is not delivered again?"""

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
+
+DOUBTS: Final = "incomplete"
+"""The figure that says why a verdict cannot be valid."""
 
 
 @dataclass(slots=True)
@@ -25,6 +28,16 @@ class Verdict:
             self.anomalies.pop(name, None)
         if allowed:
             self.figures["allowed"] = self.figures.get("allowed", {}) | allowed
+
+    def doubt(self, reason: str) -> None:
+        """The history has too little information: it is unknown, unless it has anomalies."""
+        if self.valid:
+            self.valid = None
+        self.figures[DOUBTS] = "; ".join(dict.fromkeys([*self.doubts(), reason]))
+
+    def doubts(self) -> list[str]:
+        """The reasons that `doubt` got."""
+        return str(self.figures[DOUBTS]).split("; ") if DOUBTS in self.figures else []
 
     def counts(self) -> dict[str, int]:
         """The number of occurrences of each anomaly."""

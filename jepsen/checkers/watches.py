@@ -113,15 +113,19 @@ class _Seen:
 
 
 def _too_low(history: Iterable[Op]) -> Iterator[Found]:
-    """Find revisions that are lower than those of changes completed before."""
+    """Find revisions that are lower than those of changes completed or watched before."""
     newest, known = 0, dict[int | str, int]()
+    watched, taken = 0, dict[int | str, int]()
     for op in history:
         if op.type == INVOKE:
-            known[op.process] = newest
+            known[op.process], taken[op.process] = newest, watched
+        elif op.type == OK and op.f == "watch" and op.value["events"]:
+            watched = max(watched, op.value["events"][-1][0])
         elif op.type == OK and op.f == "change":
             revision = op.value["revision"]
-            if revision < known[op.process]:
+            if revision < known[op.process] or revision <= taken[op.process] > 0:
                 who = f"process {op.process}'s change completed at {op.time / 1e9:.6f} s"
-                said = f"{who} has revision {revision}, lower than the earlier {known[op.process]}"
+                before = max(known[op.process], taken[op.process])
+                said = f"{who} has revision {revision}, not higher than the earlier {before}"
                 yield "revision-order", said
             newest = max(newest, revision)

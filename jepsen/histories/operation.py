@@ -19,6 +19,9 @@ NEMESIS: Final = "nemesis"
 """The process that injects faults. Each operation is recorded twice: at its start and its end."""
 HEAL: Final = "heal"
 """The nemesis operation that ends all faults."""
+RUN: Final = "run"
+"""The nemesis operation that is no fault, but the first and the last line of a run's history. If
+only the first is there, the end is missing. Other programs and earlier releases write neither."""
 
 
 class Op(NamedTuple):

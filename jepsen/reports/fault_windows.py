@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from jepsen.histories.operation import HEAL, NEMESIS, Op
+from jepsen.histories.operation import HEAL, NEMESIS, RUN, Op
 
 
 class Window(NamedTuple):
@@ -27,7 +27,7 @@ def windows(history: Iterable[Op]) -> list[Window]:
     last = 0
     for op in history:
         last = op.time
-        if op.process != NEMESIS:
+        if op.process != NEMESIS or op.f == RUN:
             continue
         if op.f not in begun:
             begun[op.f] = op.time

@@ -7,7 +7,7 @@ from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import AsyncClient
-from jepsen.histories.operation import HEAL, INFO, NEMESIS, Op
+from jepsen.histories.operation import HEAL, INFO, NEMESIS, RUN, Op
 from jepsen.simulated.network import US
 from jepsen.simulated.system import SimSystem
 from jepsen.workers import RunContext
@@ -60,6 +60,7 @@ class SimulatedContext(RunContext):
     def begin(self) -> None:
         """Start the history."""
         self._began_us = self.changed_us = self.now_us()
+        self.record(INFO, NEMESIS, (RUN, None))
 
     def now_us(self) -> int:
         """Microseconds since the start of the simulation."""

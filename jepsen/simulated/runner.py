@@ -14,9 +14,8 @@ from hashlib import sha256
 from random import Random
 from typing import Any, Final
 
-from jepsen.checkers import availability
 from jepsen.checkers.verdict import Verdict, merged
-from jepsen.histories.operation import INVOKE, Op
+from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
 from jepsen.simulated.faults import new_fault
@@ -26,7 +25,7 @@ from jepsen.simulated.plan import Plan
 from jepsen.simulated.schedule import Step
 from jepsen.simulated.system import Brokers, SimSystem
 from jepsen.workers import Worker
-from jepsen.workloads import WORKLOADS
+from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.queue import Queue
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import check_copies, check_directories, settle
@@ -76,18 +75,13 @@ def simulate(plan: Plan) -> Outcome:
     trace = "".join(line + "\n" for line in cluster.trace.lines())
     return Outcome(
         plan,
-        _judge(run.context, inside),
+        merged([judging.judge(history, run.context.workload), inside]),
         history,
         sha256(trace.encode()).hexdigest(),
         sum(op.type == INVOKE for op in history),
         cluster.reactor.now_us(),
         trace + found,
     )
-
-
-def _judge(context: SimulatedContext, inside: Verdict) -> Verdict:
-    history = context.history
-    return merged([context.workload.judge(history), availability.judge(history), inside])
 
 
 class Run:
@@ -142,6 +136,7 @@ class Run:
         for topic in cluster.brokers[1].broker.metadata.image.topics.values():
             await settle(cluster, topic.name, len(topic.partitions))
             check_copies(cluster, topic.name, len(topic.partitions))
+        context.record(INFO, NEMESIS, (RUN, "done"))
 
     async def _begin(self) -> None:
         """Start the brokers, and wait until every partition has a leader."""

@@ -26,6 +26,9 @@ RECORDS_MAX: Final = 30
 """Records per batch: with the longest padding, they are smaller than `max.message.bytes`."""
 KILLED_AT, PAUSED_AT, ABORTED_AT = 0.003, 0.006, 0.05
 """The probabilities of these ends of a transaction, cumulated."""
+IMPATIENT: Final = 0.03
+"""The probability that a client is replaced while its transaction ends: it may still commit."""
+IMPATIENT_US_MAX: Final = 5_000
 KILLED: Final = Unknown("killed")
 ON_PURPOSE: Final = Failed("on purpose")
 COMMITTED: Final = Exception("committed")
@@ -58,7 +61,8 @@ class TransactionClient(MemberClient):
     """See `AsyncClient`. `send`, `copy` and `txn` are transactions, and polls see committed ones.
 
     Some clients are killed before the end of a transaction, and some paused, possibly until another
-    one has taken their place. Some transactions are aborted on purpose.
+    one has taken their place. Some transactions are aborted on purpose, and some clients do not
+    wait for the outcome.
     """
 
     _producer: TransactionalProducer
@@ -68,6 +72,7 @@ class TransactionClient(MemberClient):
         super().__init__(group, *how)
         self._idempotent, self._producer.patience_us = True, SEND_US
         self._reader.read_committed = True
+        self._patience = Random(f"patience/{self._cluster.seed}/{self._producer.address}")
         self._stale = True
         """The producer needs a new epoch."""
         self._offsets: _Offsets | None = None
@@ -94,8 +99,10 @@ class TransactionClient(MemberClient):
         except (Failed, Unknown) as error:
             problem = error
         ending = self._cluster.spawn(self._end(problem))
-        if await within(self._cluster.reactor, ending, LIMIT_US) is None:
-            raise Unknown("paused")
+        waits = self._patience.random() > IMPATIENT
+        limit_us = LIMIT_US if waits else self._patience.randrange(IMPATIENT_US_MAX)
+        if await within(self._cluster.reactor, ending, limit_us) is None:
+            raise Unknown("paused" if waits else "did not wait for the outcome")
         if isinstance(ending.value, Failed):
             for key, end in self._before.items():
                 del self._consumer.values[key][end:]

@@ -1,8 +1,8 @@
 """Workloads: the operations of the clients, and the checkers for their histories.
 
-`workload` has the interface. `queue`, `copy`, `offsets`, `share`, `table` and `admin` are for logs
-like Kafka's, the others for key-value stores. Workloads are pure: the operations depend on the
-seed, and `jepsen.live` or a simulation executes them.
+`workload` has the interface, and `judging` the checks that all share. `queue`, `copy`, `offsets`,
+`share`, `table` and `admin` are for logs like Kafka's, the others for key-value stores. Workloads
+are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes them.
 """
 
 from __future__ import annotations

@@ -28,6 +28,8 @@ class Admin:
     """See `Workload`. A topic's state is its number of partitions and retention.ms, or None."""
 
     client: ClassVar[str] = "admin"
+    checks: ClassVar[str] = "every broker knows the acknowledged state of each topic"
+    reads_last: ClassVar[bool] = True
     needs_all_nodes: ClassVar[bool] = True
     """Topics have a replica on each broker, so none can be created while a broker is missing."""
 

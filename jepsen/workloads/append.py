@@ -25,6 +25,8 @@ class Append:
     """See `Workload`. The values appended to a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "append"
+    checks: ClassVar[str] = "transactions are isolated, and no append is lost"
+    reads_last: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._keys = list(range(KEYS))

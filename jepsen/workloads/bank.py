@@ -20,6 +20,7 @@ class Bank:
     """See `Workload`."""
 
     client: ClassVar[str] = "bank"
+    checks: ClassVar[str] = "every read has the same total, and no negative balance"
 
     def __init__(self) -> None:
         self._opened = False
@@ -40,4 +41,4 @@ class Bank:
             self._opened = True
 
     def judge(self, history: Iterable[Op]) -> Verdict:
-        return bank.judge(history, len(ACCOUNTS) * BALANCE)
+        return bank.judge(history)

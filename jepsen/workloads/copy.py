@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 from random import Random
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from jepsen.checkers import copies
+from jepsen.checkers.logs import polled
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
 from jepsen.workloads.queue import IDLE_POLLS_MAX, MOVED, Queue
@@ -21,6 +22,7 @@ class Copy(Queue):
     """See `Workload`. Processes both send and copy. They commit after copying."""
 
     client = "group"
+    checks = "records are copied in order, and twice only if they were polled twice"
     keys = (0, 1, 2, 3)
     once: ClassVar[bool] = False
 
@@ -29,6 +31,10 @@ class Copy(Queue):
         self._members: set[int] = set()
         self._copied: defaultdict[int, int] = defaultdict(int)
         """The next offset to copy, by key."""
+        self._expected: set[tuple[int, int]] = set()
+        """Keys and values of the copies that must come."""
+        self._copies: set[tuple[int, int]] = set()
+        """Those that were acknowledged or polled."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._members:
@@ -57,11 +63,23 @@ class Copy(Queue):
 
     def ended(self, op: Op) -> None:
         super().ended(op)
+        if op.type == OK and op.f in ("send", "copy", "poll"):
+            self._follow(op.value)
         if op.type == OK and op.f == "copy":
             for what, found, *_ in op.value:
                 if what == "poll":
                     for key, records in found.items():
                         self._copied[key] = max(self._copied[key], records[-1][0] + 1)
+
+    def _follow(self, parts: list[Any]) -> None:
+        found = [(part[1], part[2][1]) for part in parts if part[0] == "send"]
+        self._expected.update((key + len(SOURCES), value) for key, value in found if key in SOURCES)
+        found += [(key, value) for key, records in polled(parts) for _, value in records]
+        self._copies.update(each for each in found if each[0] not in SOURCES)
+
+    def _awaits_more(self) -> bool:
+        """Copies by operations with an unknown outcome."""
+        return not self._expected <= self._copies
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return copies.judge(history, len(SOURCES), once=self.once)
@@ -71,4 +89,5 @@ class CopyOnce(Copy):
     """The same with transactions, which must not create duplicates."""
 
     client = "txn"
+    checks = "records are copied in order, exactly once"
     once = True

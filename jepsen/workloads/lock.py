@@ -19,6 +19,7 @@ class Lock:
     """See `Workload`. The lock has leases, so a paused holder loses it."""
 
     client: ClassVar[str] = "lock"
+    checks: ClassVar[str] = "tokens rise, and none is used after a higher one"
 
     def __init__(self) -> None:
         self._holders: set[int | str] = set()

@@ -24,6 +24,8 @@ class Offsets:
     """See `Workload`. The offsets of a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "offsets"
+    checks: ClassVar[str] = "commits are not lost, and only members of the group commit"
+    reads_last: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._committed = Counter[int]()

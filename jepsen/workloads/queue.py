@@ -11,9 +11,10 @@ from random import Random
 from typing import Any, ClassVar, Final
 
 from jepsen.checkers import queue
+from jepsen.checkers.logs import polled
 from jepsen.checkers.transactions import logs
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Op
+from jepsen.histories.operation import INFO, OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = tuple(range(6))
@@ -33,6 +34,7 @@ class Queue:
     """See `Workload`. Keys are partitions. The values of a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "queue"
+    checks: ClassVar[str] = "records are not lost, duplicated or reordered"
     keys: ClassVar[Sequence[int]] = KEYS
     ways: ClassVar[Sequence[str]] = ("assign",)
     """The operations that change an assignment."""
@@ -73,11 +75,14 @@ class Queue:
             self._read[process] = dict(self._starts)
             self._idle_polls[process] = 0
             return "assign", list(self.keys)
-        if self._idle_polls[process] == IDLE_POLLS_MAX or all(
-            read[key] >= end for key, end in self._ends.items()
-        ):
-            return None
-        return "poll", [["poll"]]
+        is_behind = any(read[key] < end for key, end in self._ends.items())
+        if self._idle_polls[process] < IDLE_POLLS_MAX and (is_behind or self._awaits_more()):
+            return "poll", [["poll"]]
+        return None
+
+    def _awaits_more(self) -> bool:
+        """Must there be records whose offsets nobody knows?"""
+        return False
 
     def ended(self, op: Op) -> None:
         if op.f == "trim":
@@ -110,6 +115,27 @@ class Transactions(Queue):
     """The same with transactions of several sends and polls."""
 
     client = "txn"
+    checks = "records are not lost, duplicated or reordered; transactions are atomic, without G1"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._polled: set[tuple[int, int]] = set()
+        """Keys and values."""
+        self._doubtful: list[set[tuple[int, int]]] = []
+        """Those of each transaction with an unknown outcome."""
+
+    def ended(self, op: Op) -> None:
+        super().ended(op)
+        if op.type == INFO and op.f == "txn":
+            self._doubtful.append({(part[1], part[2]) for part in op.value if part[0] == "send"})
+        elif op.type == OK and op.f in ("txn", "poll"):
+            for key, records in polled(op.value):
+                self._polled.update((key, value) for _, value in records)
+
+    def _awaits_more(self) -> bool:
+        """The rest of a transaction of which a record was polled, unless that may be deleted."""
+        is_torn = any(0 < len(sent & self._polled) < len(sent) for sent in self._doubtful)
+        return is_torn and not any(self._starts.values())
 
     def next(self, process: int, random: Random) -> Invocation:
         f, value = super().next(process, random)

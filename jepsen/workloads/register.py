@@ -25,6 +25,7 @@ class Register:
     """See `Workload`."""
 
     client: ClassVar[str] = "register"
+    checks: ClassVar[str] = "each key is linearizable"
 
     def __init__(self) -> None:
         self._calls = 0

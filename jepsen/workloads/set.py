@@ -16,6 +16,8 @@ class Set:
     """See `Workload`. Elements are 1, 2, 3..."""
 
     client: ClassVar[str] = "set"
+    checks: ClassVar[str] = "no element is lost, and reads are linearizable"
+    reads_last: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._added = 0

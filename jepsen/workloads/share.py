@@ -42,6 +42,7 @@ class Share:
     """See `Workload`. The values of a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "share"
+    checks: ClassVar[str] = "every record is accepted once, or has a dead letter"
 
     def __init__(self) -> None:
         self._sent = Counter[int]()

@@ -22,6 +22,8 @@ class Table:
     """See `Workload`. Values are 1, 2, 3..."""
 
     client: ClassVar[str] = "table"
+    checks: ClassVar[str] = "reads have the latest record of each key, at its offset"
+    reads_last: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._written = 0

@@ -24,6 +24,8 @@ class Watch:
     """See `Workload`. Transactions write their number: 1, 2, 3..."""
 
     client: ClassVar[str] = "watch"
+    checks: ClassVar[str] = "watches get every change once, in order, and whole"
+    reads_last: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._changes = 0

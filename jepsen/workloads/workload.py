@@ -14,7 +14,11 @@ Invocation = tuple[str, Any]
 
 
 class Workload(Protocol):
-    """Generates the operations of each process, and is informed of every completion, in order."""
+    """Generates the operations of each process, and is informed of every completion, in order.
+
+    Two attributes are optional. `checks` says in the verdict what `judge` checks; a workload that
+    has it needs both writes and reads. With `reads_last`, a run needs a read after its last write.
+    """
 
     client: ClassVar[str]
     """The kind of client that the system must have."""

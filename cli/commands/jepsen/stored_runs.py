@@ -53,7 +53,10 @@ def analyze(path: Path, workload: str | None, edn: Path | None, output: str) -> 
         raise Unsuitable(str(error)) from error
     except (TypeError, LookupError, AttributeError, RecursionError) as error:
         raise Unsuitable(f"{path} has no history of the workload {workload}: {error!r}") from error
+    if path.is_dir():
+        runs.add_stored(verdict, runs.read_results(path))
     if getattr(history, "truncated", False):
+        verdict.doubt("the last line of the history is incomplete")
         note("the last line of the history is incomplete, and was ignored")
     emit_verdict(output, path, verdict)
 

@@ -64,7 +64,7 @@ class Run:
             if self._undecided and self._happens(0.1):
                 self._decide(self._undecided.pop(0), committed=self._happens(0.5))
         for client in self._clients:
-            self._decide(client.sent, committed=self._happens(0.5))
+            self._decide(client.sent, committed=self._happens(0.5) and not client.todo)
         for sent in self._undecided:
             self._decide(sent, committed=self._happens(0.5))
         self._read_everything(Client(-1))

@@ -48,6 +48,9 @@ SLOW_ASKED, SLOW_TAKEN = write(2.5, 4.5).split(";")
         ([write(2.5, 2.6), write(3, 3.2, "y")], 0.2),
         ([write(2.5, 2.6), write(3, 4, "y", "info")], None),
         ([write(2.5, 4, "y", "info"), write(4, 4.1)], 1.6),  # no attempt for y since x recovered
+        ([write(2.5, 2.6), write(3, 3.2, end="fail"), write(3.2, 3.3, "y")], 0.3),  # x is retired
+        ([write(2.5, 2.6, "y"), write(3, 3.2, end="fail"), write(3.2, 3.3, "y")], 0.3),
+        ([write(2.5, 2.6), write(3, 3.2, end="fail"), write(3.2, 3.3, "y"), write(4, 4.1)], 0.3),
         ([], None),
     ],
 )
@@ -55,6 +58,16 @@ def test_the_longest_time_that_a_key_takes_no_writes_though_it_is_tried(
     under_fault: list[str], seconds: float | None
 ) -> None:
     assert rows(KILL, *under_fault, HEAL) == [Row("kill", "[1]", seconds, None)]
+
+
+def test_a_key_is_unavailable_as_long_as_it_is_tried_beside_others() -> None:
+    tried = [
+        each
+        for time in (3, 3.5, 4, 4.5, 5, 5.5)
+        for each in (write(time, time + 0.1, end="fail"), write(time + 0.2, time + 0.3, "y"))
+    ]
+    assert rows(KILL, write(2.5, 2.6), *tried, HEAL)[0].without_writes_s == 3
+    assert rows(KILL, *tried, HEAL)[0].without_writes_s is None
 
 
 def test_the_time_after_the_heal_ends_with_the_next_fault() -> None:

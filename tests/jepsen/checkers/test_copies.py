@@ -14,42 +14,55 @@ def send(value: int) -> str:
     return f"1 invoke send {json.dumps(asked)}; 1 ok send {json.dumps(answered)}"
 
 
-def copy(start: int, *values: int, process: int = 2, moved: bool = False) -> str:
-    """Copy values of log 0, starting at an offset."""
+def copy(start: int, *values: int, to: int = 0, process: int = 2, moved: bool = False) -> str:
+    """Copy values of log 0 from an offset `to` an offset."""
     polled = ["poll", {"0": [[start + place, value] for place, value in enumerate(values)]}]
-    sends = [["send", 2, [value, value]] for value in values]
+    sends = [["send", 2, [offset, value]] for offset, value in enumerate(values, to)]
     parts = [["rebalance", [0]], polled, *sends] if moved else [polled, *sends]
     return f"{process} ok copy {json.dumps(parts)}"
 
 
-def final(*target: int) -> str:
-    """A final read of log 2 with these values, and of log 0 with 1, 2, 3."""
-    logs = {"0": (1, 2, 3), "2": target}
-    found = {key: list(enumerate(values)) for key, values in logs.items()}
+def final(*target: int, source: tuple[int, ...] = (1, 2, 3)) -> str:
+    """A final read of log 2 and log 0 with these values; 0 is an offset without a record."""
+    logs = {"0": source, "2": target}
+    found = {key: [each for each in enumerate(log) if each[1]] for key, log in logs.items()}
     return f'9 ok assign [0,2]; 9 ok poll [["poll",{json.dumps(found)}]]; 9 ok poll [["poll",{{}}]]'
 
 
 SENT = "; ".join(map(send, (1, 2, 3)))
 ALL = copy(0, 1, 2, 3)
+UNSURE = "2 info copy"
 MAYBE = '1 info send [["send",0,4]]'
 
 
 @pytest.mark.parametrize(
     ("name", "bad", "good"),
     [
-        ("lost-copy", [ALL, final(1, 3)], [ALL, final(1, 2, 3)]),
-        ("lost-copy", [ALL, final(1, 2)], ["2 info copy", final(1, 2, 3)]),
-        ("copy-order", [ALL, final(1, 3, 2)], [ALL, final(1, 2, 3)]),
-        ("duplicate-copy", [ALL, final(1, 2, 2, 3)], ["2 info copy", ALL, final(1, 2, 2, 3)]),
+        ("lost-copy", [ALL, final(1, 0, 3)], [ALL, final(1, 2, 3)]),
+        ("lost-copy", [ALL, final(1, 2)], [UNSURE, final(1, 2, 3)]),
+        ("copy-order", [UNSURE, final(1, 3, 2)], [UNSURE, final(1, 2, 3)]),
+        (
+            "inconsistent-offsets",
+            [ALL, final(1, 2, 3), copy(0, 1, to=2, process=3)],
+            [ALL, final(1, 2, 3)],
+        ),
+        ("duplicate", [ALL, final(1, 2, 3, source=(1, 2, 3, 3))], [ALL, final(1, 2, 3)]),
+        ("G1a", ["2 fail copy", final(1, 2, 3)], [UNSURE, final(1, 2, 3)]),
+        (
+            "unexpected",
+            [ALL, final(1, 2, 3, source=(1, 2, 3, 4))],
+            [MAYBE, ALL, final(1, 2, 3, source=(1, 2, 3, 4))],
+        ),
+        ("duplicate-copy", [ALL, final(1, 2, 3, 3)], [UNSURE, ALL, final(1, 2, 3, 3)]),
         (
             "repeated-copy",
-            [copy(0, 1, 2), copy(1, 2, 3), final(1, 2, 2, 3)],
-            [copy(0, 1, 2), copy(1, 2, 3, moved=True), final(1, 2, 2, 3)],
+            [copy(0, 1, 2), copy(1, 2, 3, to=2), final(1, 2, 2, 3)],
+            [copy(0, 1, 2), copy(1, 2, 3, to=2, moved=True), final(1, 2, 2, 3)],
         ),
         (
             "repeated-copy",
-            [copy(0, 1, 2), copy(1, 2, 3), final(1, 2, 2, 3)],
-            [copy(0, 1, 2), copy(1, 2, 3, process=3), final(1, 2, 2, 3)],
+            [copy(0, 1, 2), copy(1, 2, 3, to=2), final(1, 2, 2, 3)],
+            [copy(0, 1, 2), copy(1, 2, 3, to=2, process=3), final(1, 2, 2, 3)],
         ),
         ("unexpected", [ALL, final(1, 2, 3, 4)], [MAYBE, ALL, final(1, 2, 3)]),
         ("lost-write", [send(4), ALL, final(1, 2, 3)], [MAYBE, ALL, final(1, 2, 3)]),
@@ -64,7 +77,7 @@ def test_an_anomaly_is_told_from_what_looks_like_it(
 
 
 def test_with_transactions_nothing_is_there_twice() -> None:
-    steps = history("; ".join([SENT, "2 info copy", ALL, final(1, 2, 2, 3)]))
+    steps = history("; ".join([SENT, UNSURE, ALL, final(1, 2, 3, 3)]))
     assert judge(steps, 2).valid
     assert judge(steps, 2, once=True).anomalies.keys() == {"duplicate-copy"}
 

@@ -5,6 +5,8 @@ import pytest
 from jepsen.checkers.locks import judge
 from tests.jepsen.checkers.histories import history
 
+GIVEN = "0 invoke acquire; 0 ok acquire 1; 1 invoke acquire; 1 ok acquire 2"
+"""As in real runs, where only completions have tokens."""
 TWO_HOLDERS = "0 ok acquire 1; 1 ok acquire 2; 1 ok use 2; 0 fail use 1"
 
 
@@ -19,6 +21,9 @@ TWO_HOLDERS = "0 ok acquire 1; 1 ok acquire 2; 1 ok use 2; 0 fail use 1"
         ("0 invoke acquire; 1 ok acquire 1; 0 ok acquire 1", False, {"duplicate-token"}),
         (TWO_HOLDERS, False, {"overlapping-holds"}),
         ("0 info acquire; 1 ok acquire 2; 1 ok use 2; 0 ok use 1", False, {"use-after-loss"}),
+        (f"{GIVEN}; 0 invoke use; 0 ok use 1", False, {"overlapping-holds"}),
+        (f"{GIVEN}; 0 invoke release; 0 info release", False, {"overlapping-holds"}),
+        ("0 ok acquire 1; 0 ok use 2", False, {"unexpected"}),
         ("0 info acquire", None, set()),
     ],
 )

@@ -78,8 +78,19 @@ CASES = (
     Case(  # one record that was read proves that the whole operation took effect
         "lost-write",
         [(1, "txn", INFO, sends("0a") + sends("1b")), send("2c"), *final("1b 2c")],
-        [(1, "txn", INFO, sends("a") + sends("1b")), send("2c"), *final("1b 2c")],
+        [(1, "txn", INFO, sends("0a") + sends("1b")), send("2c"), *final("2c")],
     ),
+    Case(  # even without offsets, but only a transaction is atomic
+        "lost-write",
+        [(1, "txn", INFO, sends("a b")), send("2c"), *final("1b 2c")],
+        [(1, "send", INFO, sends("a b")), send("2c"), *final("1b 2c")],
+    ),
+    Case(
+        "lost-write",
+        [(1, "txn", INFO, sends("a b")), *final("0a", *IDLE)],
+        [(1, "txn", INFO, sends("a b")), *final("0a", *IDLE, "1b")],
+    ),
+    Case("future-read", [poll("0a"), ABC, *ALL], [ABC, poll("0a"), *ALL]),
     Case("unseen", [ABC, *final("0a 1b", *IDLE)], [ABC, *final("0a 1b", *IDLE, "2c")]),
     Case("unseen", [ABC, poll("0a 1b 2c"), *final("0a 1b", *IDLE)], [ABC, poll("0a 1b"), *ALL]),
     Case(  # a later reader finds no records
@@ -187,7 +198,8 @@ def test_members_of_a_group_may_go_on_elsewhere_but_not_who_assigned_a_log_to_it
         [ABC, poll("0a 1b 2c")],
         [ABC, poll("0a 1b 2c"), *final("1b 2c")],
         [ABC, *final("0a 1b")],
-        [*ALL, ABC],
+        [ABC, *ALL, send("d", end=FAIL)],
+        [(1, "txn", INFO, sends("a b")), *final("0a")],
         [(1, "send", OK, sends("0a", "y")), ABC, *ALL],
         [ABC, *final("0a 1b", *IDLE[1:])],
         [ABC, *final("0a 1b", *IDLE), poll("", process=9, end=INFO)],
@@ -199,6 +211,7 @@ def test_members_of_a_group_may_go_on_elsewhere_but_not_who_assigned_a_log_to_it
         "it did not begin at the beginning",
         "it was cut short",
         "it was too early",
+        "it did not wait for the rest of a transaction",
         "it had not every log",
         "more may have come",
         "it failed",

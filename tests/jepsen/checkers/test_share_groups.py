@@ -38,6 +38,9 @@ BOTH = told(SENT, poll(1, (0, 1), (1, 1)))
 """Process 1 has both records."""
 FIRST, LATER = (told(poll(2, (n, 2)), ack(2, ACCEPT, n)) for n in (0, 1))
 """Process 2 gets and accepts one of them."""
+DONE = told(BOTH, ack(1, ACCEPT, 0, 1))
+MAYBE, THIRD = '8 info send [["send",0,3]]', told(poll(2, (2, 1)), ack(2, ACCEPT, 2))
+"""A send without a response, and its record's delivery."""
 LOST = f"5 info poll {text()}"
 """A poll without a response."""
 END = told(*[poll(7)] * IDLE_POLLS, *["7 ok letters []"] * IDLE_READS)
@@ -87,7 +90,9 @@ END = told(*[poll(7)] * IDLE_POLLS, *["7 ok letters []"] * IDLE_READS)
         (
             "two-holders",
             told(BOTH, poll(2, (0, 2)), ack(1, ACCEPT, 0, 1)),
-            told(BOTH, poll(2, (0, 2)), ack(1, ACCEPT, 0, 1, outcome="fail"), ack(2, ACCEPT, 0, 1)),
+            told(
+                BOTH, poll(2, (0, 2)), ack(1, ACCEPT, 0, outcome="fail"), ack(2, ACCEPT, 0), LATER
+            ),
         ),
         (  # a renewal proves nothing: it is not stored
             "two-holders",
@@ -101,7 +106,7 @@ END = told(*[poll(7)] * IDLE_POLLS, *["7 ok letters []"] * IDLE_READS)
         ),
         (  # a delivery that nobody ended may be forgotten
             "forgotten-deliveries",
-            told(BOTH, ack(1, RELEASE, 0, 1), poll(2, (0, 1), node=2), ack(2, ACCEPT, 0, 1)),
+            told(BOTH, ack(1, RELEASE, 0, 1), poll(2, (0, 1), node=2), ack(2, ACCEPT, 0), LATER),
             told(BOTH, poll(2, (0, 1), (1, 1), node=2), ack(2, ACCEPT, 0, 1)),
         ),
         (
@@ -138,9 +143,19 @@ END = told(*[poll(7)] * IDLE_POLLS, *["7 ok letters []"] * IDLE_READS)
         ),
         (
             "inconsistent-offsets",
-            told(BOTH, ack(1, ACCEPT, 0, 1), '9 ok send [["send",0,[1,3]]]'),
-            told(BOTH, ack(1, ACCEPT, 0, 1), '9 info send [["send",0,3]]'),
+            told('9 ok send [["send",0,[1,3]]]', BOTH, ack(1, ACCEPT, 0, 1)),
+            told('9 info send [["send",0,3]]', BOTH, ack(1, ACCEPT, 0, 1)),
         ),
+        ("unexpected", told(DONE, THIRD), told(DONE, MAYBE, THIRD)),
+        (
+            "unexpected",
+            told(DONE, ack(2, ACCEPT, 0)),
+            told(DONE, ack(2, ACCEPT, 0, outcome="fail")),
+        ),
+        ("G1a", told(DONE, MAYBE.replace("info", "fail"), THIRD), told(DONE, MAYBE, THIRD)),
+        ("future-read", told(DONE, THIRD, MAYBE), told(DONE, MAYBE, THIRD)),
+        ("duplicate", told(DONE, THIRD.replace("[2,3,1]", "[2,2,1]")), told(DONE, MAYBE, THIRD)),
+        ("int-nonmonotonic-poll", told(SENT, poll(1, (1, 1), (0, 1)), ack(1, ACCEPT, 0, 1)), DONE),
     ],
 )
 def test_an_anomaly_is_told_from_what_looks_like_it(name: str, bad: str, good: str) -> None:
