@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise
+from math import inf
 from typing import Any, Final
 
 from jepsen.checkers.logs import POLL, REBALANCE, SEND, polled
@@ -55,8 +56,10 @@ class _Seen:
     """The history, by log."""
 
     def __init__(self, history: Iterable[Op]) -> None:
-        self.sent: defaultdict[int, set[Any]] = defaultdict(set)
-        """Values that were sent to each key, including unknown outcomes."""
+        self.sent: defaultdict[int, dict[Any, int]] = defaultdict(dict)
+        """When values were sent to each key, including unknown outcomes."""
+        self.early: dict[tuple[int, Any], int] = {}
+        """When keys and values were first polled whose send had not completed."""
         self.told: defaultdict[int, dict[int, Any]] = defaultdict(dict)
         """The offsets of acknowledged values."""
         self.logs: defaultdict[int, dict[int, Any]] = defaultdict(dict)
@@ -87,7 +90,11 @@ class _Seen:
         value = end.value if end is not None and end.type == OK else None
         if invoke.f == SEND and (end is None or end.type != FAIL):
             for _, key, sent in invoke.value:
-                self.sent[key].add(sent)
+                if sent in self.sent[key]:
+                    raise ValueError(f"{sent!r} was sent to log {key} twice")
+                self.sent[key][sent] = invoke.time
+        if end is not None and invoke.f in (POLL, COPY):
+            self._note_early(value or (), end.time)
         if invoke.f == POLL:
             self._idle[invoke.process] = value is not None and not list(polled(value))
             for key, records in polled(value or ()):
@@ -99,6 +106,14 @@ class _Seen:
             self._work(invoke, value)
         elif invoke.f == COPY and (end is None or end.type != FAIL):
             self.unknown += 1
+
+    def _note_early(self, parts: Any, time: int) -> None:
+        for text, records in polled(parts):
+            key = int(text)
+            sent = self.sent.get(key, ())
+            for _, value in records:
+                if value not in sent:
+                    self.early.setdefault((key, value), time)
 
     def _work(self, invoke: Op, value: Any) -> None:
         """Process a successful send or copy."""
@@ -166,10 +181,13 @@ class _Pair:
 
     def _source(self) -> Iterator[Found]:
         source, _ = self._names
-        known = self._seen.known[self._key]
+        known, sent = self._seen.known[self._key], self._seen.sent[self._key]
         for value, times in Counter(known.values()).items():
-            if value not in self._seen.sent[self._key]:
+            if value not in sent:
                 yield "unexpected", f"{source} has {value!r}, whose send failed or never began"
+            elif (time := self._seen.early.get((self._key, value), inf)) < sent[value]:
+                said = f"was polled at {time / 1e9:.6f} s, before it was sent"
+                yield "future-read", f"{value!r} of {source} {said}"
             elif times > 1:
                 yield "duplicate", f"{value!r} is in {source} {times} times"
             elif self._complete and value not in self.place:
@@ -200,3 +218,5 @@ class _Pair:
                 yield "G1a", f"{target} has {value!r}, but no copy of it can have succeeded"
             if times > (1 if self._once else max(polls, 1)):
                 yield "duplicate-copy", f"{value!r} of {source} is in {target} {times} times"
+            elif self._once and (commits := self._seen.copiers[self._key, value]) > 1:
+                yield "duplicate-copy", f"{commits} copies of {value!r} of {source} were committed"

@@ -87,6 +87,8 @@ class Log:
         self.records: defaultdict[int, Record] = defaultdict(Record)
         self.sends: dict[Any, tuple[int, str]] = {}
         """Begin and outcome of the send of each value."""
+        self.letters: dict[int, int] = {}
+        """When the dead letter of an offset was first read."""
         self.unheld: list[tuple[int, int | str, int]] = []
         """Offset, process and end of acknowledgements that succeeded without a delivery."""
         self.polls: list[list[Delivery]] = []
@@ -161,11 +163,15 @@ class Deliveries:
                 self.idle_reads.clear()
             for key, offset in end.value:
                 self._log(key).records[offset].has_letter = True
+                self._log(key).letters.setdefault(offset, ended)
 
     def _send(self, begun: int, invoke: Op, end: Op) -> None:
         log = self._log(invoke.value[0][1])
         for _, _, sent in invoke.value:
-            log.sends[sent[1] if type(sent) is list else sent] = begun, end.type
+            value = sent[1] if type(sent) is list else sent
+            if value in log.sends:
+                raise ValueError(f"{value!r} was sent to key {log.key} twice")
+            log.sends[value] = begun, end.type
         log.idle_polls.clear()
         if end.type == OK:
             for _, _, (offset, value) in end.value:

@@ -32,6 +32,7 @@ def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
         "duplicate-token": [f"{token} was given {n} times" for token, n in tokens.items() if n > 1],
         "token-order": list(_lower(acquired)),
         "use-after-loss": list(_lower(uses)),
+        "future-read": list(_early(acquired, uses)),
         "unexpected": list(_foreign(calls, history)),
         "overlapping-holds": list(_overlaps(_holds(calls))),
     }
@@ -50,6 +51,13 @@ def _lower(found: list[Success]) -> Iterator[str]:
         earlier = bisect(ends, each.begun)
         if earlier and each.value < highest[earlier - 1].value:
             yield f"{_name(each)} after {_name(highest[earlier - 1])}"
+
+
+def _early(acquired: list[Success], uses: list[Success]) -> Iterator[str]:
+    asked = {each.value: each.begun for each in reversed(acquired)}
+    for use in uses:
+        if use.ended < asked.get(use.value, 0):
+            yield f"{_name(use)} used the lock before anybody asked for this token"
 
 
 def _foreign(calls: list[Call], history: list[Op]) -> Iterator[str]:

@@ -161,8 +161,11 @@ class _Judged:
                 yield "unseen", f"{self._sent(value)} {said}"
 
     def _poll_order(self) -> Iterator[Found]:
+        bounds = self._log.bounds()
+        kept = bounds[0] if bounds and self._log.start else self._log.start
+        """The first record that was not deleted: a marker may be at the log's start."""
         for number, inside, start, end in self._log.jumps:
-            if not start < end <= self._log.start:
+            if not start < end <= kept:
                 yield from self._step(POLL, number, inside, start, end)
 
     def _send_order(self) -> Iterator[Found]:

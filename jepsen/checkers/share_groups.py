@@ -18,6 +18,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
+from math import inf
 from typing import Any, Final
 
 from jepsen.checkers.deliveries import (
@@ -97,6 +98,9 @@ class _Group:
         """Compare the records with the sends, each of which makes one attempt."""
         offsets: dict[Any, int] = {}
         for offset, record in log.records.items():
+            seen = log.letters.get(offset, inf)
+            if record.deliveries:
+                seen = min(seen, record.deliveries[0].ended)
             for value in record.values:
                 begun, outcome = log.sends.get(value, (0, None))
                 if value == REPLACED:
@@ -105,8 +109,8 @@ class _Group:
                     name, said = "unexpected", "was never sent"
                 elif outcome == FAIL:
                     name, said = "G1a", "was delivered, although its send had failed"
-                elif record.deliveries and record.deliveries[0].ended < begun:
-                    name, said = "future-read", "was delivered before it was sent"
+                elif seen < begun:
+                    name, said = "future-read", "was seen before it was sent"
                 elif offsets.setdefault(value, offset) != offset:
                     name, said = "duplicate", f"is also at offset {offsets[value]}"
                 else:

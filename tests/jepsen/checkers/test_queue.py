@@ -177,6 +177,7 @@ def test_who_reads_on_may_skip_what_was_deleted_and_nothing_else() -> None:
     trim: Step = (3, "trim", INFO, [["x", 2]])
     read = [poll("0a"), poll("2c"), *final("2c")]
     assert judge(history(ABC, trim, *read)).valid
+    assert judge(history(send("0a 1b 3c"), trim, poll("0a"), poll("3c"), *final("3c"))).valid
     assert set(
         judge(history(ABC, send("3d"), trim, poll("0a"), poll("3d"), *final("2c 3d"))).anomalies
     ) == {"poll-skip"}

@@ -1,0 +1,194 @@
+"""Every kind of damage to a history, at every place where it fits."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from copy import deepcopy
+from typing import Any, NamedTuple
+
+from jepsen.histories.operation import FAIL, INVOKE, NEMESIS, OK, Op
+
+INVENTED = 10**6
+"""No value, offset, token or process of a run."""
+
+
+class Shape(NamedTuple):
+    """The operations of a workload."""
+
+    writes: str
+    reads: str
+    parts: dict[str, str]
+    """Paths to the lists and numbers in results, by name. A path begins with the operations. `*` is
+    any item, `=poll` any part of a transaction with this name."""
+
+
+_LOGS = Shape(
+    "send txn copy",
+    "poll",
+    {
+        "record": "poll|txn|copy =poll 1 *",
+        "offset": "poll|txn|copy =poll 1 * * 0",
+        "value": "poll|txn|copy =poll 1 * * 1",
+        "acknowledged offset": "send|txn|copy =send 2 0",
+    },
+)
+SHAPES = {
+    **dict.fromkeys(("queue", "subscribe", "txn", "copy", "copy-once"), _LOGS),
+    "offsets": Shape(
+        "commit late",
+        "fetch",
+        {"key": "fetch", "offset": "fetch *", "generation": "join generation"},
+    ),
+    "admin": Shape("create delete grow set", "look", {"topic": "look", "state": "look * *"}),
+    "table": Shape(
+        "write",
+        "read",
+        {
+            "record": "read",
+            "offset": "read * 0",
+            "key": "read * 1",
+            "value": "read * 2",
+            "acknowledged offset": "write 1 0",
+        },
+    ),
+    "share": Shape(
+        "send acknowledge",
+        "poll letters",
+        {
+            "record": "poll records",
+            "offset": "poll records * 0",
+            "value": "poll records * 1",
+            "count": "poll records * 2",
+            "acknowledged offset": "send * 2 0",
+            "letter": "letters",
+            "letter's offset": "letters * 1",
+        },
+    ),
+    "register": Shape("write cas", "read", {"value": "read 1"}),
+    "append": Shape("txn", "", {"element": "txn =r 2", "value": "txn =r 2 *"}),
+    "bank": Shape("transfer", "read", {"account": "read", "balance": "read *"}),
+    "set": Shape("add", "read", {"element": "read", "value": "read *"}),
+    "lock": Shape("acquire", "use", {"token": "acquire|use|release"}),
+    "watch": Shape(
+        "change",
+        "watch",
+        {
+            "event": "watch events",
+            "revision": "watch events * 0",
+            "value": "watch events * 2",
+            "acknowledged revision": "change revision",
+        },
+    ),
+}
+ECHOED = {"cas", "commit", "late", "transfer", "acknowledge", "create", "delete", "grow", "set"}
+"""Operations whose result is their argument, so that a failure can be turned into a success."""
+
+
+class Damage(NamedTuple):
+    """One change of one operation."""
+
+    kind: str
+    history: list[Op]
+    begun: int
+    ended: int
+    """The indexes of the operation."""
+    path: tuple[Any, ...] = ()
+    """To the item or number in its result."""
+
+    @property
+    def op(self) -> Op:
+        return self.history[self.ended]
+
+    @property
+    def invoke(self) -> Op:
+        return self.history[self.begun]
+
+    def at(self, end: int | None = None) -> Any:
+        """What the path, or its beginning, leads to."""
+        found = [self.op.value]
+        for step in self.path[:end]:
+            found = found[step]
+        return found
+
+    def planted(self) -> list[Op]:
+        history, invoke, op = list(self.history), self.invoke, self.op
+        if self.path:
+            history[self.ended] = op._replace(value=self._result())
+        elif self.kind in ("fail", "succeed"):
+            outcome = FAIL if self.kind == "fail" else OK
+            history[self.ended] = op._replace(type=outcome, value=invoke.value)
+        elif self.kind == "double":
+            history[self.ended + 1 : self.ended + 1] = invoke._replace(time=op.time), op
+        else:
+            del history[self.ended], history[self.begun]
+            if self.kind != "drop":
+                at = 1 if self.kind == "advance" else len(history) - 1
+                time = history[0].time - 1 if self.kind == "advance" else history[-1].time + 1
+                history[at:at] = (
+                    each._replace(process=INVENTED, time=time) for each in (invoke, op)
+                )
+        return history
+
+    def _result(self) -> Any:
+        parent = root = [deepcopy(self.op.value)]
+        *steps, last = self.path
+        for step in steps:
+            parent = parent[step]
+        if self.kind == "drop":
+            del parent[last]
+        elif self.kind == "double":
+            parent.insert(last, parent[last])
+        elif self.kind == "reorder":
+            parent[last - 1], parent[last] = parent[last], parent[last - 1]
+        else:
+            parent[last] = INVENTED if self.kind == "invent" else (parent[last] or 0) + 1
+        return root[0]
+
+
+def damages(history: list[Op], shape: Shape) -> dict[str, list[Damage]]:
+    """By names like `fail send` and `drop record of poll`."""
+    found, begun = defaultdict(list), {}
+    for index, op in enumerate(history):
+        if op.type == INVOKE:
+            begun[op.process] = index
+        elif op.process != NEMESIS:
+            for kind, part, path in _fitting(op, shape):
+                name = f"{kind} {part} of {op.f}" if part else f"{kind} {op.f}"
+                found[name].append(Damage(kind, history, begun[op.process], index, path))
+    return found
+
+
+def _fitting(op: Op, shape: Shape) -> Iterator[tuple[str, str, tuple[Any, ...]]]:
+    if op.type == FAIL and op.f in ECHOED:
+        yield "succeed", "", ()
+    if op.type != OK:
+        return
+    if op.f in f"{shape.writes} {shape.reads}".split():
+        yield from ((kind, "", ()) for kind in ("drop", "double", "fail", "advance", "delay"))
+    for part, text in shape.parts.items():
+        names, *steps = text.split()
+        for path, found in _walk(op.value, steps, (0,)) if op.f in names.split("|") else ():
+            if isinstance(found, dict):
+                yield from (("drop", part, (*path, key)) for key in found)
+            elif isinstance(found, list):
+                for place in range(len(found)):
+                    kinds = ("drop", "double", "reorder")[: 3 if place else 2]
+                    yield from ((kind, part, (*path, place)) for kind in kinds)
+            else:
+                yield from ((kind, part, path) for kind in ("change", "invent"))
+
+
+def _walk(value: Any, steps: list[str], path: tuple[Any, ...]) -> Iterator[tuple[Any, Any]]:
+    if not steps:
+        yield path, value
+        return
+    step, *rest = steps
+    if step == "*":
+        keys = value if isinstance(value, dict) else range(len(value))
+    elif step.startswith("="):
+        keys = [place for place, part in enumerate(value) if part[0] == step[1:]]
+    else:
+        keys = [int(step) if step.isdigit() else step]
+    for key in keys:
+        yield from _walk(value[key], rest, (*path, key))

@@ -1,0 +1,212 @@
+"""Changes after which a history is still one of a correct system, and why."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+from jepsen.checkers.deliveries import ACCEPT
+from jepsen.checkers.logs import polled
+from jepsen.histories.operation import FAIL, INFO, OK, Op
+from jepsen.histories.subhistories import indexed
+from tests.jepsen.damage.damages import Damage
+
+
+class Harmless(NamedTuple):
+    workloads: str
+    damage: str
+    """Patterns for their names."""
+    reason: str
+    applies: Callable[[Damage], object] = lambda _: True
+
+
+def excuse(workload: str, name: str, damage: Damage) -> Harmless | None:
+    for each in HARMLESS:
+        is_meant = re.fullmatch(each.workloads, workload) and re.fullmatch(each.damage, name)
+        if is_meant and each.applies(damage):
+            return each
+    return None
+
+
+def _ops(history: Iterable[Op], f: str, outcome: str = OK) -> list[Op]:
+    return [op for op in history if op.type == outcome and re.fullmatch(f, op.f)]
+
+
+def _parts(damage: Damage, *names: str) -> list:
+    return [part for part in damage.op.value if part[0] in names]
+
+
+def _found_nothing(damage: Damage) -> bool:
+    f, value = damage.op.f, damage.op.value
+    if isinstance(value, dict):
+        return (
+            set(value.values()) == {-1}
+            if f == "fetch"
+            else not value.get("records", value.get("events"))
+        )
+    if f in ("poll", "txn", "copy"):
+        return not any(polled(value)) and not any(part[2] for part in _parts(damage, "r"))
+    return not value
+
+
+def _has_no_neighbour(damage: Damage) -> bool:
+    """The process polled no record of the log before or after this one, since it got the log."""
+    *_, key, place = damage.path
+    mine = [op for op in _ops(damage.history, ".*") if op.process == damage.op.process]
+    at = mine.index(damage.op)
+    sides = [mine[:at][::-1]] * (place == 0) + [mine[at + 1 :]] * (place == len(damage.at(-1)) - 1)
+    moves = [op.f for op in mine[:at] if op.f in ("assign", "subscribe")]
+    for side in sides:
+        near = (
+            op for op in side if op.f in ("assign", "subscribe") or key in dict(polled(op.value))
+        )
+        if moves[-1] == "subscribe" or next(near, damage.op._replace(f="assign")).f not in (
+            "poll",
+            "txn",
+        ):
+            return True
+    return False
+
+
+def _is_overwritten(damage: Damage) -> bool:
+    """A later record of the key is in the same read, or the write was not complete before it."""
+    offset, key, value = damage.at(2)
+    later = any(each[1] == key and each[0] > offset for each in damage.op.value)
+    before = [op.value for op in _ops(damage.history[: damage.begun], "write")]
+    return later or [key, [offset, value]] not in before
+
+
+def _is_unread(damage: Damage) -> bool:
+    """No read has the write, or another one with an unknown outcome may have done the same."""
+    key, value = damage.invoke.value
+    if damage.op.f != "write":
+        return all(op.value[str(key)] != value for op in _ops(damage.history, "fetch"))
+    record = [damage.op.value[1][0], key, value]
+    unknown = [op.value for op in _ops(damage.history, "write", INFO)]
+    return [key, value] in unknown or all(
+        record not in op.value for op in _ops(damage.history, "read")
+    )
+
+
+def _reads_are_current(damage: Damage) -> bool:
+    """Each read has the value of a write that no other one has replaced for certain before."""
+    writes, reads = [], []
+    for invoke, end in indexed(damage.planted()):
+        ended = end.time if end and end.type == OK else float("inf")
+        if end and end.type == OK and invoke.f == "read":
+            reads.append((*end.value, invoke.time, ended))
+        elif end and end.type == OK and invoke.f == "fetch":
+            reads += [(int(key), value, invoke.time, ended) for key, value in end.value.items()]
+        elif invoke.f in ("write", "cas", "commit", "late") and not (end and end.type == FAIL):
+            key, value = invoke.value
+            writes.append((key, value[1] if invoke.f == "cas" else value, invoke.time, ended))
+    for key, value, begun, ended in reads:
+        ours = [(None, -2, -1), (-1, -2, -1), *(each[1:] for each in writes if each[0] == key)]
+        replaced = max((start for _, start, end in ours if end < begun), default=-2)
+        if not any(each == value and start < ended and end > replaced for each, start, end in ours):
+            return False
+    return True
+
+
+def _last_looks_fit(damage: Damage) -> bool:
+    """They show the last acknowledged state of each topic, or one with an unknown outcome."""
+    history = damage.planted()
+    changes = "create|delete|grow|set"
+    states = dict(op.value for op in _ops(history, changes))
+    unknown = [op.value for op in _ops(history, changes, INFO)]
+    return all(
+        look.get(name) == states.get(name) or [name, look.get(name)] in unknown
+        for look in {op.process: op.value for op in _ops(history, "look")}.values()
+        for name in states.keys() | look.keys()
+    )
+
+
+def _is_concurrent(damage: Damage) -> bool:
+    """The element's write was not acknowledged before the read began."""
+    before = _ops(damage.history[: damage.begun], "add|txn")
+    if damage.op.f == "read":
+        return all(op.value != damage.at() for op in before)
+    return all(["append", damage.at(2)[1], damage.at()] not in op.value for op in before)
+
+
+def _is_unused(damage: Damage) -> bool:
+    """The process acknowledged nothing of this poll's key and offset in its next operation."""
+    offset = damage.at(3)[0]
+    later = _ops(damage.history[damage.ended + 1 :], "poll|acknowledge")
+    mine = [op.value for op in later if op.process == damage.op.process][:1]
+    return all([offset, ACCEPT] not in each["done"] or each.get("refused") for each in mine) or any(
+        op.process == damage.op.process and offset in [each[0] for each in op.value["records"]]
+        for op in _ops(damage.history[: damage.begun], "poll")
+    )
+
+
+def _has_unknown(f: str) -> Callable[[Damage], object]:
+    return lambda damage: _ops(damage.history, f, INFO)
+
+
+LOGS = "queue|subscribe|txn|copy|copy-once"
+READS = "poll|read|fetch|look|watch|use|letters"
+WHOLE = "(drop|double|fail|advance|delay|succeed)"
+HARMLESS = (
+    Harmless(".*", f"(drop|double|fail) ({READS})", "a read changes nothing"),
+    Harmless(".*", f"advance ({READS})", "nothing was there at first", _found_nothing),
+    Harmless(
+        "txn|append|copy.*",
+        "(drop|double|fail|advance|delay) (txn|copy)",
+        "it only reads",
+        lambda damage: not _parts(damage, "send", "append"),
+    ),
+    Harmless(f"{LOGS}|share|watch", "delay (poll|watch|letters)", "consumers may be behind"),
+    Harmless(
+        f"{LOGS}|share", "advance (send|txn|copy)", "only a producer's own records are ordered"
+    ),
+    Harmless(LOGS, "drop record of .*", "a consumer may begin or end anywhere", _has_no_neighbour),
+    Harmless(
+        "copy.*",
+        "(drop|fail) copy|drop record of copy",
+        "a copy with an unknown outcome may have done it, or one after a rebalance",
+        _has_unknown("copy"),
+    ),
+    Harmless("copy.*", "delay (send|copy)", "only the logs are compared, not the times"),
+    Harmless("table", "drop record of read", "it is compacted, or was not there", _is_overwritten),
+    Harmless(
+        "table",
+        "reorder record of read",
+        "partitions have no order",
+        lambda damage: (damage.at()[1] + damage.at(-1)[damage.path[-1] - 1][1]) % 2,
+    ),
+    Harmless(
+        "table", "(drop|fail|double) write|.* offset of write", "it was compacted", _is_unread
+    ),
+    Harmless(
+        "table|set",
+        "delay read",
+        "nothing was written after it",
+        lambda damage: not _ops(damage.history[damage.begun :], "write|add"),
+    ),
+    Harmless("register|offsets", ".*", "all reads still have current values", _reads_are_current),
+    Harmless("admin", ".*", "brokers only have to agree at the end", _last_looks_fit),
+    Harmless("share", "change count of poll", "a response may have been lost"),
+    Harmless("share", "drop record of poll", "it is delivered again", _is_unused),
+    Harmless("share", f"{WHOLE} acknowledge", "a lock ends anyway, and an answer may be repeated"),
+    Harmless("share", "(double|reorder) letter of letters", "they are written at least once"),
+    Harmless("set|append", "drop element of .*", "it was not there yet", _is_concurrent),
+    Harmless("set", "reorder element of read|double add", "a set has no order and no repetitions"),
+    Harmless("bank", f"{WHOLE} (transfer|read)", "only the total is promised"),
+    Harmless("lock", "(drop|fail) acquire", "the resource only compares tokens"),
+    Harmless(
+        "lock",
+        ".* token of acquire",
+        "it was never used",
+        lambda damage: (
+            damage.op.value not in [op.value for op in _ops(damage.history, "use|release")]
+        ),
+    ),
+    Harmless(
+        "watch",
+        "reorder event of watch",
+        "the keys of a revision have no order",
+        lambda damage: damage.at()[0] == damage.at(-1)[damage.path[-1] - 1][0],
+    ),
+)

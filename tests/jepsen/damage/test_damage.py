@@ -1,0 +1,126 @@
+"""No damage to the history of a simulated run leaves it valid, unless it is listed as harmless."""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from random import Random
+
+import pytest
+
+from jepsen import runs
+from jepsen.checkers.coverage import CUT
+from jepsen.checkers.logs import polled
+from jepsen.histories.operation import FAIL, INFO, OK, Op
+from jepsen.simulated import run_seed
+from jepsen.workloads import WORKLOADS
+from tests.jepsen.damage import store_runs
+from tests.jepsen.damage.damages import SHAPES, damages
+from tests.jepsen.damage.harmless import excuse
+from tests.soak import first
+
+SEED = 1
+SCENARIOS = {
+    "queue": "leader",
+    "admin": "topics",
+    "table": "compaction",
+    "share": "share",
+    **dict.fromkeys(("subscribe", "offsets", "copy"), "groups"),
+    **dict.fromkeys(("txn", "copy-once"), "transactions"),
+}
+QUICK = ("txn", "table", "share", "lock")
+NAMES = first(len(QUICK), dict.fromkeys([*QUICK, *SHAPES]))
+
+
+@cache
+def history_of(workload: str) -> list[Op]:
+    """As it is read from a file."""
+    if workload in SCENARIOS:
+        history = run_seed(workload, SCENARIOS[workload], SEED).history
+    else:
+        history = store_runs.history_of(workload, SEED)
+    history = [Op(*each) for each in json.loads(json.dumps(history))]
+    assert runs.judge(history, workload).valid
+    return history
+
+
+def is_valid(history: list[Op], workload: str) -> bool:
+    try:
+        return bool(WORKLOADS[workload]().judge(history).valid)
+    except ValueError as error:
+        if "twice" not in str(error):  # `analyze` refuses a value that was written twice
+            raise
+        return False
+
+
+def test_every_workload_is_damaged() -> None:
+    assert SHAPES.keys() == WORKLOADS.keys()
+
+
+@pytest.mark.parametrize("places", first(1, [3, 25]))
+@pytest.mark.parametrize("workload", NAMES)
+def test_damage_is_caught_or_harmless(workload: str, places: int) -> None:
+    shape, random = SHAPES[workload], Random(SEED)
+    fitting = damages(history_of(workload), shape)
+    assert all(any(f" {part} of " in name for name in fitting) for part in shape.parts)
+    missed = [
+        (name, damage.ended, damage.path)
+        for name, found in fitting.items()
+        for damage in random.sample(found, min(places, len(found)))
+        if is_valid(damage.planted(), workload) and not excuse(workload, name, damage)
+    ]
+    assert missed == []
+
+
+@pytest.mark.parametrize("workload", NAMES)
+def test_a_history_without_its_end_is_unknown(workload: str) -> None:
+    history = history_of(workload)
+    for end in (len(history) - 1, *Random(SEED).sample(range(1, len(history)), 3)):
+        verdict = runs.judge(history[:end], workload)
+        assert (verdict.valid, CUT in verdict.doubts()) == (None, True)
+
+
+@pytest.mark.parametrize("workload", NAMES)
+def test_earlier_releases_marked_neither_beginning_nor_end(workload: str) -> None:
+    assert runs.judge(history_of(workload)[1:-1], workload).valid
+
+
+@pytest.mark.parametrize("outcome", [FAIL, INFO])
+@pytest.mark.parametrize("workload", NAMES)
+def test_nothing_is_valid_without_a_write_or_without_a_read(workload: str, outcome: str) -> None:
+    shape = SHAPES[workload]
+    for names in shape.writes.split(), [*shape.reads.split(), "txn"]:
+        history, last = [], {}
+        for op in history_of(workload):
+            is_hit = op.type == OK and op.f in names
+            history.append(op._replace(type=outcome, value=last[op.process]) if is_hit else op)
+            last[op.process] = op.value
+        assert not runs.judge(history, workload).valid
+
+
+def test_no_record_of_a_transaction_that_is_unknown_but_committed_may_be_missing() -> None:
+    history, tried = history_of("txn"), 0
+    read = {(key, each[1]) for op in history for key, found in _polled(op) for each in found}
+    for op in history:
+        is_unknown = op.type == INFO and op.f == "txn"
+        sent = (
+            {(str(part[1]), part[2]) for part in op.value if part[0] == "send"}
+            if is_unknown
+            else ()
+        )
+        for lost in sent if len(sent) > 1 and sent <= read else ():
+            tried += 1
+            assert not is_valid([_without(each, lost) for each in history], "txn")
+    assert tried
+
+
+def _polled(op: Op) -> list:
+    return list(polled(op.value)) if op.type == OK and op.f in ("txn", "poll") else []
+
+
+def _without(op: Op, lost: tuple[str, int]) -> Op:
+    if _polled(op):
+        op = op._replace(value=json.loads(json.dumps(op.value)))
+    for key, records in _polled(op):
+        records[:] = [each for each in records if (key, each[1]) != lost]
+    return op
