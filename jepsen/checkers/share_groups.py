@@ -146,6 +146,8 @@ class _Group:
             yield "inconsistent-offsets", f"holds {sorted(record.values)}"
         if record.has_letter and any(each.kind == ACCEPT for each in record.deliveries):
             yield "unexpected", "was accepted, but has a dead letter"
+        if record.has_letter and not record.deliveries and len(log.unknown) < self._limit:
+            yield "unexpected", "has a dead letter, but was never delivered"
         several = len(record.deliveries) > 1
         for each in record.deliveries:
             if not 0 < each.count <= self._limit:

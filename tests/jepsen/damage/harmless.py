@@ -141,6 +141,29 @@ def _is_unused(damage: Damage) -> bool:
     )
 
 
+def _is_spare(damage: Damage) -> bool:
+    """The record has another dead letter, or its send or acceptance has an unknown outcome."""
+    key, offset = letter = damage.at(2)
+    history = damage.history
+    sent = [[part[1], part[2][0]] for op in _ops(history, "send") for part in op.value]
+    unknown = [op.value for op in _ops(history, "poll|acknowledge", INFO)]
+    return (
+        sum(op.value.count(letter) for op in _ops(history, "letters")) > 1
+        or letter not in sent
+        or any(each["key"] == key and [offset, ACCEPT] in each["done"] for each in unknown)
+    )
+
+
+def _is_outermost(damage: Damage) -> bool:
+    """The first offset of a partition, the first token, or the last one if it was not used."""
+    if damage.op.f == "write":
+        return damage.kind == "advance" and damage.op.value[1][0] == 0
+    tokens = [op.value for op in _ops(damage.history, "acquire|use")]
+    if damage.kind == "advance":
+        return damage.op.value == min(tokens)
+    return sum(token >= damage.op.value for token in tokens) == 1
+
+
 def _has_unknown(f: str) -> Callable[[Damage], object]:
     return lambda damage: _ops(damage.history, f, INFO)
 
@@ -191,9 +214,11 @@ HARMLESS = (
     Harmless("share", "drop record of poll", "it is delivered again", _is_unused),
     Harmless("share", f"{WHOLE} acknowledge", "a lock ends anyway, and an answer may be repeated"),
     Harmless("share", "(double|reorder) letter of letters", "they are written at least once"),
+    Harmless("share", "(drop|change) letter.* of letters", "it is not needed", _is_spare),
     Harmless("set|append", "drop element of .*", "it was not there yet", _is_concurrent),
     Harmless("set", "reorder element of read|double add", "a set has no order and no repetitions"),
     Harmless("bank", f"{WHOLE} (transfer|read)", "only the total is promised"),
+    Harmless("table|lock", "(advance|delay) (write|acquire)", "it was at this end", _is_outermost),
     Harmless("lock", "(drop|fail) acquire", "the resource only compares tokens"),
     Harmless(
         "lock",
