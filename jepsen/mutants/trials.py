@@ -36,7 +36,7 @@ SIMULATED: Final = (
     Trial("answer-groups-before-commit", "simulated", "groups", 2, "offsets"),
     Trial("serve-groups-before-they-are-loaded", "simulated", "groups", workload="offsets"),
     Trial("take-commits-of-zombies", "simulated", "groups", workload="offsets"),
-    Trial("lose-a-marker", "simulated", "quiet", workload="copy-once"),
+    Trial("lose-a-marker", "simulated", "quiet", 2, "copy-once"),
     Trial("keep-the-epoch", "simulated", "transactions", 3, "copy-once"),
     Trial("ignore-the-last-stable-offset", "simulated", "quiet", workload="copy-once"),
     Trial("serve-aborted-records", "simulated", "quiet", workload="copy-once"),
