@@ -25,8 +25,9 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 READ_AGAIN_S: Final = 5.0
-HTTP_VERSIONS: Final = ("h2", "http/1.1")
-"""For ALPN. Clients with gRPC refuse a port that does not offer HTTP/2."""
+HTTP_VERSIONS: Final = ("http/1.1", "h2")
+"""For ALPN, the preferred one first. HTTP/2 only carries gRPC, whose clients offer nothing else;
+curl and Prometheus offer both."""
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 _MODERN: Final = (
     *("TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"),

@@ -156,7 +156,7 @@ async def test_etcds_api_has_the_members_tls(tmp_path: Path, certificates: Certi
     tls = certificates.member(client_cert_auth=True)
     context = ssl.create_default_context(cafile=certificates.ca)
     context.load_cert_chain(*certificates.files("alice"))
-    context.set_alpn_protocols(["http/1.1"])
+    context.set_alpn_protocols(["h2", "http/1.1"])  # as curl and Prometheus do
 
     def read(url: str) -> Any:
         with closing(HTTPSConnection(url.removeprefix("https://"), context=context)) as connection:
