@@ -76,13 +76,14 @@ async def _ask_all(members: Members) -> list[dict[str, Any]]:
 
 
 async def _ask(member: Members) -> dict[str, Any]:
-    from metadata.store.errors import StoreError
+    from metadata.store.errors import PermissionDenied, StoreError
 
     row: dict[str, Any] = {"address": str(member), **dict.fromkeys(list(_COLUMNS)[1:])}
 
     async def look(store: Store) -> None:
         row.update((await store.status())._asdict())
-        await store.count(prefix=b"\0")  # a majority has to confirm it
+        with suppress(PermissionDenied):  # rights on keys are checked after the confirmation
+            await store.count(prefix=b"\0")  # a majority has to confirm it
 
     error = None
     try:

@@ -127,6 +127,7 @@ def test_the_commands_manage_users(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         found = [(each["key"], each["end"]) for each in run("role get r --user bob:b")]
         assert found == [("a", None), ("d", "e"), ("x", "")]
         assert "may not write" in run("put a 1 --user bob:b", code=1)
+        assert run("status --user bob:b")[0]["error"] is None
         assert run("user get bob") == run("role list") == [{"role": "r"}]
         for line in ("user revoke-role bob r", "role delete r", "user delete bob", "auth disable"):
             run(line)
