@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from metadata.rpc import Rpc
 from metadata.store.auth.changes import ENABLE, MEMBER, Actor, ChangeAuth
 from metadata.store.auth.logins import Logins
+from metadata.store.auth.restart import UnappliedUsers
 from metadata.store.client_session import OnResult, Session
 from metadata.store.errors import InvalidRequest, NoSpace, TooLarge
 from metadata.store.lessor import Lessor
@@ -110,6 +111,7 @@ class Member:
             reactor, replica, self.machine, self.writes, me, founders, hears, fixed=bool(fixed)
         )
         self.logins = Logins(reactor, self.machine.auth)
+        self.unapplied_users = UnappliedUsers(reactor, replica)
         self.open_port = ""
         """Why clients could act as members, if they could."""
         self.pending = PendingRequests(reactor)

@@ -27,7 +27,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import Answer, Handler, OnAnswer, Rpc
 from metadata.store import errors
 from metadata.store.auth.changes import NAME
 from metadata.store.auth.guests import UNAVAILABLE, Guest, GuestUsers, refusal
@@ -60,7 +60,7 @@ from metadata.store.operations import (
     checked,
 )
 from metadata.store.snapshots import Snapshots
-from metadata.store.stale_snapshots import parts_of_replica
+from metadata.store.stale_snapshots import parts_of_replica, refused_parts
 from metadata.store.state.machine import checked_write, with_actor
 from metadata.store.state.ranges import Steps, select
 from metadata.store.state.results import Rows
@@ -232,11 +232,30 @@ class StoreService:
             return
         assert type(wanted) is Range
         if self._member.reads.need_not_ask(arguments[1]):
-            self._answer_read(sender, wanted, on_answer)
+            self._unconfirmed(sender, on_answer, self._answer_read, wanted)
         else:
             self._confirmed(
                 sender, on_answer, lambda: self._answer_read(sender, wanted, on_answer), Need.LOGIN
             )
+
+    def _unconfirmed(
+        self, sender: ReplicaId, on_answer: OnAnswer, serve: Handler, arguments: Any
+    ) -> None:
+        """Serve a request for keys without a majority, unless the rights here may be outdated."""
+        if not self._member.unapplied_users.exist():
+            serve(sender, arguments, on_answer)
+        elif not self._defer(
+            sender, lambda: self._unconfirmed(sender, on_answer, serve, arguments)
+        ):
+            self._confirmed(
+                sender, on_answer, lambda: serve(sender, arguments, on_answer), Need.LOGIN
+            )
+
+    def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
+        """As `UnappliedUsers.defer`, for a client that is still connected by then."""
+        return self._member.unapplied_users.defer(
+            lambda: retry() if sender.node in self._guests else None
+        )
 
     def _confirmed(
         self,
@@ -343,6 +362,9 @@ class StoreService:
     # --- watches
 
     def _watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        self._unconfirmed(sender, on_answer, self._begin_watch, arguments)
+
+    def _begin_watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         number, key, end, after = arguments
         self._end_watch(sender, number)  # a client without an answer in time retries
         if not self._users.allows(sender.node, on_answer, self._rights.check_read, key, end):
@@ -453,7 +475,7 @@ class StoreService:
         on_answer(Answer(list(self._member.status())[:known]))
 
     def _snapshot(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        def begin() -> None:
+        def begin(stale: Callable[[], Iterator[bytes]] | None = None) -> None:
             try:
                 self._snapshots.begin(sender.node, stale)
             except Unavailable as error:
@@ -461,11 +483,13 @@ class StoreService:
             else:
                 on_answer(Answer())
 
-        stale = partial(parts_of_replica, self._member.replica) if arguments is True else None
-        if stale is None:
+        again = partial(self._users.guarded(self._snapshot, Need.ROOT), sender, True, on_answer)
+        if arguments is not True:
             self._confirmed(sender, on_answer, begin)
-        else:
-            begin()
+        elif not self._member.unapplied_users.exist():
+            begin(partial(parts_of_replica, self._member.replica))
+        elif not self._defer(sender, again):
+            begin(refused_parts)
 
     def _snapshot_part(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         try:

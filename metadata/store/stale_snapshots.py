@@ -60,8 +60,8 @@ def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]
             check()
             entries = log.read(index + 1, last.index + 1, PART_BYTES)
             index = entries[-1].index
-            if checked is not None:
-                _refuse_other_rights([entry for entry in entries if entry.index > checked])
+            if checked is not None and _change_rights(e for e in entries if e.index > checked):
+                yield from refused_parts()
             payloads = [entry.payload for entry in entries if entry.kind is EntryKind.DATA]
             if payloads:
                 yield b"".join([_FRAME.pack(_ENTRY, len(each)) + each for each in payloads])
@@ -69,12 +69,17 @@ def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]
     return _undamaged(parts())
 
 
-def _refuse_other_rights(entries: list[Entry]) -> None:
-    if any(each.kind is EntryKind.DATA and changes_auth(each.payload) for each in entries):
-        raise CannotSave(
-            "this member's log has changes of users that it cannot apply without a majority: stop "
-            "it, and save the snapshot from its directory"
-        )
+def _change_rights(entries: Iterable[Entry]) -> bool:
+    return any(each.kind is EntryKind.DATA and changes_auth(each.payload) for each in entries)
+
+
+def refused_parts() -> Iterator[bytes]:
+    """For a caller whose rights may be outdated: the first part raises CannotSave."""
+    yield from ()  # clients report the error of a part, but retry a snapshot that does not begin
+    raise CannotSave(
+        "this member's log has changes of users that it cannot apply without a majority: stop "
+        "it, and save the snapshot from its directory"
+    )
 
 
 def _undamaged(parts: Iterator[bytes]) -> Iterator[bytes]:

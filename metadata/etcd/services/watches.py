@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
@@ -20,6 +21,8 @@ from metadata.store.state.results import Change, ChangeList
 from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION, Row
 from metadata.store.watchers import Watcher
 
+RIGHTS_US: Final = 100_000
+"""Changes wait in steps of this length while a restarted member's rights may be outdated."""
 HELD_MAX: Final = 100_000
 """Maximum responses to a client's requests that wait for the end of a large one."""
 FRAGMENT_BYTES: Final = 1536 * 1024
@@ -207,6 +210,12 @@ class WatchStream:
 
     def _send(self) -> None:
         """Send changes until the client has enough to read; continued by `on_drained`."""
+        if self._member.unapplied_users.exist() and not self._call.ended:
+            reactor = self._member.reactor
+            reactor.call_at(
+                reactor.now_us() + RIGHTS_US, partial(self._backend.work.later, self._send)
+            )
+            return
         self._scheduled = False
         call = self._call
         for watch in list(islice(self._woken, WATCHES_AT_ONCE)):

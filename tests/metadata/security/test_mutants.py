@@ -9,6 +9,7 @@ import pytest
 
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.watches import WatchStream
+from metadata.store.auth.restart import UnappliedUsers
 from metadata.store.auth.rights import Rights
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.sessions import Sessions
@@ -30,6 +31,11 @@ def anonymous_as_member(self: StoreMachine, actor: Any, *write: Any) -> Any:
     return self._write(*write, actor)  # type: ignore[call-arg]
 
 
+def restarted() -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        services.test_a_restart_does_not_bring_back_the_time_before_authentication(True, 1, patch)
+
+
 BEHIND = services.test_a_member_that_is_behind_does_not_answer_without_authentication
 MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
     "a write is only checked by the member that got it": (
@@ -43,6 +49,12 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         "confirmed",
         checked_before_the_wait,
         BEHIND,
+    ),
+    "a restarted member trusts the users of its snapshot": (
+        UnappliedUsers,
+        "exist",
+        lambda *_: False,
+        restarted,
     ),
     "a watch keeps its rights": (
         WatchStream,

@@ -11,7 +11,7 @@ from metadata.etcd.client_urls import ClientUrls
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.table import methods_of
 from metadata.rpc import Answer
-from metadata.store.auth import changes, logins, passwords
+from metadata.store.auth import changes, logins, passwords, restart
 from metadata.store.auth.changes import ChangeAuth
 from metadata.store.auth.passwords import Hashing
 from metadata.store.errors import (
@@ -220,6 +220,48 @@ def test_a_restarted_member_without_a_majority_keeps_its_log_from_strangers(save
     assert (b"the value" in received) == saved
     call = store.call(b"", "Snapshot", store.other).request()
     assert (NO_USER if saved else "changes of users") in store.result(call)
+
+
+@pytest.mark.parametrize("step_bytes", [1, restart.STEP_BYTES])
+@pytest.mark.parametrize("enabled", [True, False])
+def test_a_restart_does_not_bring_back_the_time_before_authentication(
+    enabled: bool, step_bytes: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(restart, "STEP_BYTES", step_bytes)
+    store = Secured(enabled=False)
+    store.change(Put(b"secret", b"the value"), *account("carol"))
+    store.service.run(3 * SAVE_USERS_US / 1e6)
+    store.change(Put(b"a", b""), *[ENABLE] * enabled, Put(b"b", b""))
+    for node in store.service.nodes.values():
+        node.kill()
+    store.start(store.other)
+    store.etcd.connect(store.other)
+    assert not store.members[store.other].machine.auth.enabled
+    nobody = Client(store, store.other)
+    read = store.call(b"", "Range", store.other).request(key=b"secret", serializable=True)
+    watch = store.call(b"", "Watch", store.other)
+    watch.request(create_request={"key": b"secret", "start_revision": 1})
+    asked = [
+        nobody.send("read", [list(map(plain, Range(b"secret"))), None]),
+        nobody.send("watch", [1, b"secret", None, 1]),
+    ]
+    nobody.ask("snapshot", True)
+    store.service.run(1)
+    served = [
+        read.responses,
+        watch.responses[1:],
+        *asked,
+        nobody.send("snapshot_part", None)[0].value,
+    ]
+    assert list(map(bool, served)) == [not enabled] * 5
+    if enabled:
+        store.start(store.first)
+        assert store.result(read) == NO_USER
+        for answers in asked:
+            with pytest.raises(LoginRequired):
+                nobody.result(answers)
+        store.run_until(lambda: watch.responses[-1].canceled)
+        assert not any(each.events for each in watch.responses)
 
 
 def test_writes_of_members_go_on_while_the_level_rises_and_authentication_begins() -> None:
