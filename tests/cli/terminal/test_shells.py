@@ -9,11 +9,12 @@ import pytest
 
 from tests.cli.mock_cluster import MockCluster
 from tests.cli.pseudo_terminal import Terminal
+from tests.soak import first
 
 SHELLS = ("bash", "zsh", "fish")
 
 
-@pytest.fixture(scope="module", params=SHELLS)
+@pytest.fixture(scope="module", params=first(1, SHELLS))
 def shell(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, mock: MockCluster
 ) -> Iterator[Terminal]:

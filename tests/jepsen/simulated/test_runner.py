@@ -20,6 +20,7 @@ print(run_seed(*sys.argv[1:]).digest)
 """
 
 
+@pytest.mark.soak
 def test_a_seed_gives_the_same_run() -> None:
     one, again, other = (run_seed("queue", "leader", seed) for seed in (4, 4, 5))
     assert one == again

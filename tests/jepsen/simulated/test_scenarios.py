@@ -23,8 +23,8 @@ MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot")
     [
         *((workload, "quiet") for workload in WORKLOADS),
         ("queue", "power"),
-        ("queue", "restarts"),
-        ("share", "share"),
+        pytest.param("queue", "restarts", marks=pytest.mark.soak),
+        pytest.param("share", "share", marks=pytest.mark.soak),
     ],
 )
 def test_one_seed_of_the_plainest(workload: str, scenario: str) -> None:

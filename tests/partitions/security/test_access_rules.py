@@ -21,6 +21,7 @@ from partitions.security import (
     topic_resource,
 )
 from partitions.security.access_rules import DECISIONS_MAX
+from tests.soak import first
 
 NAMES = ("a", "ab", "abc", "b", "*")
 USERS = ("alice", "bob", "*")
@@ -87,7 +88,7 @@ def random_rule(random: Random) -> Acl:
     )
 
 
-@pytest.mark.parametrize("seed", range(300))
+@pytest.mark.parametrize("seed", first(100, range(300)))
 def test_like_all_rules(seed: int) -> None:
     random = Random(seed)
     rules = dict.fromkeys([random_rule(random) for _ in range(random.randrange(12))], True)

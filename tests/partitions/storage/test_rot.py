@@ -19,6 +19,7 @@ from raftlog.errors import CorruptLog
 from raftlog.types import Entry, EntryKind
 from tests.partitions.storage.kit import PATH, TINY, Modelled, append_some
 from tests.partitions.storage.test_log import filled
+from tests.soak import first
 
 LENGTH, EPOCH = slice(8, 12), slice(12, 16)
 _READ = 400
@@ -121,7 +122,7 @@ def test_a_flipped_bit_is_told_or_does_no_harm_to_a_log_that_runs(seed: int) -> 
 
 
 @pytest.mark.parametrize("suffix", [".log", ".raft"])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", first(1, range(3)))
 def test_a_bit_flipped_in_a_stopped_broker_is_told_at_the_start_or_when_it_is_read(
     seed: int, suffix: str
 ) -> None:

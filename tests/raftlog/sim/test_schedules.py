@@ -73,7 +73,7 @@ def record(seed: int) -> tuple[RecordedCluster, tuple[Event, ...]]:
     return cluster, cluster.events()
 
 
-@pytest.mark.parametrize("seed", RECORDED)
+@pytest.mark.parametrize("seed", first(2, RECORDED))
 def test_a_recorded_run_plays_as_it_ran(seed: int) -> None:
     cluster, events = record(seed)
     player = Player(cluster.options)

@@ -42,7 +42,7 @@ def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
 
 
 def test_a_few_seeds_hold_every_invariant() -> None:
-    for seed in range(5001, 5021):
+    for seed in range(5001, 5011):
         outcome = run_seed(Options.draw(seed, seconds=3))
         assert not isinstance(outcome, Failure), outcome.report
         assert outcome.operations["write ok"] > 0

@@ -8,6 +8,7 @@ import pytest
 
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from tests.raftlog.disk.driver import Driver
+from tests.soak import first
 
 STEPS = 45
 
@@ -50,7 +51,7 @@ def test_power_loss_at_every_call(seed: int) -> None:
         driver.start()
 
 
-@pytest.mark.parametrize("seed", range(80))
+@pytest.mark.parametrize("seed", first(30, range(80)))
 def test_many_crashes_in_a_row(seed: int) -> None:
     random = Random(f"crashes {seed}")
     driver = Driver(VirtualDisk(random, page_bytes=1024), random)

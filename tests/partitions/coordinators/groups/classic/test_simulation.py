@@ -7,12 +7,13 @@ import pytest
 from tests.partitions.coordinators.groups.classic.mutants import MUTANTS, Mutant
 from tests.partitions.coordinators.groups.classic.oracle import Violation
 from tests.partitions.coordinators.groups.classic.world import World
+from tests.soak import first
 
 SECONDS = 240
 MUTANT_SEEDS = 60
 
 
-@pytest.mark.parametrize("seed", range(100))
+@pytest.mark.parametrize("seed", first(30, range(100)))
 def test_a_history(seed: int) -> None:
     World(seed).play(SECONDS)
 

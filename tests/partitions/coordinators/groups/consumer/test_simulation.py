@@ -24,6 +24,7 @@ from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
+from tests.soak import first
 
 SESSION_MS = 10_000
 SETTINGS = ConsumerGroupSettings(session_timeout_ms=SESSION_MS)
@@ -267,7 +268,7 @@ def play(seed: int) -> None:
     assert world.group.state == "Stable"
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", first(20, range(60)))
 def test_a_history(seed: int) -> None:
     play(seed)
 

@@ -21,6 +21,7 @@ from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
 from tests.partitions.coordinators.groups.streams.application import NO_TASKS, joining
+from tests.soak import first
 
 SESSION_MS = 10_000
 SETTINGS = StreamsGroupSettings(session_timeout_ms=SESSION_MS, initial_rebalance_delay_ms=1_000)
@@ -207,7 +208,7 @@ def play(seed: int) -> None:
     assert world.group.state == "Stable"
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", first(20, range(60)))
 def test_a_history(seed: int) -> None:
     play(seed)
 
