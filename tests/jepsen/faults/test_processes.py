@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -79,12 +80,11 @@ def test_who_was_frozen_goes_on_before_others_reach_it(monkeypatch: pytest.Monke
     assert cut == set(between([LEADER], [1, 3]))
     alone: list[frozenset[Link]] = []
 
-    class Waiting:
-        def wait(self, seconds: float) -> None:
-            assert not met.down
-            alone.append(met.noted.affected("cut"))
+    def sleep(seconds: float) -> None:
+        assert not met.down
+        alone.append(met.noted.affected("cut"))
 
-    monkeypatch.setattr(processes, "_never", Waiting())
+    monkeypatch.setattr(processes, "time", SimpleNamespace(sleep=sleep))
     fault.end(met)
     fault.end(met)
     assert (alone, met.noted.affected("cut")) == ([cut], frozenset())

@@ -92,6 +92,8 @@ def is_refused(proxy: Proxy) -> bool:
         connect(proxy).close()
     except ConnectionRefusedError:
         return True
+    except ConnectionResetError:  # the proxy stops listening at this moment
+        pass
     return False
 
 
@@ -100,7 +102,7 @@ def test_clients_are_refused_while_nobody_listens(proxies: ProxyThread, server: 
     server.stop()
     with pytest.raises(ConnectionResetError), connect(proxy) as client:
         client.recv(1)  # unless the reset arrived before `connect` returned
-    assert is_refused(proxy)
+    wait_for(lambda: is_refused(proxy), PATIENCE_S, "the proxy to stop listening")
     server.start()
     wait_for(lambda: not is_refused(proxy), PATIENCE_S, "the proxy to listen again")
 
