@@ -68,8 +68,13 @@ matrix: $(VENV)/.installed-dev      ## consumer groups of five client libraries,
 jepsen: $(VENV)/.installed-dev      ## ten minutes of every workload under all faults: ARGS="--system etcd --time-limit 30"
 	@$(BIN)/python -m cli.main jepsen test-all --time-limit 35 $(ARGS)
 
-interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/internals/verification.md): ONLY=those with this in the name
+interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/internals/verification.md): ONLY=those with this in the name; HISTORIES=a folder: instead, the histories of other checkers in it
+ifdef HISTORIES
+	@$(BIN)/python -m tests.interop.histories "$(HISTORIES)"
+else
+	@echo "not run: the histories of other checkers: name their folder with HISTORIES="
 	@$(BIN)/python -m tests.interop $(if $(ONLY),--only "$(ONLY)" --verbose)
+endif
 
 bench: $(VENV)/.installed-dev       ## PARTS="start produce latency consume validation idle groups connections sessions members commits load assignments transactions compaction compaction-load storm kafka queues meta store-memory syncobj cycles histories commands workers scale tls rights"; figures beside a reference
 	@$(BIN)/python -m bench.run $(PARTS)

@@ -15,9 +15,10 @@ from jepsen import runs
 
 
 def main(directory: Path) -> None:
-    workload = runs.read_results(directory)["workload"]
+    results = runs.read_results(directory)
+    workload, model = results["workload"], results.get("consistency_model")
     for _ in sys.stdin:
-        verdict = runs.judge(runs.history_of(directory), workload)
+        verdict = runs.judge(runs.history_of(directory), workload, model)
         found = verdict.counts() if verdict.valid is False else {}
         sys.stdout.write(json.dumps(found) + "\n")
         sys.stdout.flush()

@@ -58,6 +58,8 @@ class RunOptions(NamedTuple):
     """The kind of links; None selects the best kind on this machine."""
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to add to the nodes."""
+    consistency_model: str | None = None
+    """A name in `isolation.MODELS`; None is the workload's own."""
 
 
 def workloads_of(system: str) -> list[str]:
@@ -86,12 +88,12 @@ def _mismatch(system: str, workload: str) -> str:
     return " ".join(parts)
 
 
-def directory_in(store: Path, name: str) -> Path:
+def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
     """Create the directory of a new run below `name`."""
     parent = store / name.replace(":", ".")
     directory = parent / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
     directory.mkdir(parents=True)
-    for link in (parent / LATEST, store / LATEST):
+    for link in (parent / LATEST, store / LATEST) if is_latest else (parent / LATEST,):
         link.unlink(missing_ok=True)
         link.symlink_to(directory.relative_to(link.parent))
     return directory
@@ -112,7 +114,7 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
         except BaseException as error:
             write_results(directory, options, None, str(error) or type(error).__name__)
             raise
-    verdict = judge(history_of(directory), options.workload)
+    verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
         verdict.figures["not injectable"] = left_out
     if len(left_out) == len(options.plan.faults) > 0:
@@ -190,9 +192,9 @@ def history_of(path: Path) -> Iterable[Op]:
     return files.read(path / HISTORY if path.is_dir() else path)
 
 
-def judge(history: Iterable[Op], workload: str) -> Verdict:
+def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Verdict:
     """Check the workload's guarantees, the recovery after the heal, and crashes of nodes."""
-    return judging.judge(history, WORKLOADS[workload]())
+    return judging.judge(history, WORKLOADS[workload](), model)
 
 
 def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
@@ -217,6 +219,7 @@ def write_results(
     document = {
         "system": options.system,
         "workload": options.workload,
+        "consistency_model": options.consistency_model,
         "nodes": options.nodes,
         "links": options.links,
         "mutants": options.mutants,

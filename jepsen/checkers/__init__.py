@@ -4,6 +4,7 @@ Each checker is for one kind of workload: `queue` for logs like Kafka's (with th
 `logs`), `copies` for copied logs, `offsets` for consumer groups, `share_groups` for workers (with
 the locks of `deliveries`), `tables` for compacted topics, `topics` for topic administration,
 `linearizability` for registers, `locks`, `watches`, `sets`, `bank`, and the package `transactions`.
+The package `foreign` is for workloads of other programs.
 Three checkers are for all workloads: `availability` (does the system accept writes after the
 heal?), `crashes` (did nodes stop by themselves?) and `coverage` (was enough tested?).
 

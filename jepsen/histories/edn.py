@@ -12,27 +12,33 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
 from jepsen.checkers.logs import POLL, REBALANCE
-from jepsen.histories.operation import Op
-from metadata.input.files import DEPTH_MAX, HISTORY, InvalidFile, text_lines
+from jepsen.histories.foreign import with_defaults
+from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
+from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, text_lines
 
 CAUSE_CHARACTERS_MAX: Final = 200
+LINE_CHARACTERS: Final = 100_000
+"""Longer lines are split into tokens as these are parsed, so that a wrong one is refused early."""
 _TOKEN: Final = re.compile(
     r"""
     (?: [\s,]+ | ;.* )*+
-    ( [()\[\]{}] | \#\{
-    | "(?:[^"\\]|\\.)*"
+    ( [()\[\]{}] | \#[{_]
+    | "(?:[^"\\]|\\.)*+(?:"|\\?$)  # a string, which may go on in the next line
     | \\. [^\s,;"()\[\]{}]*     # a character
     | [^\s,;"()\[\]{}]+         # anything else, tags included
-    | $
-    | . )                       # an unterminated string
+    | $ )
     """,
     re.VERBOSE,
 )
-_NUMBER: Final = re.compile(r"([+-]?\d+)(\.\d+)?([eE][+-]?\d+)?[NM]?")
+_STRING_END: Final = re.compile(r'(?:[^"\\]|\\.)*+"')
+_DISCARD: Final = object()
+"""Stands for `#_`, which drops the next value."""
+_NUMBER: Final = re.compile(r"([+-]?\d+)(\.\d*)?([eE][+-]?\d+)?[NM]?")
 _TAG: Final = re.compile(r"#[^#_{]")
 _NAME: Final = re.compile(r"[A-Za-z][\w.*+!?<>=-]*(/[\w.*+!?<>=-]+)?", re.ASCII)
 _PAIRS: Final = {"(": ")", "[": "]", "{": "}", "#{": "}"}
@@ -52,58 +58,99 @@ def read(path: Path) -> Iterator[Op]:
     reader = _Reader()
     for number, line in enumerate(text_lines(path, HISTORY), start=1):
         try:
-            operations = [
-                _operation(each)
-                for form in reader.feed(line)
-                for each in (form if isinstance(form, list) else [form])
-            ]
+            operations = reader.feed(line)
         except ValueError as error:
             raise InvalidFile(path, str(error)[:CAUSE_CHARACTERS_MAX], number) from error
         yield from operations
     if reader.is_inside():
-        raise ValueError(f"{path} ends inside an operation")
+        raise InvalidFile(path, "it ends inside an operation, or before its last bracket")
 
 
 class _Reader:
-    """Parses lines into lists and maps. A string must end on its line, as in Jepsen's output."""
+    """Parses lines into operations. It keeps only the one that is not complete yet."""
 
     def __init__(self) -> None:
         self._items: list[Any] = []
         """The items of the innermost open bracket."""
         self._outer: list[tuple[str, list[Any]]] = []
         """The open brackets, each with the items before it."""
+        self._string: list[str] = []
+        """The lines of a string that has not ended."""
+        self._size = 0
+        """The characters since the line in which the last operation ended."""
+        self._found: list[Op] = []
 
     def is_inside(self) -> bool:
-        """True if a bracket is open."""
-        return bool(self._outer)
+        """True if a bracket or a string is open."""
+        return bool(self._outer or self._string)
 
-    def feed(self, line: str) -> list[Any]:
-        """The top-level values that end on this line."""
-        for token in _TOKEN.findall(line):
-            if token.isdecimal():
-                self._items.append(int(token))
-            elif token in _PAIRS:
+    def feed(self, line: str) -> list[Op]:
+        """The operations that end on this line."""
+        self._size += len(line) + 1
+        if self._size > HISTORY.bytes_max + 1:
+            raise ValueError(f"an operation has at most {HISTORY.bytes_max // MIB} MiB")
+        if self._string:
+            end = _STRING_END.match(line)
+            self._string.append(end[0] if end else line)
+            if end is None:
+                return []
+            text, self._string, line = "\n".join(self._string), [], line[end.end() :]
+            self._add(json.loads(text, strict=False))
+        long = len(line) > LINE_CHARACTERS
+        self._parse((each[1] for each in _TOKEN.finditer(line)) if long else _TOKEN.findall(line))
+        found, self._found = self._found, []
+        if found:
+            self._size = 0
+        return found
+
+    def _parse(self, tokens: Iterable[str]) -> None:
+        for token in tokens:
+            if token in _PAIRS:
                 if len(self._outer) == DEPTH_MAX:
                     raise ValueError(f"nested too deep: the limit is {DEPTH_MAX} levels")
                 self._outer.append((token, self._items))
                 self._items = []
             elif token in _CLOSING:
                 self._close(token)
+            elif token.isdecimal():
+                self._add(int(token))
+            elif token[:1] == ":":
+                self._add(_keyword(token))
+            elif token == "#_":
+                self._items.append(_DISCARD)
+            elif token[:1] == '"' and not _STRING_END.match(token, 1):
+                self._string.append(token)
             elif token and not _TAG.match(token):
-                self._items.append(_atom(token))
-        if len(self._outer) == 1 and self._outer[0][0] != "{" and self._items:
-            _operation(self._items[-1])  # a wrong file is refused before its bracket closes
-        if self._outer:
-            return []
-        found, self._items = self._items, []
-        return found
+                self._add(_atom(token))
+
+    def _add(self, value: Any) -> None:
+        items, outer = self._items, self._outer
+        if items and items[-1] is _DISCARD:
+            items.pop()
+        elif outer and (outer[0][0] == "{" or len(outer) > 1):
+            items.append(value)
+        else:
+            self._found.append(_operation(value))
 
     def _close(self, bracket: str) -> None:
         opening, outer = self._outer.pop() if self._outer else ("", [])
         if _PAIRS.get(opening) != bracket:
             raise ValueError(f"{bracket} without an opening bracket")
-        outer.append(_map(self._items) if opening == "{" else self._items)
-        self._items = outer
+        items, self._items = self._items, outer
+        if items and items[-1] is _DISCARD:
+            raise ValueError("#_ has no value to drop")
+        if opening == "{":
+            self._add(_map(items))
+        elif self._outer:
+            self._add(items)
+        elif outer:
+            raise ValueError("#_ cannot drop all operations")
+
+
+@lru_cache(maxsize=1024)
+def _keyword(token: str) -> str:
+    """One string for all occurrences."""
+    return token[1:]
 
 
 def _map(items: list[Any]) -> dict[str, Any]:
@@ -113,8 +160,6 @@ def _map(items: list[Any]) -> dict[str, Any]:
 
 
 def _atom(token: str) -> Any:
-    if token[0] == ":":
-        return token[1:]
     if token[0] == '"':
         return json.loads(token, strict=False)
     if token[0] == "#" and token not in _CONSTANTS:
@@ -126,11 +171,23 @@ def _atom(token: str) -> Any:
 
 
 def _operation(form: Any) -> Op:
-    if not isinstance(form, dict) or not {"type", "process", "f"} <= form.keys():
+    if not isinstance(form, dict) or not {"type", "process", "f"} <= with_defaults(form).keys():
         raise ValueError(f"not an operation: {form}")
-    op = Op(**{field: form[field] for field in Op._fields if field in form})
-    moved = {key for each in form.get("rebalance-log") or () for key in each["keys"]}
-    return op._replace(value=_with_rebalances(op.value, sorted(moved))) if moved else op
+    get = form.get
+    op = Op(form["type"], form["process"], form["f"], get("value"), get("time") or 0, get("error"))
+    if op.type not in (INVOKE, OK, FAIL, INFO):
+        raise ValueError(f"the type of an operation is invoke, ok, fail or info, not {op.type}")
+    if not (isinstance(op.process, int | str) and isinstance(op.time, int)):
+        raise ValueError(f"the process or the time is not a whole number: {form}")
+    if not isinstance(op.f, str):
+        op = op._replace(f="txn" if op.f is None else str(op.f))
+    if not get("rebalance-log"):
+        return op
+    try:
+        moved = {key for each in form["rebalance-log"] for key in each["keys"]}
+        return op._replace(value=_with_rebalances(op.value, sorted(moved))) if moved else op
+    except (TypeError, LookupError):
+        raise ValueError(f"not a log of rebalances: {form['rebalance-log']}") from None
 
 
 def _with_rebalances(value: list[Any], keys: list[Any]) -> list[Any]:

@@ -16,6 +16,7 @@ from typing import Any, Literal, Self
 import msgspec
 
 from jepsen.histories import edn
+from jepsen.histories.foreign import with_defaults
 from jepsen.histories.operation import Op
 from metadata.input import files
 from metadata.input.files import HISTORY, InvalidFile
@@ -162,6 +163,7 @@ def _foreign(fields: Any) -> Op:
             for name, value in fields.items()
             if name in Op._fields or _is_near(name[:20].lower(), missing)
         }
+        with_defaults(fields)
     return Op(*msgspec.structs.astuple(msgspec.convert(fields, _Line)))
 
 

@@ -1,13 +1,15 @@
-"""Draws cycles of transactions from top to bottom, with an edge back to the first."""
+"""Draws the transactions of an anomaly from top to bottom, with the edges of their cycle."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from jepsen.checkers.transactions.dependencies import PROCESS, REALTIME, RW, WR, WW
-from jepsen.reports.markup import brief, element
+from jepsen.checkers.transactions.differences import Part, parts
+from jepsen.reports.markup import brief, element, elided
 
 COLOURS: Final = {
     WW: "#cf222e",
@@ -21,48 +23,51 @@ SIDE: Final = 70
 """Space for the edge back to the first transaction."""
 ROW: Final = 15
 GAP: Final = 40
-PARTS_MAX: Final = 8
-"""The maximum number of lines per transaction."""
-LETTERS: Final = 46
+LETTERS: Final = 48
 """The maximum number of characters per line."""
+BOXES_MAX: Final = 30
 
 
 def draw(example: Mapping[str, Any]) -> Element:
-    """Draw a cycle explained by `jepsen.checkers.transactions.explanations`."""
+    """Draw an example of `jepsen.checkers.transactions.explanations`. Differing reads are red."""
+    txns = dict(islice(example["transactions"].items(), BOXES_MAX))
+    gap = GAP if "edges" in example else GAP // 5
     tops: dict[str, tuple[int, int]] = {}
     """The top and the bottom of each transaction."""
     marks, y = [], 2
-    for name, txn in example["transactions"].items():
-        parts = list(_parts(txn["value"]))
-        height = ROW * (len(parts) + 1) + 6
+    for name, lines in parts(txns, example.get("keys", ())).items():
+        height = ROW * (len(lines) + 1) + 6
         tops[name] = y, y + height
-        marks.append(_box(name, txn, parts, y, height))
-        y += height + GAP
-    for edge in example["edges"]:
-        marks += _edge(edge, *tops[edge["before"]], *tops[edge["after"]])
-    return element("svg", *marks, width=WIDTH, height=y - GAP + 2)
+        marks.append(_box(name, txns[name], lines, y, height))
+        y += height + gap
+    for edge in example.get("edges", ()):
+        if edge["before"] in tops and edge["after"] in tops:
+            marks += _edge(edge, *tops[edge["before"]], *tops[edge["after"]])
+    return element("svg", *marks, width=WIDTH, height=y - gap + 2)
 
 
-def _parts(value: Any) -> Iterator[str]:
-    for number, part in enumerate(value):
-        if number == PARTS_MAX:
-            yield f"… {len(value) - number} more"
-            return
-        yield brief(" ".join(brief(each, LETTERS) for each in part), LETTERS)
-
-
-def _box(name: str, txn: Mapping[str, Any], parts: list[str], y: int, height: int) -> Element:
+def _box(name: str, txn: Mapping[str, Any], lines: list[Part], y: int, height: int) -> Element:
     title = f"{name}, process {txn['process']}, {txn['type']}"
     frame = {"width": WIDTH - SIDE - 2, "height": height, "rx": 5}
     return element(
         "g",
         element("rect", x=SIDE, y=y, fill="#f6f8fa", stroke="#8c959f", **frame),
-        element("text", title, x=SIDE + 8, y=y + 14),
+        element("text", brief(title, LETTERS), x=SIDE + 8, y=y + 14),
         *(
-            element("text", part, x=SIDE + 8, y=y + 14 + ROW * number, class_="mono")
-            for number, part in enumerate(parts, 1)
+            element("text", *_fitted(part), x=SIDE + 8, y=y + 14 + ROW * number, class_="mono")
+            for number, part in enumerate(lines, 1)
         ),
     )
+
+
+def _fitted(part: Part) -> list[Element | str]:
+    """Shorten a line, but not at its mark."""
+    if not part.marked:
+        return [elided(part.before, LETTERS)]
+    marked = elided(part.marked, LETTERS // 2)
+    before = elided(part.before, LETTERS - len(marked) - min(len(part.after), 2))
+    after = brief(part.after, LETTERS - len(marked) - len(before)) if part.after else ""
+    return [before, element("tspan", marked, class_="differs"), after]
 
 
 def _edge(
@@ -84,5 +89,5 @@ def _edge(
         "g",
         element("title", edge["reason"]),
         element("path", d=head, fill=colour),
-        element("text", edge["kind"], x=x + 8, y=y, style=f"fill: {colour}; font-weight: 700"),
+        element("text", edge["kind"], x=x + 8, y=y, class_="edge", style=f"fill: {colour}"),
     )

@@ -30,6 +30,10 @@ svg .mono { font: 11px ui-monospace, monospace; fill: #24292f }
   height: 10px; border-radius: 5px; margin-right: 5px }
 .beside { display: flex; gap: 16px; align-items: flex-start; margin: 8px 0 }
 .beside svg { flex: none } .beside pre { flex: 1; margin: 0 }
+.meaning { color: #57606a } .example { margin: 12px 0 } .moments a { margin-right: 12px }
+svg .edge { font-weight: 700; stroke: #fff; stroke-width: 5px; paint-order: stroke }
+svg .differs { fill: #cf222e; font-weight: 700; text-decoration: underline }
+svg .moment { fill: none; scroll-margin: 120px } svg .moment:target { fill: #fff8c5 }
 .panels { display: flex; flex-wrap: wrap; gap: 12px }
 .scroll { overflow: auto; max-height: 640px; border: 1px solid #d0d7de; border-radius: 6px }
 """
@@ -85,3 +89,11 @@ def brief(value: Any, length: int) -> str:
     """Format a value as JSON, or text as it is, and shorten it."""
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
     return text if len(text) <= length else text[: length - 1] + "…"
+
+
+def elided(text: str, length: int) -> str:
+    """Shorten a text in the middle: long lists differ at their ends."""
+    if len(text) <= length:
+        return text
+    head = (length - 1) // 2
+    return f"{text[:head]}…{text[head + 1 - length :]}"

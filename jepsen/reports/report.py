@@ -5,20 +5,18 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import starmap
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
-from jepsen.histories.operation import NEMESIS, Op
-from jepsen.reports import cycles, offsets, timeline
+from jepsen.histories.operation import INVOKE, NEMESIS, Op
+from jepsen.reports import anomalies, moments, offsets, timeline
 from jepsen.reports.fault_windows import windows
 from jepsen.reports.markup import brief, element, page, table
+from jepsen.reports.moments import Line, Moment
 from jepsen.reports.outcomes import COLOURS, availability, badge, legend
 from jepsen.reports.performance import LINE, Performance
 
-TEXT_MAX: Final = 4000
-"""The maximum length of an explanation."""
-OPEN: Final = 3
-"""The number of examples that are visible without a click."""
 _KEY: Final = re.compile(r"key (.*?): ")
 """The beginning of an explanation about one key."""
 
@@ -26,16 +24,18 @@ _KEY: Final = re.compile(r"key (.*?): ")
 def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
     """Create the page. `results` are those of `jepsen.runs`; the history is read several times."""
     name = f"{results['system']} {results['workload']}"
-    anomalies = results["verdict"]["anomalies"] if results["ended"] else {}
+    verdict = results["verdict"] if results["ended"] else {"anomalies": {}, "figures": {}}
+    found, counts = verdict["anomalies"], verdict["figures"].get("anomalies", {})
+    lines = moments.located(history, anomalies.mentioned(found))
     return page(
-        f"{name}, seed {results['seed']}",
+        name if "file" in results else f"{name}, seed {results['seed']}",
         element("h1", f"{name} ", badge(results)),
         *_head(results),
-        *_anomalies(anomalies),
+        *anomalies.section(found, counts, lines),
         *_availability(results),
-        *_performance(history),
+        *(_performance(history) if results.get("has_times", True) else ()),
         *(_offsets(history) if results["workload"] in ("queue", "subscribe") else ()),
-        *_timeline(history, anomalies),
+        *_timeline(history, found, lines),
     )
 
 
@@ -44,6 +44,7 @@ def command(results: Mapping[str, Any]) -> str:
     options = {
         "system": results["system"],
         "workload": results["workload"],
+        **({"consistency-model": model} if (model := results.get("consistency_model")) else {}),
         "nodes": results["nodes"],
         "nemesis": ",".join(results["faults"]) or "none",
         **({"links": results["links"]} if results["links"] else {}),
@@ -67,15 +68,19 @@ def _length(results: Mapping[str, Any]) -> dict[str, str]:
 
 def _head(results: Mapping[str, Any]) -> Iterator[Element]:
     figures = results["verdict"]["figures"] if results["ended"] else {}
+    run = [("seed", str(results["seed"])), ("faults", ", ".join(results["faults"]) or "none")]
     rows = [
-        ("seed", str(results["seed"])),
-        ("faults", ", ".join(results["faults"]) or "none"),
+        *([("file", results["file"])] if "file" in results else run),
+        *([] if results.get("has_times", True) else [("times", "none: each line counts as 1 µs")]),
         *([("reason", results["reason"])] if results.get("reason") else []),
         *((name, _figure(value)) for name, value in figures.items() if name != "availability"),
     ]
     yield element(
         "table",
-        *(element("tr", element("th", name), element("td", value)) for name, value in rows),
+        *(
+            element("tr", element("th", name.replace("_", " ")), element("td", value))
+            for name, value in rows
+        ),
     )
     yield element("p", "Again: ", element("code", results.get("again") or command(results)))
 
@@ -100,33 +105,9 @@ def _availability(results: Mapping[str, Any]) -> Iterator[Element]:
 def _figure(value: Any) -> str:
     if isinstance(value, dict):
         return ", ".join(f"{name} {_figure(each)}" for name, each in value.items()) or "none"
-    if isinstance(value, list) and not value:
-        return "none"
+    if isinstance(value, list) and all(isinstance(each, str) for each in value):
+        return brief(", ".join(value) or "none", 200)
     return f"{value:,}" if isinstance(value, int) else brief(value, 200)
-
-
-def _anomalies(anomalies: Mapping[str, list[Any]]) -> Iterator[Element]:
-    if anomalies:
-        yield element("h2", "Anomalies")
-    for name, examples in anomalies.items():
-        yield element("h3", name)
-        explained = [example for example in examples if isinstance(example, dict)]
-        others = [example for example in examples if not isinstance(example, dict)]
-        yield from map(_example, explained[:OPEN])
-        if len(explained) > OPEN:
-            more = element("summary", f"{len(explained) - OPEN} more")
-            yield element("details", more, *map(_example, explained[OPEN:]))
-        if others:
-            sentences = all(isinstance(example, str) for example in others)
-            said = "\n".join(others) if sentences else brief(others, TEXT_MAX)
-            yield element("pre", brief(said, TEXT_MAX))
-
-
-def _example(example: Mapping[str, Any]) -> Element:
-    """An anomaly of transactions."""
-    text = element("pre", brief(example["text"], TEXT_MAX))
-    drawn = [cycles.draw(example)] if "edges" in example else []
-    return element("div", *drawn, text, class_="beside")
 
 
 def _performance(history: Iterable[Op]) -> Iterator[Element]:
@@ -146,28 +127,37 @@ def _offsets(history: Iterable[Op]) -> Iterator[Element]:
     yield element("div", *offsets.draw(history), class_="panels")
 
 
-def _timeline(history: Iterable[Op], anomalies: Mapping[str, list[Any]]) -> Iterator[Element]:
+def _timeline(
+    history: Iterable[Op], found: anomalies.Anomalies, lines: Mapping[Moment, Line]
+) -> Iterator[Element]:
     yield element("h2", "Timeline")
     yield element("p", "Each line is one of the history, each column a client.")
-    for sentence in anomalies.get("nonlinearizable", ())[:OPEN]:
+    for sentence in found.get("nonlinearizable", ())[: anomalies.OPEN]:
         if match := _KEY.match(sentence):
-            around = timeline.moments({"": [sentence]})
-            yield from _excerpts(_of_key(history, match[1]), around, 0, f"key {match[1]}, ")
-    yield from _excerpts(history, timeline.moments(anomalies), timeline.FIRST, "")
+            places = {lines[each].place for each in moments.of(sentence) if each in lines}
+            of_key = _of_key(history, match[1])
+            around = [n for n, line in enumerate(of_key) if line.place in places]
+            for excerpt in filter(None, timeline.excerpts(of_key, around, 0)):
+                yield from _excerpt(excerpt, places, f"key {match[1]}, ")
+    places = {line.place for line in lines.values()}
+    numbered = starmap(Line, enumerate(history))
+    for excerpt in filter(None, timeline.excerpts(numbered, places, timeline.FIRST)):
+        yield from _excerpt(excerpt, places, "")
 
 
-def _excerpts(history: Iterable[Op], around: list[str], first: int, of: str) -> Iterator[Element]:
-    for lines in timeline.excerpts(history, around, first):
-        if lines:
-            span = f"{lines[0].time / 1e9:.3f} s to {lines[-1].time / 1e9:.3f} s"
-            yield element("h3", of + span)
-            yield element("div", timeline.draw(lines, around), class_="scroll")
+def _excerpt(lines: list[Line], at_fault: set[int], of: str) -> Iterator[Element]:
+    first, last = (moments.seconds(line.op.time) for line in (lines[0], lines[-1]))
+    yield element("h3", f"{of}{first} s to {last} s")
+    yield element("div", timeline.draw(lines, at_fault, targets=not of), class_="scroll")
 
 
-def _of_key(history: Iterable[Op], key: str) -> list[Op]:
+def _of_key(history: Iterable[Op], key: str) -> list[Line]:
     """The operations on one key, and the faults."""
-    return [
-        op
-        for op in history
-        if op.process == NEMESIS or (isinstance(op.value, list) and str(op.value[0]) == key)
-    ]
+    keys: dict[int | str, str] = {}
+    found = []
+    for place, op in enumerate(history):
+        if op.type == INVOKE and op.process != NEMESIS:
+            keys[op.process] = str(op.value[0])
+        if keys.get(op.process, key) == key:
+            found.append(Line(place, op))
+    return found

@@ -51,14 +51,15 @@ def _row(store: Path, directory: Path) -> list[Element | str]:
         badge(results),
         ", ".join(anomalies),
         ", ".join(results["faults"]),
-        element("span", str(results["seed"])),
-        element("span", *_links(path)),
+        element("span", "" if results["seed"] is None else str(results["seed"])),
+        element("span", *_links(path, has_history=(directory / runs.HISTORY).exists())),
     ]
 
 
-def _links(path: str) -> Iterator[Element | str]:
-    yield element("a", "history", href=quote(f"{path}/{runs.HISTORY}"))
-    yield " "
+def _links(path: str, *, has_history: bool) -> Iterator[Element | str]:
+    if has_history:
+        yield element("a", "history", href=quote(f"{path}/{runs.HISTORY}"))
+        yield " "
     yield element("a", "files", href=quote(f"{path}/"))
 
 

@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-import re
-from array import array
-from bisect import bisect_left
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import chain, islice
+import json
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op
 from jepsen.reports.charts import LETTER, line
-from jepsen.reports.markup import brief, element
+from jepsen.reports.markup import brief, element, elided
+from jepsen.reports.moments import Line, seconds
 from jepsen.reports.outcomes import COLOURS
 
 FIRST: Final = 400
 """The number of lines shown from the beginning of a history."""
 AROUND: Final = 20
 """The number of lines shown before and after the time of an anomaly."""
-MOMENTS_MAX: Final = 20
 ROW: Final = 15
 COLUMN: Final = 200
 TIMES: Final = 76
@@ -29,32 +27,12 @@ WHOLE: Final = 600
 RED: Final = "#cf222e"
 UNSEEN: Final = "#8c959f"
 """For operations that complete after the excerpt."""
-_SECONDS: Final = re.compile(r" at (\d+\.\d{6}) s\b")
-"""The format in which checkers refer to operations."""
 
 
-def seconds(nanoseconds: int) -> str:
-    """Format a time as checkers do."""
-    return f"{nanoseconds / 1e9:.6f}"
-
-
-def moments(anomalies: Mapping[str, Iterable[Any]]) -> list[str]:
-    """The invocation times of the operations in the anomalies, as far as they are given."""
-    found: dict[str, None] = {}
-    for example in chain.from_iterable(anomalies.values()):
-        if isinstance(example, str):
-            found.update(dict.fromkeys(_SECONDS.findall(example)))
-        elif isinstance(example, dict):
-            found.update((seconds(txn["began"]), None) for txn in example["transactions"].values())
-    return list(islice(found, MOMENTS_MAX))
-
-
-def excerpts(history: Iterable[Op], around: Iterable[str], first: int) -> Iterator[list[Op]]:
-    """The first lines, and those around some times. The history is read twice."""
-    times = array("q", (op.time for op in history))
-    places = [bisect_left(times, float(moment) * 1e9 - 1000) for moment in around]
+def excerpts(history: Iterable[Line], around: Iterable[int], first: int) -> Iterator[list[Line]]:
+    """The first lines, and those around some positions."""
     lines, position = iter(history), 0
-    for start, end in _joined([(0, first), *((at - AROUND, at + AROUND) for at in places)]):
+    for start, end in _joined([(0, first), *((at - AROUND, at + AROUND) for at in around)]):
         yield list(islice(lines, start - position, end - position))
         position = end
 
@@ -70,15 +48,21 @@ def _joined(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
     return joined
 
 
-def draw(lines: Sequence[Op], at_fault: Collection[str]) -> Element:
+def draw(excerpt: Sequence[Line], at_fault: Collection[int], *, targets: bool = True) -> Element:
     """Draw an excerpt. Operations that began earlier or complete later reach its edge.
 
-    Operations invoked at the times `at_fault` have a red frame.
+    Operations with a line at the places `at_fault` have a red frame. With `targets`, links can lead
+    to these lines.
     """
+    lines = [op for _, op in excerpt]
+    wrong = {row: place for row, (place, _) in enumerate(excerpt) if place in at_fault}
     columns = _columns(lines)
     width = TIMES + COLUMN * (max(columns.values(), default=0) + 1)
     open_: dict[int | str, tuple[int, Op]] = {}
-    marks = []
+    marks = [
+        element("rect", id=f"line-{place}", class_="moment", y=ROW * row, width=width, height=ROW)
+        for row, place in (wrong.items() if targets else ())
+    ]
     for row, op in enumerate(lines):
         marks.append(element("text", seconds(op.time), x=4, y=ROW * row + 11))
         if op.process == NEMESIS:
@@ -87,10 +71,11 @@ def draw(lines: Sequence[Op], at_fault: Collection[str]) -> Element:
             open_[op.process] = row, op
         else:
             begin, invoke = open_.pop(op.process, (0, None))
-            marks.append(_box(columns[op.process], range(begin, row + 1), invoke, op, at_fault))
+            is_wrong = row in wrong or (invoke is not None and begin in wrong)
+            marks.append(_box(columns[op.process], range(begin, row + 1), invoke, op, is_wrong))
     for begin, invoke in open_.values():
         rows = range(begin, len(lines))
-        marks.append(_box(columns[invoke.process], rows, invoke, None, at_fault))
+        marks.append(_box(columns[invoke.process], rows, invoke, None, begin in wrong))
     return element("svg", *marks, width=width, height=ROW * len(lines) + 4)
 
 
@@ -119,9 +104,7 @@ def _fault(row: int, op: Op, width: int) -> Iterator[Element]:
     yield element("text", said, x=TIMES + 8, y=ROW * row + 12, style="fill: #fff")
 
 
-def _box(
-    column: int, rows: range, invoke: Op | None, end: Op | None, at_fault: Collection[str]
-) -> Element:
+def _box(column: int, rows: range, invoke: Op | None, end: Op | None, wrong: bool) -> Element:
     known = end or invoke
     assert known is not None
     colour = COLOURS[end.type] if end else UNSEEN
@@ -129,7 +112,6 @@ def _box(
     said = f"{known.process} {_said(known.f, value)}"
     took = f"{(end.time - invoke.time) / 1e6:.3f} ms" if end and invoke else "partly shown"
     error = "" if known.error is None else f"\n{brief(known.error, WHOLE)}"
-    wrong = invoke is not None and seconds(invoke.time) in at_fault
     x, y = TIMES + COLUMN * column, ROW * rows.start + 1
     frame = {"stroke": RED if wrong else colour, "stroke_width": 3 if wrong else 1, "rx": 3}
     size = {"width": COLUMN - 6, "height": ROW * len(rows) - 2}
@@ -137,13 +119,18 @@ def _box(
         "g",
         element("title", f"process {said}\n{end.type if end else 'not completed'}, {took}{error}"),
         element("rect", x=x, y=y, fill=colour, fill_opacity="0.25", **size, **frame),
-        element("text", brief(said, 28), x=x + 5, y=y + 11, class_="mono"),
+        element("text", elided(said, 28), x=x + 5, y=y + 11, class_="mono"),
     )
 
 
 def _said(f: str, value: Any) -> str:
     """An operation like `read 5`. Lists of operations need no name."""
     if isinstance(value, list) and value and all(isinstance(part, list) for part in value):
-        parts = (" ".join(brief(each, WHOLE) for each in part) for part in value)
-        return brief("; ".join(parts), WHOLE)
-    return f if value is None else f"{f} {brief(value, WHOLE)}"
+        return elided("; ".join(" ".join(map(_text, part)) for part in value), WHOLE)
+    return f if value is None else f"{f} {_text(value)}"
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, list) and len(value) > WHOLE:
+        value = value[:WHOLE] + value[-WHOLE:]
+    return elided(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False), WHOLE)

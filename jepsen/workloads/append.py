@@ -8,6 +8,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers.transactions import list_append
+from jepsen.checkers.transactions.isolation import STRICT
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
 from jepsen.workloads.workload import Invocation
@@ -27,6 +28,7 @@ class Append:
     client: ClassVar[str] = "append"
     checks: ClassVar[str] = "transactions are isolated, and no append is lost"
     reads_last: ClassVar[bool] = True
+    consistency_model = STRICT
 
     def __init__(self) -> None:
         self._keys = list(range(KEYS))
@@ -57,4 +59,4 @@ class Append:
             self._read[op.process] += len(op.value)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
-        return list_append.judge(history)
+        return list_append.judge(history, model=self.consistency_model)

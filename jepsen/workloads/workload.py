@@ -16,8 +16,9 @@ Invocation = tuple[str, Any]
 class Workload(Protocol):
     """Generates the operations of each process, and is informed of every completion, in order.
 
-    Two attributes are optional. `checks` says in the verdict what `judge` checks; a workload that
+    Three attributes are optional. `checks` says in the verdict what `judge` checks; a workload that
     has it needs both writes and reads. With `reads_last`, a run needs a read after its last write.
+    `consistency_model` is set by the option of that name.
     """
 
     client: ClassVar[str]

@@ -199,7 +199,23 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
     del made["directory"]
-    assert json.loads(again.out) == made | {"file": "history.edn"}
+    said = json.loads(again.out)
+    assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")
+    assert said == made | {"file": "history.edn"}
+    assert Path("store/latest/history.jsonl").exists()
+
+
+def test_a_history_is_valid_under_the_model_that_allows_its_anomaly(quorate: Runner) -> None:
+    Path("skew.json").write_text(
+        '[{"type": "ok", "process": 0, "value": [["r", "x", null], ["w", "y", 1]]},'
+        ' {"type": "ok", "process": 1, "value": [["r", "y", null], ["w", "x", 1]]}]'
+    )
+    words = ["jepsen", "analyze", "skew.json", "--workload", "rw-register", "--consistency-model"]
+    allowed, forbidden = quorate(*words, "snapshot-isolation"), quorate(*words, "serializable")
+    assert (allowed.code, "G2-item" in allowed.out, allowed.err) == (0, True, "")
+    assert (forbidden.code, "    So T1 comes before itself" in forbidden.err) == (1, True)
+    listed = json.loads(quorate("jepsen", "list", "-o", "json").out)
+    assert [each["verdict"] for each in listed] == ["valid", "INVALID"]
 
 
 def test_a_directory_without_a_run(quorate: Runner, tmp_path: Path) -> None:

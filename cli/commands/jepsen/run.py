@@ -10,7 +10,15 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from cli.commands.jepsen.suite import CODES, choice, emit_verdict, mutant_option, store_option
+from cli.commands.jepsen.suite import (
+    CODES,
+    check_model,
+    choice,
+    emit_verdict,
+    model_option,
+    mutant_option,
+    store_option,
+)
 from cli.input.values import Seconds
 from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
@@ -56,6 +64,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     help="The workload of the clients; your own as MODULE:CLASS. [default: the first that the "
     "system supports, `queue` for brokers]",
 )
+@model_option
 @click.option(
     "--nemesis",
     "nemeses",
@@ -102,6 +111,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 def run(
     system: str,
     workload: str | None,
+    model: str | None,
     nemeses: str,
     links: str | None,
     nodes: int,
@@ -124,9 +134,12 @@ def run(
     workload = workload or next(iter(runs.workloads_of(system)), None)
     if workload is None:
         raise click.UsageError(f"No workload is known to fit {system}: add --workload.")
+    check_model(workload, model)
     seed = random.getrandbits(32) if seed is None else seed
     plan = Plan(_faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace)
-    options = runs.RunOptions(system, workload, plan, nodes, links, mutants)
+    options = runs.RunOptions(
+        system, workload, plan, nodes, links, mutants, consistency_model=model
+    )
     try:
         directory = runs.new_directory(store, options)
     except Unsuitable as error:

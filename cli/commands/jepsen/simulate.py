@@ -151,10 +151,11 @@ def _keep(outcome: Outcome, store: Path) -> None:
 
 def _explain(outcome: Outcome, *, shrink_it: bool) -> None:
     """Print the anomalies and the command to repeat the run; optionally shrink it."""
+    from jepsen.reports.anomalies import told
     from jepsen.simulated.shrinking import describe_faults, shrink
 
-    for name, examples in outcome.verdict.anomalies.items():
-        note(*f"  {name}: {examples[0]}".split("\n"))
+    for line in told(outcome.verdict.anomalies, examples_max=1):
+        note(f"  {line}")
     note(f"  again: {outcome.plan.command()}")
     if shrink_it and outcome.plan.only is None:
         shorter = shrink(outcome)

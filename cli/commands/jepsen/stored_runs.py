@@ -2,63 +2,125 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from cli.commands.jepsen.suite import choice, emit_verdict, store_option
+from cli.commands.jepsen.suite import check_model, choice, emit_verdict, model_option, store_option
 from cli.input.paths import UserPath
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
+if TYPE_CHECKING:
+    from jepsen.analysis import Options
 
-@click.command(epilog="Example: quorate jepsen analyze store/latest")
+MODEL: Final = "consistency_model"
+
+
+def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
+    try:
+        value = None if text is None else json.loads(text)
+    except (ValueError, RecursionError):
+        return text
+    if isinstance(value, list | dict):
+        raise click.BadParameter("it must be a number or a text")
+    return value
+
+
+@click.command(epilog="Example: quorate jepsen analyze history.edn --workload list-append")
 @click.argument("path", type=UserPath(exists=True))
 @click.option(
     "--workload",
-    type=choice("jepsen.workloads:WORKLOADS"),
-    help="The workload of a history file: JSON lines, or Jepsen's format if it ends with .edn.",
+    type=choice("jepsen.analysis:NAMES"),
+    help="The workload of a history file: one of `run`, or list-append, rw-register, long-fork, "
+    "cas-register, multi-register, mutex, set-full, counter or unique-ids.",
+)
+@model_option
+@click.option(
+    "--initial-value",
+    "initial",
+    callback=_json,
+    help="The value of each register before its first write. [default: null]",
 )
 @click.option(
     "--edn",
     type=UserPath(dir_okay=False),
     help="Also write the history to this file, for Jepsen's checkers.",
 )
+@store_option
 @output_option
-def analyze(path: Path, workload: str | None, edn: Path | None, output: str) -> None:
-    """Check the history of a stored run again, or one of Jepsen's."""
+def analyze(
+    path: Path,
+    workload: str | None,
+    model: str | None,
+    initial: Any,
+    edn: Path | None,
+    store: Path,
+    output: str,
+) -> None:
+    """Check a stored run again, or a history of Jepsen, Knossos or Elle.
+
+    PATH is the directory of a run, or a file: JSON, or EDN if its name ends with .edn. The report
+    of a file, or of a run under another consistency model, is stored like that of a run.
+    """
+    from jepsen import analysis
     from jepsen.clients.client import Unsuitable
     from jepsen.histories import files
     from jepsen.histories.edn import write
+    from jepsen.histories.foreign import Completed, completed
 
-    if path.is_dir():
-        from jepsen import runs
-
-        recorded = runs.read_results(path)["workload"]
-        if workload not in (None, recorded):
-            raise click.UsageError(f"{path} is a run of the workload {recorded}: omit --workload.")
-        workload = recorded
-    if workload is None:
-        raise click.UsageError("A history file does not name its workload: add --workload.")
+    stored = _stored(path, workload) if path.is_dir() else {}
+    options = _options(stored.get("workload", workload), model or stored.get(MODEL), initial)
+    if stored:
+        from jepsen import runs  # takes a second, which a file does not wait for
     try:
-        history = runs.history_of(path) if path.is_dir() else files.read(path)
-        from jepsen.runs import judge  # takes a second, which a wrong file does not wait for
-
+        history = runs.history_of(path) if stored else files.read(path)
         if edn is not None:
             write(edn, history)
-        verdict = judge(history, workload)
+        found = Completed(history) if stored else completed(history)
+        verdict = analysis.judge(found, options)
     except (ValueError, OSError) as error:
         raise Unsuitable(str(error)) from error
     except (TypeError, LookupError, AttributeError, RecursionError) as error:
-        raise Unsuitable(f"{path} has no history of the workload {workload}: {error!r}") from error
-    if path.is_dir():
-        runs.add_stored(verdict, runs.read_results(path))
+        cause = f"{path} has no history of the workload {options.workload}: {error!r}"
+        raise Unsuitable(cause) from error
+    if stored:
+        runs.add_stored(verdict, stored)
     if getattr(history, "truncated", False):
         verdict.doubt("the last line of the history is incomplete")
         note("the last line of the history is incomplete, and was ignored")
-    emit_verdict(output, path, verdict)
+    report = None
+    if not stored or options.model != stored.get(MODEL):
+        try:
+            report = analysis.save(store, path, found, options, verdict)
+        except (OSError, TypeError, LookupError, OverflowError, ValueError) as error:
+            note(f"the report was not written: {error}")
+    emit_verdict(output, path, verdict, report)
+
+
+def _stored(directory: Path, workload: str | None) -> dict[str, Any]:
+    from jepsen import runs
+
+    results = runs.read_results(directory)
+    if "file" in results:
+        raise click.UsageError(f"{directory} has only a report; its history is {results['file']}.")
+    if workload not in (None, recorded := results["workload"]):
+        raise click.UsageError(f"{directory} is a run of the workload {recorded}: omit --workload.")
+    return results
+
+
+def _options(workload: str | None, model: str | None, initial: Any) -> Options:
+    from jepsen.analysis import WITH_INITIAL, Options
+
+    if workload is None:
+        raise click.UsageError("A history file does not name its workload: add --workload.")
+    if initial is not None and workload not in WITH_INITIAL:
+        raise click.UsageError(f"--initial-value is only for {', '.join(WITH_INITIAL)}.")
+    check_model(workload, model)
+    return Options(workload, model, initial)
 
 
 def _listed(directory: Path) -> dict[str, Any]:

@@ -94,6 +94,14 @@ mutant_option = click.option(
     help="A deliberate bug to add to quorate, which the run should detect. `quorate jepsen "
     "mutants` runs each one with the faults that reveal it. May be repeated.",
 )
+model_option = click.option(
+    "--consistency-model",
+    "model",
+    type=choice("jepsen.checkers.transactions.isolation:MODELS"),
+    help="What the system promises for transactions, by Elle's names: read-uncommitted, "
+    "read-committed, repeatable-read, snapshot-isolation, serializable... Anomalies that it allows "
+    "are only counted. [default: strict-serializable]",
+)
 store_option = click.option(
     "--store",
     type=UserPath(file_okay=False),
@@ -103,21 +111,31 @@ store_option = click.option(
 )
 
 
-def emit_verdict(output: str, path: Path, verdict: Verdict) -> None:
+def check_model(workload: str, model: str | None) -> None:
+    """Refuse a consistency model that the workload cannot check."""
+    from jepsen import analysis
+
+    try:
+        analysis.check_model(workload, model)
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="'--consistency-model'") from error
+
+
+def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None = None) -> None:
+    from jepsen.reports.anomalies import told
     from jepsen.reports.outcomes import WORDS, availability
 
     figures = dict(verdict.figures)
-    if output != "json" and (rows := figures.pop("availability")):
+    if output != "json" and (rows := figures.pop("availability", None)):
         emit_rows(output, [availability(row) for row in rows], AVAILABILITY)
     record = {
         "verdict": WORDS[verdict.valid],
         **figures,
         "anomalies": verdict.counts(),
         "directory" if path.is_dir() else "file": str(path),
+        **({"report": str(report)} if report else {}),
     }
     emit_record(output, record)
-    if output != "json":
-        for name, found in verdict.anomalies.items():
-            for example in found[:3]:
-                note(*f"{name}: {example}".split("\n"))
+    if output != "json" and verdict.anomalies:
+        note(*told(verdict.anomalies))
     click.get_current_context().exit(CODES[verdict.valid])

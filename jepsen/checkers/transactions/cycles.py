@@ -11,10 +11,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
+from itertools import chain, repeat
 from math import inf
 from typing import Final, NamedTuple
 
 from jepsen.checkers.transactions.dependencies import (
+    ONWARD,
     PROCESS,
     REALTIME,
     RW,
@@ -28,11 +30,15 @@ from jepsen.checkers.transactions.dependencies import (
 from jepsen.histories.operation import Call
 
 _TIMES: Final = (PROCESS, REALTIME)
+_FREE: Final = (*_TIMES, ONWARD)
+"""Edges that are merged with others, and so do not make a cycle longer."""
 _SUFFIXES: Final = {"": (), "-process": (PROCESS,), "-realtime": _TIMES}
 """Suffixes of cycles that need such edges. Each one also allows the edges of those before it."""
 
 STEPS_MAX: Final = 100_000
 """The number of edges to follow in a component when searching for a shorter cycle."""
+THOROUGH_MAX: Final = 100
+"""The number of such searches. Later cycles are only counted, and get a hundredth of the steps."""
 
 
 class Cycle(NamedTuple):
@@ -70,13 +76,14 @@ def find(
     followers: Sequence[range] = (),
     *,
     process: bool = True,
+    junctions: int = 0,
 ) -> Iterator[Cycle]:
     """Find a short cycle in each component of the graph, named after its worst class.
 
     A component has a second cycle only if that one is worse, but needs process order or real time,
     or if it is disjoint from the first. `data` generates the edges. It is called again if there are
     cycles, because there may be too many edges to store. Real time counts if `followers` are given,
-    as returned by `dependencies`.
+    as returned by `dependencies`. The numbers of the `junctions` follow those of the transactions.
     """
 
     def edges() -> Edges:
@@ -86,12 +93,14 @@ def find(
         yield from of_real_time(followers)
 
     after = [list(later) for later in followers] or [[] for _ in calls]
+    after += ([] for _ in range(junctions))
     for edge in data() if followers else edges():
         after[edge[0]].append(edge[1])
     found = components({number: after[number] for number in _unsorted(after)})
+    steps = chain(repeat(STEPS_MAX, THOROUGH_MAX), repeat(STEPS_MAX // 100))
     if found:
         for inside in _inside(found, edges()):
-            yield from _worst(inside)
+            yield from _worst(inside, steps)
 
 
 def _inside(found: Sequence[Iterable[int]], edges: Edges) -> list[list[Edge]]:
@@ -158,7 +167,7 @@ def _cut(trail: list[int], node: int) -> list[int]:
     return taken
 
 
-def _worst(edges: Sequence[Edge]) -> Iterator[Cycle]:
+def _worst(edges: Sequence[Edge], steps: Iterator[int]) -> Iterator[Cycle]:
     known: dict[int, int] = {}
     """The class of the cycle found for each transaction."""
     for class_ in _CLASSES:
@@ -167,7 +176,7 @@ def _worst(edges: Sequence[Edge]) -> Iterator[Cycle]:
             for places in components(moves):
                 if any(known.get(place // 2, inf) <= level for place in places):
                     continue
-                cycle = _short(moves, places)
+                cycle = _short(_within(moves, places), next(steps))
                 known[cycle[0].before] = level
                 single = [edge.kind for edge in cycle].count(RW) == 1
                 yield Cycle(("G-single" if single else class_.name) + suffix, cycle)
@@ -176,7 +185,9 @@ def _worst(edges: Sequence[Edge]) -> Iterator[Cycle]:
 def _moves(edges: Iterable[Edge], class_: _Class, orders: Sequence[str]) -> _Moves:
     moves: defaultdict[int, dict[int, Edge]] = defaultdict(dict)
     for edge in edges:
-        if edge.kind in class_.kinds or edge.kind in orders:
+        if edge.kind == ONWARD:
+            moves[2 * edge.before + 1][2 * edge.after + 1] = edge
+        elif edge.kind in class_.kinds or edge.kind in orders:
             by_rw = edge.kind == RW
             moves[2 * edge.before].setdefault(2 * edge.after + by_rw, edge)
             if not (by_rw and class_.apart):
@@ -184,14 +195,23 @@ def _moves(edges: Iterable[Edge], class_: _Class, orders: Sequence[str]) -> _Mov
     return moves
 
 
-def _short(moves: _Moves, places: Sequence[int]) -> list[Edge]:
+def _within(moves: _Moves, places: Sequence[int]) -> _Moves:
+    """The moves of one component, so that a search costs no more than its size."""
+    inside = set(places)
+    return {
+        place: {later: edge for later, edge in moves[place].items() if later in inside}
+        for place in places
+    }
+
+
+def _short(moves: _Moves, steps_max: int) -> list[Edge]:
     """A cycle with few `rw` edges, and few others.
 
     Edges that lead far back in time are tried first, as they are probably part of the anomaly.
     """
-    starts = sorted(places, key=lambda place: min(later - place for later in moves[place]))
-    steps = sum(len(moves[place]) for place in places)
-    some = starts[: 1 + STEPS_MAX // steps]
+    starts = sorted(moves, key=lambda place: min(later - place for later in moves[place]))
+    steps = sum(map(len, moves.values()))
+    some = starts[: 1 + steps_max // steps]
     return min((_joined(_shortest(moves, start)) for start in some), key=_cost)
 
 
@@ -212,7 +232,7 @@ def _shortest(moves: _Moves, start: int) -> list[Edge]:
         came[place] = previous
         for later, edge in moves.get(place, {}).items():
             if later == start or later not in came:
-                by_rw, by_time = edge.kind == RW, edge.kind in _TIMES
+                by_rw, by_time = edge.kind == RW, edge.kind in _FREE
                 heappush(heap, (rws + by_rw, others + (not by_time), later, place))
     cycle = [moves[previous][start]]
     while previous != start:
@@ -222,11 +242,13 @@ def _shortest(moves: _Moves, start: int) -> list[Edge]:
 
 
 def _joined(cycle: Sequence[Edge]) -> list[Edge]:
-    """Merge consecutive edges of process order and real time."""
-    first = next(place for place, edge in enumerate(cycle) if edge.kind not in _TIMES)
+    """Merge consecutive edges of process order and real time, and those at a junction."""
+    first = next(place for place, edge in enumerate(cycle) if edge.kind not in _FREE)
     joined: list[Edge] = []
     for edge in (*cycle[first:], *cycle[:first]):
-        if joined and edge.kind in _TIMES and joined[-1].kind in _TIMES:
+        if edge.kind == ONWARD:
+            edge = edge._replace(before=joined.pop().before, kind=RW)
+        elif joined and edge.kind in _TIMES and joined[-1].kind in _TIMES:
             before, _, kind, *_ = joined.pop()
             edge = Edge(before, edge.after, PROCESS if kind == edge.kind == PROCESS else REALTIME)
         joined.append(edge)

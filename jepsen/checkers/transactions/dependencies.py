@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.histories.operation import INVOKE, OK, Call, Op
+from jepsen.histories.operation import INVOKE, NEMESIS, OK, Call, Op
 
 WW: Final = "ww"
 """The second transaction wrote the next version."""
@@ -22,6 +22,10 @@ PROCESS: Final = "process"
 """The same process executed both, in this order."""
 REALTIME: Final = "realtime"
 """The first transaction completed before the second one was invoked."""
+ONWARD: Final = "onward"
+"""Continues an `rw` edge that ends at a junction: a node of the graph that is no transaction. So
+many readers reach many writers with few edges."""
+TXN: Final = "txn"
 
 
 class Edge(NamedTuple):
@@ -39,6 +43,17 @@ class Edge(NamedTuple):
 
 Edges = Iterator[tuple[int, int, str, Any, Any, Any]]
 """The fields of `Edge`s. There are millions of them, and plain tuples take a third of the time."""
+
+
+def transactions(history: Iterable[Op]) -> list[Op]:
+    """The lines of all transactions. As in Elle, they may have any name."""
+    lines = [op for op in history if op.process != NEMESIS]
+    names = {TXN}
+    for op in lines:
+        if op.f not in names and op.type == INVOKE and isinstance(op.value, list):
+            if op.value and all(isinstance(part, list) for part in op.value):
+                names.add(op.f)
+    return [op for op in lines if op.f in names]
 
 
 def of_versions(

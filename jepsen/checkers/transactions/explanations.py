@@ -8,9 +8,11 @@ from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.transactions.cycles import Cycle
 from jepsen.checkers.transactions.dependencies import PROCESS, RW, WR, WW, Edge
-from jepsen.histories.operation import INFO, OK, Call
+from jepsen.checkers.transactions.differences import label, parts
+from jepsen.histories.operation import FAIL, INFO, OK, Call
 
 EXAMPLES_MAX: Final = 10
+_OUTCOMES: Final = {OK: "committed", FAIL: "failed", INFO: "has an unknown outcome"}
 
 
 class Finding(NamedTuple):
@@ -20,6 +22,7 @@ class Finding(NamedTuple):
     text: str
     """Names the transactions T1, T2..."""
     transactions: tuple[int, ...]
+    key: Any = None
 
 
 def examples(
@@ -36,14 +39,16 @@ def examples(
 
 
 def explain(anomaly: Finding | Cycle, calls: Sequence[Call]) -> dict[str, Any]:
-    """Describe an anomaly: `text` for people, and the `transactions` by the names used in it.
+    """Describe an anomaly: `text` for people, the `transactions` by the names used in it, and the
+    `keys` that matter.
 
     A cycle also has `edges`, with the reason why the transaction `before` comes before the one
     `after`.
     """
     if isinstance(anomaly, Finding):
-        involved = _named(anomaly.transactions, calls)
-        return {"text": _text(involved, [anomaly.text]), "transactions": involved}
+        involved, keys = _named(anomaly.transactions, calls), [anomaly.key]
+        text = _text(involved, keys, [anomaly.text])
+        return {"text": text, "transactions": involved, "keys": keys}
     numbers = list(dict.fromkeys(edge.before for edge in anomaly.edges))
     names = {number: f"T{place}" for place, number in enumerate(numbers, 1)}
     edges = [
@@ -57,20 +62,23 @@ def explain(anomaly: Finding | Cycle, calls: Sequence[Call]) -> dict[str, Any]:
     ]
     story = [f"{edge['before']} comes before {edge['after']}: {edge['reason']}" for edge in edges]
     involved = _named(numbers, calls)
-    text = _text(involved, [*story, "So T1 comes before itself: a contradiction"])
-    return {"text": text, "transactions": involved, "edges": edges}
+    keys = list(dict.fromkeys(edge.key for edge in anomaly.edges if edge.key is not None))
+    text = _text(involved, keys, [*story, "So T1 comes before itself: a contradiction"])
+    return {"text": text, "transactions": involved, "keys": keys, "edges": edges}
 
 
 def _named(numbers: Iterable[int], calls: Sequence[Call]) -> dict[str, Any]:
     return {f"T{place}": _data(calls[number]) for place, number in enumerate(numbers, 1)}
 
 
-def _text(involved: Mapping[str, Any], story: Iterable[str]) -> str:
+def _text(involved: Mapping[str, Any], keys: Sequence[Any], story: Iterable[str]) -> str:
+    did = parts(involved, keys)
     who = (
-        f"{name} = {txn['value']}, {txn['type']}, process {txn['process']}"
+        f"{name} of process {txn['process']} at {txn['began'] / 1e9:.6f} s "
+        f"{_OUTCOMES[txn['type']]}: {'; '.join(map(''.join, did[name]))}"
         for name, txn in involved.items()
     )
-    return "\n".join([*who, *(f"{line}." for line in story)])
+    return "\n".join(f"{line}." for line in (*who, *story))
 
 
 def _data(call: Call) -> dict[str, Any]:
@@ -87,11 +95,11 @@ def _data(call: Call) -> dict[str, Any]:
 def _reason(edge: Edge, names: Mapping[int, str], calls: Sequence[Call]) -> str:
     before, after = names[edge.before], names[edge.after]
     if edge.kind == WW:
-        return f"{after} wrote {edge.new!r} to {edge.key!r} after the {edge.old!r} of {before}"
+        return f"{after} wrote {edge.new!r} to {label(edge.key)} after the {edge.old!r} of {before}"
     if edge.kind == WR:
-        return f"{after} read the {edge.old!r} that {before} wrote to {edge.key!r}"
+        return f"{after} read the {edge.old!r} that {before} wrote to {label(edge.key)}"
     if edge.kind == RW:
-        return f"{before} read {edge.key!r} without the {edge.new!r} that {after} wrote"
+        return f"{before} read {label(edge.key)} without the {edge.new!r} that {after} wrote"
     if edge.kind == PROCESS:
         return f"process {calls[edge.before].invoke.process} executed {before} before {after}"
     end = calls[edge.before].end

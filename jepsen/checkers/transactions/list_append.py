@@ -8,36 +8,38 @@ except for `garbage-read` and `lost-append`, which Elle does not have.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise
 from typing import Any, Final
 
 from jepsen.checkers.transactions import cycles
 from jepsen.checkers.transactions.cycles import Cycle
-from jepsen.checkers.transactions.dependencies import Edges, followers, of_versions
+from jepsen.checkers.transactions.dependencies import Edges, followers, of_versions, transactions
+from jepsen.checkers.transactions.differences import around, first_difference, label
 from jepsen.checkers.transactions.explanations import Finding, examples
-from jepsen.checkers.transactions.isolation import MODELS, broken
+from jepsen.checkers.transactions.isolation import STRICT, broken, verdict_of
 from jepsen.checkers.verdict import Verdict
+from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, INFO, OK, Call, Op, calls
 
-TXN: Final = "txn"
 APPEND: Final = "append"
 
 
+@gc_disabled()
 def judge(
     history: Iterable[Op],
     *,
-    model: str = "strict-serializable",
+    model: str = STRICT,
     realtime: bool = True,
     process: bool = True,
 ) -> Verdict:
-    """Check a history against one of the `MODELS`. Allowed anomalies are reported too, if found.
+    """Check a history against one of the `MODELS`. Anomalies that it allows are only counted.
 
     Without `realtime` or `process`, the corresponding order is ignored. A list that was read as
     None is empty. Raises ValueError if a value is appended to the same list twice.
     """
-    forbidden = MODELS[model]
-    history = [op for op in history if op.f == TXN]
+    history = transactions(history)
     txns = list(calls(history))
     lists, again = _lists(txns)
     orders = [Order(each) for each in lists]
@@ -53,9 +55,8 @@ def judge(
         cycles.find(txns, edges, later, process=process),
     )
     anomalies, count = examples(found, txns)
-    valid = forbidden.isdisjoint(count) and (any(each.reads for each in lists) or None)
     figures = {"transactions": len(txns), "anomalies": count, "broken": broken(count)}
-    return Verdict(valid, anomalies, figures)
+    return verdict_of(model, anomalies, figures, has_reads=any(each.reads for each in lists))
 
 
 class List:
@@ -90,8 +91,10 @@ def _lists(txns: Iterable[Call]) -> tuple[list[List], dict[int, Any]]:
             each.last = number
             if f == APPEND:
                 if value in each.appended or value in each.failed:
-                    raise ValueError(f"{value!r} is appended to {key!r} twice")
+                    raise ValueError(f"{value!r} is appended to {label(key)} twice")
                 (each.failed if type_ == FAIL else each.appended)[value] = number
+            elif f != "r":
+                raise ValueError(f"a list has no {f}")
             elif type_ == OK:
                 each.reads.append(value or [])
                 each.readers.append(number)
@@ -107,15 +110,16 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Findi
         if f != APPEND:
             values, tail = value or [], own.get(key)
             if values != known[key] if key in known else tail and values[-len(tail) :] != tail:
-                text = f"T1 read {values} from {key!r}, unlike its own earlier reads or appends"
-                yield Finding("internal", text, (number,))
+                read = around(values, first_difference(values, known.get(key, values)))
+                text = f"T1 read {read} from {label(key)}, unlike its own earlier reads or appends"
+                yield Finding("internal", text, (number,), key)
             known[key] = values
         elif key not in known:
             own.setdefault(key, []).append(value)
         else:
             if value in known[key]:
-                text = f"T1 read {value!r} from {key!r} before appending it"
-                yield Finding("future-read", text, (number,))
+                text = f"T1 read {value!r} from {label(key)} before appending it"
+                yield Finding("future-read", text, (number,), key)
             known[key] = [*known[key], value]
 
 
@@ -145,8 +149,12 @@ class Order:
         if self._values:
             yield from self._elements(self._readers[-1][0], self._values)
         for reader, values in self._forks:
-            text = f"T1 read {values} from {self._of.key!r}, and T2 read {self._values}"
-            yield Finding("incompatible-order", text, (reader, self._readers[-1][0]))
+            key, place = self._of.key, first_difference(values, self._values)
+            text = (
+                f"T1 and T2 disagree on value number {place + 1} of {label(key)}: "
+                f"T1 read {values[place]!r}, and T2 read {self._values[place]!r}"
+            )
+            yield Finding("incompatible-order", text, (reader, self._readers[-1][0]), key)
             yield from self._elements(reader, values)
         yield from self._intermediate()
         yield from self._updates()
@@ -155,47 +163,54 @@ class Order:
         key, appended, failed = self._of.key, self._of.appended, self._of.failed
         distinct = set(values)
         if len(distinct) < len(values):
-            text = f"T1 read {values} from {key!r}, where every value was appended only once"
-            yield Finding("duplicate-elements", text, (reader,))
+            ((value, times),) = Counter(values).most_common(1)
+            text = f"T1 read {value!r} from {label(key)} {times} times, but it is unique"
+            yield Finding("duplicate-elements", text, (reader,), key)
         if appended.keys() >= distinct:
             return
         aborted = None
         for value in values:
             if value in failed:
                 aborted = failed[value]
-                text = f"T1 read the {value!r} that T2 appended to {key!r}, but T2 failed"
-                yield Finding("G1a", text, (reader, aborted))
+                text = f"T1 read the {value!r} that T2 appended to {label(key)}, but T2 failed"
+                yield Finding("G1a", text, (reader, aborted), key)
             elif value not in appended:
-                text = f"T1 read {value!r} from {key!r}, which was never appended"
-                yield Finding("garbage-read", text, (reader,))
+                text = f"T1 read {value!r} from {label(key)}, which was never appended"
+                yield Finding("garbage-read", text, (reader,), key)
             elif aborted is not None:
-                text = f"T2 appended {value!r} to T1's version of {key!r}, but T1 failed"
-                yield Finding("dirty-update", text, (aborted, appended[value]))
+                text = f"T2 appended {value!r} to T1's version of {label(key)}, but T1 failed"
+                yield Finding("dirty-update", text, (aborted, appended[value]), key)
                 aborted = None
 
     def _intermediate(self) -> Iterator[Finding]:
+        lengths = {value: length for length, value in enumerate(self._values, 1)}
         for (value, writer), (_, next_writer) in pairwise(self._of.appended.items()):
-            if writer == next_writer and value in self._values:
-                for reader in self._readers[self._values.index(value) + 1]:
+            if writer == next_writer and value in lengths:
+                for reader in self._readers[lengths[value]]:
                     if reader != writer:
-                        text = f"T1 read {self._of.key!r} up to {value!r}, but T2 appended more"
-                        yield Finding("G1b", text, (reader, writer))
+                        text = (
+                            f"T1 read {label(self._of.key)} up to {value!r}, but T2 appended more"
+                        )
+                        yield Finding("G1b", text, (reader, writer), self._of.key)
 
     def _updates(self) -> Iterator[Finding]:
         """Find appends to the same version. If a later read has them, there is also a cycle."""
         if len(self._unseen) > 1:
             writers = {self._of.appended[value] for value in self._unseen}
             for first, second in pairwise(sorted(writers.intersection(self._readers[-1]))):
-                text = f"T1 and T2 read {self._values} from {self._of.key!r}, and appended to it"
-                yield Finding("lost-update", text, (first, second))
+                read = around(self._values)
+                text = f"T1 and T2 read {read} from {label(self._of.key)}, and appended to it"
+                yield Finding("lost-update", text, (first, second), self._of.key)
 
     def lost(self, later: Sequence[range]) -> Iterator[Finding]:
         """Find appends that are missing in reads that began after their completion."""
         for value in self._unseen if self._of.readers else ():
             writer, reader = self._of.appended[value], self._of.readers[-1]
             if later[writer] and later[writer][0] <= reader:
-                text = f"T1 appended {value!r} to {self._of.key!r}, and T2 later read it without"
-                yield Finding("lost-append", text, (writer, reader))
+                text = (
+                    f"T1 appended {value!r} to {label(self._of.key)}, and T2 later read it without"
+                )
+                yield Finding("lost-append", text, (writer, reader), self._of.key)
 
     def edges(self) -> Edges:
         """The edges of this list. There are none if a value occurs at several positions."""

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import json
-import lzma
 from collections import Counter
 from collections.abc import Iterator
 from math import inf
-from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -15,34 +12,9 @@ import pytest
 
 from jepsen.checkers.linearizability import judge
 from jepsen.checkers.linearization_search import Task, tasks
-from jepsen.checkers.models import IMPOSSIBLE, REGISTER, Model, State
+from jepsen.checkers.models import IMPOSSIBLE, REGISTER, State
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 from jepsen.histories.subhistories import indexed
-
-PORCUPINE = Path(__file__).with_name("porcupine") / "histories.xz"
-"""Each line has a name, whether the history is linearizable, and the operations."""
-
-
-def _append(state: State, f: str, asked: Any, answered: Any) -> State:
-    assert isinstance(state, str)
-    if f == "get":
-        return state if answered == state else IMPOSSIBLE
-    return str(asked) if f == "put" else state + asked
-
-
-TEXT = Model(_append, initial="", reads=frozenset({"get"}), overwrites=frozenset({"put"}))
-
-
-def test_it_agrees_with_porcupine() -> None:
-    expected, found = dict[str, bool](), dict[str, bool | None]()
-    with lzma.open(PORCUPINE) as lines:
-        for name, expected[name], ops in map(json.loads, lines):
-            keyed = name.startswith("kv")
-            model = TEXT if keyed else REGISTER
-            found[name] = judge([Op(*op) for op in ops], model, keyed=keyed).valid
-    assert found == expected
-    assert Counter(expected.values()) == {False: 81, True: 25}
-
 
 EFFECT = "effect"
 

@@ -50,6 +50,8 @@ OPERATION = "{:type :fail, :process 3, :f :read, :value %s}"
         ("{1 :a, [2] nil}", {"1": "a", "[2]": None}),
         ('#object[java.lang.Object 0x1f "a \\"b\\""]', ["java.lang.Object", "0x1f", 'a "b"']),
         ('#inst "2026-01-01"', "2026-01-01"),
+        ('"a ;\n]\\" b"', 'a ;\n]" b'),
+        ("[1 #_2 #_ [3 #_4] #_#_5 6 7]", [1, 7]),
         ("##Inf", float("inf")),
     ],
 )
@@ -70,8 +72,25 @@ def test_a_rebalance_may_have_been_before_any_poll(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["]", "{:type)", "{:type}", '"abc', "#_1", "{:type :ok}", "5", "[5]", "(", "{:type :ok"]
+    "text",
+    [
+        *("]", "{:type)", "{:type}", '"abc', "[#_]", "{:type :ok}", "5", "[5]", "(", "{:type :ok"),
+        *("[[]]", "[" * 101, "{:type :okay :f :read}", "{:type :ok :f :read :time :now}"),
+        "{:type :ok :f :poll :rebalance-log [1]}",
+    ],
 )
 def test_anything_else_is_refused(tmp_path: Path, text: str) -> None:
     with pytest.raises(ValueError, match=r"history\.edn"):
         read(tmp_path / "history.edn", text)
+
+
+def test_elle_needs_neither_a_name_nor_a_process(tmp_path: Path) -> None:
+    found = read(tmp_path / "history.edn", "{:type :ok :value [[:r :x nil]]}")
+    assert found == [Op(OK, 0, "txn", [["r", "x", None]])]
+
+
+def test_the_limit_is_for_each_operation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(edn, "HISTORY", edn.HISTORY._replace(bytes_max=100))
+    assert len(read(tmp_path / "history.edn", "[" + f"{OPERATION % 1}\n" * 9 + "]")) == 9
+    with pytest.raises(ValueError, match="an operation has at most"):
+        read(tmp_path / "history.edn", OPERATION % ("[" + "1\n" * 50 + "]"))

@@ -13,6 +13,9 @@ from jepsen.checkers.models import REGISTER
 from jepsen.checkers.transactions import list_append
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
+from jepsen.reports import cycles
+from jepsen.reports.anomalies import told
+from jepsen.reports.glossary import MEANINGS
 from jepsen.reports.report import report
 from tests.jepsen.checkers.histories import history
 from tests.jepsen.checkers.transactions.store import written
@@ -25,9 +28,13 @@ class Page(HTMLParser):
         super().__init__()
         self.tags: set[str] = set()
         self.text = ""
+        self.links: list[str] = []
+        self.targets: list[str] = []
         self.feed(document.decode())
 
-    def handle_starttag(self, tag: str, attributes: object) -> None:
+    def handle_starttag(self, tag: str, attributes: Any) -> None:
+        self.links += [value[1:] for name, value in attributes if name == "href"]
+        self.targets += [value for name, value in attributes if name == "id"]
         self.tags.add(tag)
 
     def handle_data(self, data: str) -> None:
@@ -108,3 +115,32 @@ def test_nothing_in_a_history_becomes_markup() -> None:
     found = page("set", ops, verdict, system=evil, faults=[evil])
     assert "script" not in found.tags
     assert found.text.count("<script>alert(1)</script>") > 10
+
+
+def test_each_example_has_a_meaning_and_links_to_its_lines() -> None:
+    ops = [op._replace(time=7000) for op in STALE]
+    found = page("register", ops, linearizability.judge(ops, REGISTER, keyed=True))
+    assert MEANINGS["nonlinearizable"][1:] in found.text
+    assert "In the timeline: process 1 at 0.000007 s" in found.text
+    assert found.links == found.targets == ["line-2"]
+
+
+def test_a_drawing_shows_where_long_reads_differ() -> None:
+    values = list(range(100))
+    reads = {"T1": values, "T2": [*values[:70], 71, 70, *values[72:]], "T3": values[:70]}
+    others = [["r", key, []] for key in range(20)]
+    txns = {
+        name: {"type": OK, "process": 0, "value": [*others, ["r", "x", read]]}
+        for name, read in reads.items()
+    }
+    drawn = cycles.draw({"transactions": txns, "keys": ["x"]})
+    assert [mark.text for mark in drawn.iter("tspan")] == ["70", "71", "]"]
+
+
+def test_a_terminal_gets_sentences() -> None:
+    assert list(told(list_append.judge(written("@1 ax1 ! | @2 rx1")).anomalies)) == [
+        "G1a (aborted read: a write that had failed was read):",
+        "  - T1 of process @2 at 0.000000 s committed: read 'x' as [1].",
+        "    T2 of process @1 at 0.000000 s failed: append 1 to 'x'.",
+        "    T1 read the 1 that T2 appended to 'x', but T2 failed.",
+    ]

@@ -4,12 +4,13 @@ from collections import defaultdict
 from itertools import pairwise
 
 from jepsen.histories.operation import INVOKE
-from jepsen.reports.timeline import AROUND, RED, draw, excerpts, seconds
+from jepsen.reports.moments import Line
+from jepsen.reports.timeline import AROUND, RED, draw, excerpts
 from tests.jepsen.checkers.transactions.store import Store
 
 
 def test_operations_of_a_column_do_not_overlap() -> None:
-    history = Store(1).run(300, processes=5)
+    history = [Line(*each) for each in enumerate(Store(1).run(300, processes=5))]
     cut = len(history) // 2
     columns = defaultdict(list)
     for box in draw(history[cut : cut + 50], ()).iter("rect"):
@@ -21,9 +22,9 @@ def test_operations_of_a_column_do_not_overlap() -> None:
 
 
 def test_an_operation_at_fault_is_seen_in_red() -> None:
-    history = Store(1).run(300, processes=5)
-    moment = seconds(next(op.time for op in history[200:] if op.type == INVOKE))
+    history = [Line(*each) for each in enumerate(Store(1).run(300, processes=5))]
+    moment = next(place for place, op in history[200:] if op.type == INVOKE)
     start, around = excerpts(history, [moment], 10)
     assert start == history[:10]
     assert len(around) == 2 * AROUND
-    assert [box.attrib["stroke"] for box in draw(around, [moment]).iter("rect")].count(RED) == 1
+    assert [box.get("stroke") for box in draw(around, [moment]).iter("rect")].count(RED) == 1

@@ -89,8 +89,11 @@ def test_a_history_without_reads_says_nothing() -> None:
     "rounds, model, stronger",
     [
         (("ax1 ! | rx1",), "read-uncommitted", "read-committed"),
+        (("ax1", "rx"), "strong-read-committed", "strong-snapshot-isolation"),
+        (("ax1 rx",), "repeatable-read", "snapshot-isolation"),
+        (("rx1 ax1",), "read-uncommitted", "read-committed"),
         (("ax1 ay1 | rx ry1",), "read-committed", "snapshot-isolation"),
-        (("rx ay1 | ry ax1",), "strong-snapshot-isolation", "serializable"),
+        (("rx ay1 | ry ax1",), "strong-snapshot-isolation", "repeatable-read"),
         (("ax1 | rx1", "rx"), "strong-session-serializable", "strong-snapshot-isolation"),
         (("@0 ax1 | rx1", "@0 rx"), "serializable", "strong-session-snapshot-isolation"),
     ],
@@ -98,7 +101,9 @@ def test_a_history_without_reads_says_nothing() -> None:
 def test_what_a_model_allows_a_stronger_one_forbids(
     rounds: tuple[str, ...], model: str, stronger: str
 ) -> None:
-    assert judge(written(*rounds), model=model).valid
+    allowed = judge(written(*rounds), model=model)
+    assert (allowed.valid, allowed.anomalies) == (True, {})
+    assert allowed.figures["allowed"]
     verdict = judge(written(*rounds), model=stronger)
     assert not verdict.valid
     assert stronger in verdict.figures["broken"]
@@ -109,8 +114,8 @@ def test_a_cycle_is_explained() -> None:
     history = written("@1 ax2 | rx12 ~", "@2 ay1", "@3 ry1", "@4 ax1")
     (found,) = judge(history).anomalies["G0-realtime"]
     assert found["text"].splitlines() == [
-        "T1 = [['append', 'x', 1]], ok, process @4",
-        "T2 = [['append', 'x', 2]], ok, process @1",
+        "T1 of process @4 at 0.000000 s committed: append 1 to 'x'.",
+        "T2 of process @1 at 0.000000 s committed: append 2 to 'x'.",
         "T1 comes before T2: T2 wrote 2 to 'x' after the 1 of T1.",
         "T2 comes before T1: T2 completed before T1 began.",
         "So T1 comes before itself: a contradiction.",

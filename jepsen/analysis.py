@@ -1,0 +1,176 @@
+"""Checks a history in a file, which may be another program's, and stores its report."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Iterable
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from jepsen.checkers import linearizability, models, sets
+from jepsen.checkers.foreign import counter, knossos, unique_ids
+from jepsen.checkers.transactions import long_fork, registers
+from jepsen.checkers.transactions.isolation import MODELS, STRICT
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.foreign import Completed
+from jepsen.histories.operation import INVOKE, NEMESIS, Op
+from jepsen.plugins import Registry
+from jepsen.reports.report import report
+from jepsen.workloads import WORKLOADS, judging
+
+SYSTEM: Final = "analyzed"
+"""Stands for the system in the results of a file."""
+
+
+class Options(NamedTuple):
+    """What a history does not say."""
+
+    workload: str
+    model: str | None = None
+    """The consistency model, if it is not strict serializability."""
+    initial: Any = None
+    """The value of a register before its first write."""
+
+
+class Checker(NamedTuple):
+    """A workload that only other programs run."""
+
+    checks: str
+    judge: Callable[[Iterable[Op], Options], Verdict]
+
+
+def _is_keyed(history: Iterable[Op]) -> bool:
+    """Whether all values are `[key, value]`, as in our runs and with `jepsen.independent`."""
+    return all(
+        isinstance(op.value, list)
+        and len(op.value) == 2
+        and (op.f != "cas" or isinstance(op.value[1], list))
+        for op in history
+        if op.type == INVOKE and op.process != NEMESIS
+    )
+
+
+def _register(history: Iterable[Op], options: Options) -> Verdict:
+    model = replace(models.REGISTER, initial=options.initial)
+    return linearizability.judge(history, model, keyed=_is_keyed(history))
+
+
+def _mutex(history: Iterable[Op], options: Options) -> Verdict:
+    return linearizability.judge(history, knossos.MUTEX, keyed=_is_keyed(history))
+
+
+def _set(history: Iterable[Op], options: Options) -> Verdict:
+    """Elements may be lists."""
+
+    def element(value: Any) -> Any:
+        return json.dumps(value) if isinstance(value, list | dict) else value
+
+    def plain(op: Op) -> Op:
+        is_read = op.f == "read" and isinstance(op.value, list)
+        return op._replace(value=list(map(element, op.value)) if is_read else element(op.value))
+
+    return sets.judge(list(map(plain, history)))
+
+
+_REGISTER: Final = Checker("each key is linearizable", _register)
+CHECKERS: Final = {
+    "rw-register": Checker(
+        "transactions are isolated, as far as the order of their writes is known",
+        lambda history, options: registers.judge(history, model=options.model or STRICT),
+    ),
+    "long-fork": Checker(
+        "reads agree on the order of writes",
+        lambda history, options: long_fork.judge(history, model=options.model or STRICT),
+    ),
+    "cas-register": _REGISTER,
+    "multi-register": Checker(
+        "transactions are linearizable",
+        lambda history, options: linearizability.judge(
+            history, knossos.multi_register(options.initial)
+        ),
+    ),
+    "mutex": Checker("the lock is linearizable", _mutex),
+    "set-full": Checker("no element is lost", _set),
+    "counter": Checker(
+        "each read is within the bounds of the additions", lambda history, _: counter.judge(history)
+    ),
+    "unique-ids": Checker("no id is generated twice", lambda history, _: unique_ids.judge(history)),
+}
+"""By the names that Jepsen, Knossos and elle-cli use."""
+ALIASES: Final = {"list-append": "append"}
+NAMES: Final[dict[str, Any]] = Registry({**WORKLOADS, **ALIASES, **CHECKERS})
+WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
+
+
+def check_model(workload: str, model: str | None) -> None:
+    """Raise ValueError if the workload checks more than the consistency model promises."""
+    if model is None or MODELS[model] == MODELS[STRICT] or workload in ("rw-register", "long-fork"):
+        return
+    name = ALIASES.get(workload, workload)
+    if name in WORKLOADS and hasattr(WORKLOADS[name], "consistency_model"):
+        return
+    if name != "bank" or "G-single" not in MODELS[model]:
+        raise ValueError(
+            f"{workload} checks more than {model} promises: use a workload of transactions, "
+            "such as append"
+        )
+
+
+def judge(found: Completed, options: Options) -> Verdict:
+    """Check a history. Raises ValueError if it cannot be one of the workload."""
+    history, name = found.judged(), ALIASES.get(options.workload, options.workload)
+    checker = CHECKERS.get(name)
+    if name == "register" and (options.initial is not None or not _is_keyed(history)):
+        checker = _REGISTER
+    elif name == "cas-register":
+        history = knossos.without_empty_reads(history, keyed=_is_keyed(history))
+    if checker is not None:
+        return judging.judge(history, _Judged(checker, options), recovers=False)
+    return judging.judge(history, WORKLOADS[name](), options.model, recovers=found.is_ours)
+
+
+class _Judged:
+    """A checker with its options, in the place of a workload."""
+
+    def __init__(self, checker: Checker, options: Options) -> None:
+        self.checks = checker.checks
+        self._checker, self._options = checker, options
+
+    def judge(self, history: Iterable[Op]) -> Verdict:
+        return self._checker.judge(history, self._options)
+
+
+def save(store: Path, path: Path, found: Completed, options: Options, verdict: Verdict) -> Path:
+    """Store the results and the report like those of a run, and return the report's path.
+
+    The history stays at its `path`, and `latest` remains the latest run.
+    """
+    from jepsen import runs  # imports all systems, which takes a second
+
+    results = {
+        "system": SYSTEM,
+        "workload": options.workload,
+        "file": str(path.absolute()),
+        "has_times": found.has_times,
+        "again": _command(path, options),
+        "faults": [],
+        "seed": None,
+        "ended": True,
+        "verdict": asdict(verdict),
+    }
+    page = report(results, found.history)
+    directory = runs.directory_in(store, f"{SYSTEM}-{options.workload}", is_latest=False)
+    (directory / runs.RESULTS).write_text(json.dumps(results, indent=1) + "\n")
+    (directory / runs.REPORT).write_bytes(page)
+    return directory / runs.REPORT
+
+
+def _command(path: Path, options: Options) -> str:
+    words = ["quorate", "jepsen", "analyze", str(path), "--workload", options.workload]
+    if options.model is not None:
+        words += "--consistency-model", options.model
+    if options.initial is not None:
+        words += "--initial-value", json.dumps(options.initial)
+    return shlex.join(words)

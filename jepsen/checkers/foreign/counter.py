@@ -1,0 +1,48 @@
+"""Checks a counter that starts at 0. Clients `add` numbers, also negative ones, and `read` the sum.
+
+A read must contain the additions that were acknowledged before it began. It may contain any other
+that began before it completed, and did not fail. So it has a lower and an upper bound.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.operation import FAIL, INVOKE, NEMESIS, OK, Op, ended
+
+EXAMPLES_MAX: Final = 10
+ANOMALY: Final = "counter-out-of-bounds"
+
+
+def judge(history: Iterable[Op]) -> Verdict:
+    """Check a history, which is read twice. Raises ValueError if it has other operations."""
+    failed = {number for number, (_, end) in ended(history) if end and end.type == FAIL}
+    begun, done = [0, 0], [0, 0]
+    """Sums of the positive and of the negative additions."""
+    running: dict[int | str, tuple[Op, int, int]] = {}
+    wrong: list[str] = []
+    number = reads = count = 0
+    for op in history:
+        if op.process == NEMESIS:
+            continue
+        if op.type == INVOKE:
+            if op.f not in ("add", "read"):
+                raise ValueError(f"a counter has no {op.f}")
+            running[op.process] = op, done[0], done[1]
+            if op.f == "add" and number not in failed:
+                begun[op.value < 0] += op.value
+            number += 1
+            continue
+        invoke, up, down = running.pop(op.process)
+        if op.type == OK and invoke.f == "add":
+            done[invoke.value < 0] += invoke.value
+        elif op.type == OK:
+            reads += 1
+            low, high = up + begun[1], down + begun[0]
+            if not low <= (op.value or 0) <= high and (count := count + 1) <= EXAMPLES_MAX:
+                who = f"process {op.process}'s read at {invoke.time / 1e9:.6f} s"
+                wrong.append(f"{who} returned {op.value}, but the counter was {low} to {high}")
+    figures = {"reads": reads, "anomalies": {ANOMALY: count} if count else {}}
+    return Verdict(not wrong if reads else None, {ANOMALY: wrong} if wrong else {}, figures)

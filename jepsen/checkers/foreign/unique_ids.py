@@ -1,0 +1,35 @@
+"""Checks that no two `generate` operations return the same id."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.operation import OK, Op, ended
+
+EXAMPLES_MAX: Final = 10
+ANOMALY: Final = "duplicate-id"
+
+
+def judge(history: Iterable[Op]) -> Verdict:
+    """Check a history. It takes two ids to be valid."""
+    first: dict[Any, Op] = {}
+    wrong: list[str] = []
+    count = 0
+    for _, (invoke, end) in ended(history):
+        if invoke.f == "generate" and end and end.type == OK:
+            id_ = (repr(end.value),) if isinstance(end.value, list | dict) else end.value
+            if id_ not in first:
+                first[id_] = invoke
+            elif (count := count + 1) <= EXAMPLES_MAX:
+                wrong.append(
+                    f"{_named(invoke)} returned {end.value!r}, as did {_named(first[id_])}"
+                )
+    figures = {"ids": len(first), "anomalies": {ANOMALY: count} if count else {}}
+    valid = not wrong if len(first) + count > 1 else None
+    return Verdict(valid, {ANOMALY: wrong} if wrong else {}, figures)
+
+
+def _named(op: Op) -> str:
+    return f"process {op.process}'s {op.f} at {op.time / 1e9:.6f} s"

@@ -1,0 +1,105 @@
+"""Shortens the transactions of an anomaly to what matters: where their reads differ."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+AROUND: Final = 2
+"""The number of values shown before and after a place in a long list."""
+PARTS_MAX: Final = 8
+"""The number of parts shown of a transaction."""
+LETTERS_MAX: Final = 120
+"""Of a single value."""
+
+
+class Part(NamedTuple):
+    """A part of a transaction as text. `marked` is what another read of the key lacks."""
+
+    before: str
+    marked: str = ""
+    after: str = ""
+
+
+def first_difference(one: Sequence[Any], other: Sequence[Any]) -> int:
+    """The length of the common beginning."""
+    pairs = enumerate(zip(one, other, strict=False))
+    return next((place for place, (a, b) in pairs if a != b), min(len(one), len(other)))
+
+
+def around(values: Sequence[Any], place: int | None = None) -> str:
+    """A list, of which only the values around a place are shown: by default, the last ones."""
+    return "".join(_excerpt(values, len(values) if place is None else place))
+
+
+def _excerpt(values: Sequence[Any], place: int) -> Part:
+    start = place - AROUND if place > 2 * AROUND else 0
+    end = place + AROUND + 1 if len(values) > place + 2 * AROUND + 1 else len(values)
+    before = ["…"] * (start > 0) + list(map(_short, values[start:place]))
+    after = list(map(_short, values[place + 1 : end])) + ["…"] * (end < len(values))
+    if place >= len(values):
+        return Part("[" + ", ".join(before), "]")
+    return Part(
+        "[" + ", ".join([*before, ""]), _short(values[place]), ", ".join(["", *after]) + "]"
+    )
+
+
+def label(key: Any) -> str:
+    """A key in a sentence, where a number alone would look like a value."""
+    return _short(key) if isinstance(key, str) else f"key {_short(key)}"
+
+
+def _short(value: Any) -> str:
+    text = "nothing" if value is None else repr(value)
+    return text if len(text) <= LETTERS_MAX else text[: LETTERS_MAX - 1] + "…"
+
+
+def parts(transactions: Mapping[str, Any], keys: Collection[Any]) -> dict[str, list[Part]]:
+    """The parts of each transaction. Of many, those with the `keys` of the anomaly are kept."""
+    chosen = {name: _chosen(txn["value"], keys) for name, txn in transactions.items()}
+    reads: dict[str, list[Any]] = {}
+    for name, some in chosen.items():
+        for part in some if transactions[name]["type"] == "ok" else ():
+            if _is_read(part) and len(same := reads.setdefault(repr(part[1]), [])) < PARTS_MAX:
+                same.append(part[2])
+    found = {}
+    for name, some in chosen.items():
+        is_ok, more = (
+            transactions[name]["type"] == "ok",
+            len(transactions[name]["value"]) - len(some),
+        )
+        found[name] = [_part(part, reads if is_ok else None) for part in some]
+        found[name] += [Part(f"{more} more")] * (more > 0)
+    return found
+
+
+def _chosen(value: Sequence[Any], keys: Collection[Any]) -> list[Any]:
+    ranked = sorted(range(len(value)), key=lambda n: not any(k in keys for k in value[n][1:2]))
+    return [value[place] for place in sorted(ranked[:PARTS_MAX])]
+
+
+def _is_read(part: Sequence[Any]) -> bool:
+    return len(part) == 3 and part[0] == "r"
+
+
+def _part(part: Sequence[Any], reads: Mapping[str, Iterable[Any]] | None) -> Part:
+    if len(part) == 3 and part[0] in ("append", "w", "send"):
+        verb = "write" if part[0] == "w" else part[0]
+        return Part(f"{verb} {_short(part[2])} to {label(part[1])}")
+    if not _is_read(part):
+        return Part(" ".join([str(part[0]), *map(_short, part[1:])]))
+    key, value = label(part[1]), part[2]
+    if reads is None:
+        return Part(f"read {key}")
+    others = [other for other in reads[repr(part[1])] if other != value]
+    if not isinstance(value, list):
+        return (
+            Part(f"read {key} as ", _short(value))
+            if others
+            else Part(f"read {key} as {_short(value)}")
+        )
+    places = [first_difference(value, other if isinstance(other, list) else []) for other in others]
+    if not places:
+        return Part(f"read {key} as {around(value)}")
+    before, marked, after = _excerpt(value, min(places))
+    return Part(f"read {key} as {before}", marked, after)

@@ -1,0 +1,69 @@
+"""Finds reads that saw two writes in opposite orders. Jepsen's name for this is long-fork.
+
+Each key is written once: `[["w", key, value]]`. Keys form groups, and a read has all keys of one:
+`[["r", key, value], ...]`, with None for those not written yet. So of two reads of a group, one
+must have all that the other has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain, pairwise
+from typing import Any
+
+from jepsen.checkers.transactions.dependencies import transactions
+from jepsen.checkers.transactions.differences import label
+from jepsen.checkers.transactions.explanations import Finding, examples
+from jepsen.checkers.transactions.isolation import STRICT, verdict_of
+from jepsen.checkers.verdict import Verdict
+from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.operation import FAIL, OK, Call, Op, calls
+
+_Reads = dict[frozenset[tuple[Any, Any]], int]
+"""The first transaction that saw each combination of keys and values."""
+
+
+@gc_disabled()
+def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
+    """Check a history. Raises ValueError if a key is written twice, or is in two groups."""
+    txns = list(calls(transactions(history)))
+    writes: dict[Any, tuple[Any, int]] = {}
+    groups: dict[frozenset[Any], _Reads] = {}
+    for number, (invoke, end) in enumerate(txns):
+        for f, key, value in invoke.value:
+            if f == "w" and writes.setdefault(key, (value, number))[1] != number:
+                raise ValueError(f"{label(key)} is written twice")
+        if end and end.type == OK and (read := {k: v for f, k, v in end.value if f == "r"}):
+            seen = frozenset([each for each in read.items() if each[1] is not None])
+            groups.setdefault(frozenset(read), {}).setdefault(seen, number)
+    if sum(map(len, groups)) > len(frozenset().union(*groups)):
+        raise ValueError("a key is read in different groups of keys: check it as rw-register")
+    found = chain(
+        chain.from_iterable(map(_forks, groups.values())),
+        chain.from_iterable(_unwritten(reads, writes, txns) for reads in groups.values()),
+    )
+    anomalies, count = examples(found, txns)
+    figures = {"transactions": len(txns), "groups": len(groups), "anomalies": count}
+    return verdict_of(model, anomalies, figures, has_reads=bool(groups))
+
+
+def _forks(reads: _Reads) -> Iterator[Finding]:
+    for one, other in pairwise(sorted(reads, key=len)):
+        if not one <= other:
+            first, second = (min(only, key=str)[0] for only in (one - other, other - one))
+            text = f"T1 saw {label(first)} written but not {label(second)}, and T2 the opposite"
+            yield Finding("long-fork", text, (reads[one], reads[other]), first)
+
+
+def _unwritten(
+    reads: _Reads, writes: Mapping[Any, tuple[Any, int]], txns: Sequence[Call]
+) -> Iterator[Finding]:
+    readers = {each: reader for seen, reader in reads.items() for each in seen}
+    for (key, value), reader in sorted(readers.items(), key=lambda each: (each[1], str(each[0]))):
+        written, writer = writes.get(key, (None, 0))
+        if written != value:
+            text = f"T1 read {value!r} from {label(key)}, which was never written"
+            yield Finding("garbage-read", text, (reader,), key)
+        elif (end := txns[writer].end) and end.type == FAIL:
+            text = f"T1 read the {value!r} that T2 wrote to {label(key)}, but T2 failed"
+            yield Finding("G1a", text, (reader, writer), key)

@@ -1,0 +1,256 @@
+"""Checks transactions that write registers and read them. Elle's name for this is rw-register.
+
+The parts of a transaction are `["w", key, value]` and `["r", key, value]`. Each value is written to
+a key only once, so a read names its writer, but nothing shows the order of the writes. The checker
+uses the order that the consistency model implies:
+
+- None, the initial state, comes first.
+- From read committed on, what a transaction read comes before what it wrote.
+- From snapshot isolation on, a process never goes back to an older value in `strong-session`
+  models, and no transaction that begins later does in `strong` ones.
+
+Like Elle, it does not search for an order of the other writes, which is NP-complete. So every
+anomaly is certain, but lists (`list_append`) reveal more of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from typing import Any, Final
+
+from jepsen.checkers.transactions import cycles
+from jepsen.checkers.transactions.dependencies import (
+    ONWARD,
+    RW,
+    WR,
+    WW,
+    Edges,
+    followers,
+    transactions,
+)
+from jepsen.checkers.transactions.differences import label
+from jepsen.checkers.transactions.explanations import Finding, examples
+from jepsen.checkers.transactions.isolation import MODELS, STRICT, verdict_of
+from jepsen.checkers.verdict import Verdict
+from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Call, Op, calls
+
+WRITE, READ = "w", "r"
+DIRECT_MAX: Final = 16
+"""More edges from the readers of a value to the writers of later ones go through a junction."""
+
+
+@gc_disabled()
+def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
+    """Check a history against one of the `MODELS`. Raises ValueError if a value is written to the
+    same key twice."""
+    forbidden = MODELS[model]
+    history = transactions(history)
+    txns = list(calls(history))
+    state = _Registers(txns, writes_follow_reads="G1c" in forbidden)
+    if "G-single-process" in forbidden:
+        state.follow(history, each_process="G-single-realtime" not in forbidden)
+    registers = state.by_key.values()
+    findings = [*state.findings, *chain.from_iterable(each.findings() for each in registers)]
+    junctions = sum(len(each.readers) for each in registers)
+
+    def edges() -> Edges:
+        free = iter(range(len(txns), len(txns) + junctions))
+        return chain.from_iterable(each.edges(free) for each in registers)
+
+    found = cycles.find(txns, edges, followers(history), junctions=junctions)
+    anomalies, count = examples(chain(findings, found), txns)
+    figures = {"transactions": len(txns), "keys": len(registers), "anomalies": count}
+    return verdict_of(model, anomalies, figures, has_reads=state.reads > 0)
+
+
+class Register:
+    """The writes and reads of one key."""
+
+    __slots__ = ("key", "later", "observed", "readers", "unfit", "updater", "writer")
+
+    def __init__(self, key: Any) -> None:
+        self.key = key
+        self.writer: dict[Any, int] = {}
+        """The transaction that left each value, or may have."""
+        self.unfit: dict[Any, tuple[str, int]] = {}
+        """Values that nobody else may read, with the name of that anomaly, and their writers."""
+        self.readers: dict[Any, list[int]] = {}
+        self.updater: dict[Any, int] = {}
+        """A transaction that read each value, and then wrote the key."""
+        self.later: dict[Any, set[Any]] = {}
+        """Values that were written after each one."""
+        self.observed: dict[tuple[Any, Any], int] = {}
+        """Pairs of values in their order, with a transaction that read the second one later."""
+
+    def write(self, number: int, value: Any, previous: Any, *, failed: bool) -> None:
+        """Add a write of a transaction, which may replace its `previous` one."""
+        if value is None or value in self.writer or value in self.unfit:
+            raise ValueError(f"{value!r} is written to {label(self.key)}, but is not a new value")
+        if failed:
+            self.unfit[value] = "G1a", number
+            return
+        if previous is not None:
+            self.unfit[previous] = "G1b", self.writer.pop(previous)
+        self.writer[value] = number
+
+    def findings(self) -> Iterator[Finding]:
+        """Find values that should not have been read, and complete the order of the values."""
+        key = self.key
+        for value, readers in self.readers.items():
+            if value in self.unfit:
+                name, writer = self.unfit[value]
+                why = "failed" if name == "G1a" else "replaced it"
+                text = f"T1 read the {value!r} that T2 wrote to {label(key)}, but T2 {why}"
+                for reader in readers:
+                    if reader != writer:
+                        yield Finding(name, text, (reader, writer), key)
+            elif value is not None and value not in self.writer:
+                text = f"T1 read {value!r} from {label(key)}, which was never written"
+                yield Finding("garbage-read", text, (readers[0],), key)
+        if self.observed:
+            yield from self._add_observed()
+
+    def _add_observed(self) -> Iterator[Finding]:
+        """A contradicting read adds nothing to the order: its edges then show the cycle."""
+        whole = {value: set(later) for value, later in self.later.items()}
+        for old, new in self.observed:
+            whole.setdefault(old, set()).add(new)
+        cyclic = cycles.components(whole)
+        group = {value: place for place, values in enumerate(cyclic) for value in values}
+        told = set()
+        for (old, new), reader in self.observed.items():
+            if old not in group or group[old] != group.get(new):
+                self.later.setdefault(old, set()).add(new)
+            elif group[old] not in told and old in self.writer and new in self.writer:
+                told.add(group[old])
+                text = (
+                    f"T1 read T2's {new!r} from {label(self.key)} after T3's {old!r} was known, "
+                    f"but other operations show that {new!r} is the older value"
+                )
+                involved = reader, self.writer[new], self.writer[old]
+                yield Finding("cyclic-versions", text, involved, self.key)
+
+    def edges(self, junctions: Iterator[int]) -> Edges:
+        """The edges of this key. It uses at most one of the `junctions` for each value read."""
+        key, writer = self.key, self.writer
+        yield from self._overwrites()
+        for old, readers in self.readers.items():
+            if (before := writer.get(old)) is not None:
+                for reader in readers:
+                    if reader != before:
+                        yield before, reader, WR, key, old, None
+            if old is None:
+                yield from self._missed(old, list(writer), junctions)
+            elif before is not None and old in self.later:
+                yield from self._missed(old, [x for x in self.later[old] if x in writer], junctions)
+
+    def _overwrites(self) -> Edges:
+        key, writer = self.key, self.writer
+        for old, later in self.later.items():
+            if (before := writer.get(old)) is not None:
+                for new in later:
+                    if writer.get(new, before) != before:
+                        yield before, writer[new], WW, key, old, new
+
+    def _missed(self, old: Any, later: Sequence[Any], junctions: Iterator[int]) -> Edges:
+        """Edges from each reader of a value to the writer of each later one, in linear number."""
+        key, writer, direct = self.key, self.writer, self.readers[old]
+        if len(direct) * len(later) > DIRECT_MAX:
+            junction, writers = next(junctions), {writer[new] for new in later}
+            for reader in direct:
+                if reader not in writers:
+                    yield reader, junction, RW, key, old, None
+            for new in later:
+                yield junction, writer[new], ONWARD, key, old, new
+            direct = [reader for reader in direct if reader in writers][:2]  # two are an anomaly
+        for reader in direct:
+            for new in later:
+                if reader != writer[new]:
+                    yield reader, writer[new], RW, key, old, new
+
+
+_Use = tuple[Register, bool, Any, Any]
+"""A register in a transaction: whether it is read first, its first value, and its last one."""
+
+
+class _Registers:
+    """All registers, and the anomalies within single transactions."""
+
+    def __init__(self, txns: Sequence[Call], *, writes_follow_reads: bool) -> None:
+        self.by_key: dict[Any, Register] = {}
+        self.findings: list[Finding] = []
+        self.reads = 0
+        self._writes_follow_reads = writes_follow_reads
+        self._uses: list[list[_Use]] = []
+        for number, (invoke, end) in enumerate(txns):
+            type_ = end.type if end else INFO
+            self._uses.append(self._add(number, type_, end if end and type_ == OK else invoke))
+
+    def _add(self, number: int, type_: str, op: Op) -> list[_Use]:
+        read: dict[Any, Any] = {}
+        wrote: dict[Any, Any] = {}
+        known: dict[Any, Any] = {}
+        for f, key, value in op.value:
+            register = self.by_key.get(key) or self.by_key.setdefault(key, Register(key))
+            if f == WRITE:
+                register.write(number, value, wrote.get(key), failed=type_ == FAIL)
+                if type_ != FAIL:
+                    known[key] = wrote[key] = value
+            elif f != READ:
+                raise ValueError(f"a register has no {f}")
+            elif type_ == OK:
+                self.reads += 1
+                if key not in known:
+                    read[key] = value
+                elif known[key] == value:
+                    continue
+                else:
+                    text = f"T1 read {value!r} from {label(key)} after it had {known[key]!r} there"
+                    self.findings.append(Finding("internal", text, (number,), key))
+                register.readers.setdefault(value, []).append(number)
+                known[key] = value
+        for key, value in wrote.items():
+            if key in read:
+                self._update(number, self.by_key[key], read[key], value)
+        return [
+            (self.by_key[key], key in read, read.get(key, wrote.get(key)), wrote.get(key, last))
+            for key, last in known.items()
+        ]
+
+    def _update(self, number: int, register: Register, old: Any, new: Any) -> None:
+        key = register.key
+        if old == new or register.unfit.get(old) == ("G1b", number):
+            text = f"T1 read {old!r} from {label(key)} before writing it"
+            self.findings.append(Finding("future-read", text, (number,), key))
+            return
+        if (other := register.updater.setdefault(old, number)) != number:
+            text = f"T1 and T2 read {old!r} from {label(key)}, and both wrote to it"
+            self.findings.append(Finding("lost-update", text, (other, number), key))
+        if self._writes_follow_reads:
+            register.later.setdefault(old, set()).add(new)
+
+    def follow(self, history: Iterable[Op], *, each_process: bool) -> None:
+        """Order the values of each transaction after the newest of those that had completed."""
+        newest: dict[Any, tuple[Any, ...]] = {}
+        running: dict[int | str, tuple[list[_Use], list[tuple[Any, ...]]]] = {}
+        uses = enumerate(self._uses)
+        for op in history:
+            scope = op.process if each_process else None
+            if op.type == INVOKE:
+                number, own = next(uses)
+                before = [newest.get((use[0], scope), ()) for use in own]
+                running[op.process] = own, before
+                for (register, is_read, first, _), olds in zip(own, before, strict=True):
+                    for old in olds:
+                        if not is_read:
+                            register.later.setdefault(old, set()).add(first)
+                        elif old != first and first is not None:
+                            register.observed.setdefault((old, first), number)
+            elif op.type == OK:
+                for (register, _, _, last), olds in zip(*running[op.process], strict=True):
+                    if last in register.writer:
+                        now = newest.get((register, scope), ())
+                        others = [x for x in now if x != last and x not in olds]
+                        newest[register, scope] = (*others, last)

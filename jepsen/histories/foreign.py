@@ -1,0 +1,86 @@
+"""Completes the histories of other programs, which omit what their own checkers do not need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, Op
+
+TICK: Final = 1000
+"""Nanoseconds per line in a history without times."""
+_ENDS: Final = ("stop", "resume", "recover", "reset")
+"""The beginnings of Jepsen's names for the end of a fault."""
+
+
+def with_defaults(fields: dict[str, Any]) -> dict[str, Any]:
+    """Elle's transactions need no `f`, and a single client no `process`."""
+    value = fields.get("value")
+    if "f" not in fields and isinstance(value, list) and all(isinstance(x, list) for x in value):
+        fields["f"] = "txn"
+    if "f" in fields:
+        fields.setdefault("process", 0)
+    return fields
+
+
+class Completed(NamedTuple):
+    """A history in the form of those of our runs."""
+
+    history: Iterable[Op]
+    has_times: bool = True
+    """If not, the time of a line is its number in microseconds."""
+    has_other_faults: bool = False
+    """The lines of the nemesis are Jepsen's, and only good for drawings."""
+    is_ours: bool = True
+    """It is from one of our runs, which heal all faults and then expect writes to succeed."""
+
+    def judged(self) -> Iterable[Op]:
+        """The lines that checkers understand."""
+        if not self.has_other_faults:
+            return self.history
+        return [op for op in self.history if op.process != NEMESIS]
+
+
+def completed(history: Iterable[Op]) -> Completed:
+    """Add times if there are none, and invocations if there are none, as in Elle's examples."""
+    has_times = has_invocations = False
+    faults = set()
+    for op in history:
+        has_times = has_times or op.time != 0
+        if op.process == NEMESIS:
+            faults.add(op.f)
+        elif op.type == INVOKE:
+            has_invocations = True
+    has_other_faults = any(name.startswith(("start", *_ENDS)) for name in faults)
+    if has_other_faults:
+        history = list(_healed(history))
+    if not has_invocations:
+        history = _invoked(list(history))
+    if not has_times:
+        history = [op._replace(time=TICK * line) for line, op in enumerate(history)]
+    return Completed(history, has_times, has_other_faults, bool(faults) and not has_other_faults)
+
+
+def _invoked(history: Sequence[Op]) -> list[Op]:
+    """Each operation may have begun as soon as the previous one of its process had completed."""
+    following: dict[int | str, Op] = {}
+    backwards = []
+    for op in reversed(history):
+        if op.process in following:
+            backwards.append(following[op.process]._replace(time=op.time))
+        if op.process != NEMESIS:
+            following[op.process] = op._replace(type=INVOKE, error=None)
+        backwards.append(op)
+    backwards += (first._replace(time=history[0].time) for first in following.values())
+    return backwards[::-1]
+
+
+def _healed(history: Iterable[Op]) -> Iterator[Op]:
+    """Name the end of a fault as we do. `start` is a fault, unless there are kills to end."""
+    has_kills = False
+    for op in history:
+        if op.process == NEMESIS:
+            has_kills = has_kills or op.f == "kill"
+            is_end = op.f.startswith(_ENDS) or (has_kills and op.f == "start")
+            op = op._replace(type=INFO, f=HEAL if is_end else op.f)
+        yield op

@@ -1,0 +1,110 @@
+"""Reports in a real browser: Chromium, driven by ChromeDriver (Debian's chromium-driver)."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from http.client import HTTPConnection
+
+import pytest
+
+from jepsen import analysis
+from jepsen.histories.foreign import completed
+from jepsen.histories.operation import INVOKE, OK, Op
+from jepsen.reports.glossary import MEANINGS
+from tests.jepsen.checkers.transactions.store import Store
+
+pytestmark = [
+    pytest.mark.soak,
+    pytest.mark.skipif(
+        not (shutil.which("chromium") and shutil.which("chromedriver")),
+        reason="chromium and chromedriver are not installed",
+    ),
+]
+FLAGS = [
+    *("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"),
+    *("--disable-background-networking", "--disable-component-update", "--window-size=1200,900"),
+]
+
+
+@pytest.fixture
+def browser(tmp_path):
+    """A function that sends a command of WebDriver."""
+    words = ["chromedriver", "--port=0"]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as driver:
+
+        def send(path, body=None, method="POST"):
+            connection = HTTPConnection("127.0.0.1", port, timeout=120)
+            connection.request(method, f"/session{path}", json.dumps(body or {}))
+            with connection.getresponse() as response:
+                status, value = response.status, json.load(response)["value"]
+            connection.close()
+            assert status == 200, value
+            return value
+
+        try:
+            said = (re.search(r"successfully on port (\d+)", line) for line in driver.stdout)
+            port = int(next(filter(None, said))[1])
+            flags = [*FLAGS, f"--user-data-dir={tmp_path / 'profile'}"]
+            flags += ["--no-sandbox"] if os.geteuid() == 0 else []
+            options = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags}}
+            session = send("", {"capabilities": {"alwaysMatch": options}})["sessionId"]
+            try:
+                yield lambda path, **body: send(f"/{session}/{path}", body)
+            finally:
+                send(f"/{session}", method="DELETE")
+        finally:
+            driver.terminate()
+
+
+def late_anomalies():
+    """After a long and correct history: a fork far inside a list, and a read that lacks its end."""
+    history = Store(1).run(600, processes=4)
+    values = list(range(1000, 1060))
+    for process, parts in [
+        *((900, [["append", key, value]]) for key in "xy" for value in values),
+        (901, [["r", "x", values]]),
+        (902, [["r", "x", [*values[:40], 1041, 1040, *values[42:]]]]),
+        (903, [*(["r", f"other {n}", []] for n in range(20)), ["r", "y", values]]),
+        (904, [["r", "y", values[:-1]]]),
+    ]:
+        history += (Op(type_, process, "txn", parts, 1000 * len(history)) for type_ in (INVOKE, OK))
+    return completed(history)
+
+
+MARKS = """return [...document.querySelectorAll('.differs')].filter(mark => {
+    const box = mark.closest('g').querySelector('rect').getBoundingClientRect();
+    const line = mark.parentNode.getBoundingClientRect();
+    return mark.getBoundingClientRect().width > 0 && line.right <= box.right;
+}).map(mark => mark.textContent)"""
+TARGET = """const target = document.querySelector(':target'), at = target.getBoundingClientRect();
+const seen = y => document.elementFromPoint(at.left + 20, y);
+const title = [...target.parentNode.querySelectorAll('g')].filter(box =>
+    box.querySelector('rect').getAttribute('stroke-width') == 3
+    && box.querySelector('rect').getAttribute('y') - target.getAttribute('y') == 1);
+return [seen(at.top + 8).textContent, title.map(box => box.querySelector('title').textContent)]"""
+
+
+def test_an_anomaly_is_explained_drawn_and_linked(browser, tmp_path):
+    def script(text):
+        return browser("execute/sync", script=text, args=[])
+
+    found, options = late_anomalies(), analysis.Options("append")
+    verdict = analysis.judge(found, options)
+    assert set(verdict.anomalies) == {"incompatible-order", "G-single-realtime"}
+    page = analysis.save(tmp_path, tmp_path / "history.edn", found, options, verdict)
+    browser("url", url=page.as_uri())
+    text = script("return document.body.innerText").lower()
+    assert all(MEANINGS[name].lower() in text for name in verdict.anomalies)
+    assert {"1040", "1041"} <= set(script(MARKS))
+
+    links = browser("elements", using="css selector", value=".moments a")
+    labels = script("return [...document.querySelectorAll('.moments a')].map(a => a.textContent)")
+    assert len(links) >= 4
+    for link, label in zip(links, labels, strict=True):
+        browser(f"element/{next(iter(link.values()))}/click")
+        time, (title,) = script(TARGET)
+        assert label == f"process {title.split()[1]} at {time} s"

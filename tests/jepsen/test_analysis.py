@@ -1,0 +1,87 @@
+"""Histories in the forms of other programs."""
+
+from __future__ import annotations
+
+import pytest
+
+from jepsen.analysis import Options, check_model, judge
+from jepsen.histories.foreign import completed
+from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, RUN, Op
+from jepsen.reports.fault_windows import windows
+from tests.jepsen.checkers.histories import history
+
+WRITES = '0 ok txn [["write", "x", 1], ["write", "y", 1]]; 1 ok txn [["read", "y", %s]]'
+
+
+@pytest.mark.parametrize(
+    "workload, text, good, bad",
+    [
+        ("register", "0 ok write 1; 0 ok cas [1, 2]; 1 ok read %s", "2", "null"),
+        ("cas-register", "0 ok write 1; 1 ok read 1; 1 ok read %s", "null", "2"),
+        ("cas-register", "0 ok write [7, 1]; 0 ok write [8, 2]; 1 ok read [7, %s]", "1", "2"),
+        ("multi-register", WRITES, "1", "0"),
+        ("mutex", "0 ok acquire; 0 %s release; 1 ok acquire", "info", "fail"),
+        ("set-full", "0 ok add [1, 2]; 1 ok read []; 1 ok read %s", "[[1, 2]]", "[]"),
+        ("counter", "0 ok add 2; 1 info add 3; 2 ok read %s", "5", "6"),
+        ("counter", "0 ok add 2; 1 info add -3; 2 ok read %s", "-1", "3"),
+        ("counter", "0 ok add 2; 1 invoke add 3; 2 ok read 5; 1 %s add 3", "ok", "fail"),
+        ("counter", "0 ok add 1; 2 invoke read; 0 ok add 2; 2 ok read %s", "1", "0"),
+        ("unique-ids", "0 ok generate [1]; 1 fail generate [1]; 2 ok generate %s", "[2]", "[1]"),
+        ("list-append", '0 ok w [["append", 1, 1]]; 1 ok r [["r", 1, %s]]', "[1]", "[]"),
+    ],
+)
+def test_each_checker_tells_right_from_wrong(workload, text, good, bad):
+    verdicts = [judge(completed(history(text % each)), Options(workload)) for each in (good, bad)]
+    assert [verdict.valid for verdict in verdicts] == [True, False]
+
+
+@pytest.mark.parametrize(
+    "workload, text",
+    [
+        ("counter", "0 fail add 1; 1 ok read 0"),
+        ("unique-ids", "0 ok generate 1"),
+        ("cas-register", "0 ok write 1; 1 ok read null"),
+        ("rw-register", '0 ok txn [["r", 1, null]]'),
+    ],
+)
+def test_a_history_that_tests_nothing_is_unknown(workload, text):
+    assert judge(completed(history(text)), Options(workload)).valid is None
+
+
+def test_a_register_may_have_an_initial_value():
+    found = completed(history("0 ok read 0; 0 ok write 1"))
+    assert [judge(found, Options("register", initial=x)).valid for x in (None, 0)] == [False, True]
+
+
+def test_completions_alone_have_only_the_order_of_each_process():
+    ops = [Op(OK, 0, "write", 1), Op(OK, 0, "write", 2), Op(OK, 1, "read", 1)]
+    assert judge(completed(ops), Options("register")).valid
+    assert (
+        judge(completed([op._replace(process=0) for op in ops]), Options("register")).valid is False
+    )
+
+
+def test_the_faults_of_jepsen_are_drawn_but_not_judged():
+    faults = [Op(INFO, NEMESIS, f, "all", error="odd") for f in ("kill", "start") for _ in range(2)]
+    found = completed([*faults, *history("0 ok write [1, 1]; 0 ok read [1, 1]")])
+    assert judge(found, Options("register")).valid
+    assert [tuple(window) for window in windows(found.history)] == [("kill", "all", 0, 3000)]
+    assert next(iter(found.judged())).type == INVOKE
+
+
+def test_a_workload_must_not_check_more_than_the_model_promises():
+    check_model("list-append", "read-committed")
+    check_model("bank", "snapshot-isolation")
+    check_model("register", "strict-serializable")
+    for workload in ("bank", "register", "counter"):
+        with pytest.raises(ValueError, match="checks more than read-committed promises"):
+            check_model(workload, "read-committed")
+
+
+def test_only_our_runs_must_end_with_writes_that_succeed():
+    failures = "; ".join(["0 fail write [1, 2]"] * 40)
+    ops = history(f"0 ok write [1, 1]; 0 ok read [1, 1]; {failures}")
+    ops = [op._replace(time=place * 10**9) for place, op in enumerate(ops)]
+    assert judge(completed(ops), Options("register")).valid
+    ours = [Op(INFO, NEMESIS, RUN), *ops, Op(INFO, NEMESIS, RUN, "done", ops[-1].time)]
+    assert set(judge(completed(ours), Options("register")).anomalies) == {"stuck"}
