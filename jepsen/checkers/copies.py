@@ -74,6 +74,8 @@ class _Seen:
         """The anomalies of single operations."""
         self._next: defaultdict[int | str, dict[int, int]] = defaultdict(dict)
         """The next offset of each process, by key."""
+        self._taken: set[tuple[int, int]] = set()
+        """Keys and offsets that sends were acknowledged with."""
         self._idle: dict[int | str, bool] = {}
         """Whether the last poll of a process was empty."""
         for _, call in ended(history):
@@ -123,6 +125,10 @@ class _Seen:
                 offset, sent = rest[1]
                 self.told[rest[0]][sent] = offset
                 self._place(invoke, rest[0], offset, sent)
+                if (rest[0], offset) in self._taken and self.known[rest[0]][offset] == sent:
+                    said = f"got offset {offset} of log {rest[0]}, like another send"
+                    self.found.append(("inconsistent-offsets", f"{_named(invoke)} {said}"))
+                self._taken.add((rest[0], offset))
             elif what == REBALANCE:
                 for key in rest[0]:
                     places.pop(key, None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
@@ -91,7 +92,7 @@ def _is_unread(damage: Damage) -> bool:
 
 def _reads_are_current(damage: Damage) -> bool:
     """Each read has the value of a write that no other one has replaced for certain before."""
-    writes, reads = [], []
+    writes, reads = defaultdict(lambda: [(None, -2, -1), (-1, -2, -1)]), []
     for invoke, end in indexed(damage.planted()):
         ended = end.time if end and end.type == OK else float("inf")
         if end and end.type == OK and invoke.f == "read":
@@ -100,9 +101,9 @@ def _reads_are_current(damage: Damage) -> bool:
             reads += [(int(key), value, invoke.time, ended) for key, value in end.value.items()]
         elif invoke.f in ("write", "cas", "commit", "late") and not (end and end.type == FAIL):
             key, value = invoke.value
-            writes.append((key, value[1] if invoke.f == "cas" else value, invoke.time, ended))
+            writes[key].append((value[1] if invoke.f == "cas" else value, invoke.time, ended))
     for key, value, begun, ended in reads:
-        ours = [(None, -2, -1), (-1, -2, -1), *(each[1:] for each in writes if each[0] == key)]
+        ours = writes[key]
         replaced = max((start for _, start, end in ours if end < begun), default=-2)
         if not any(each == value and start < ended and end > replaced for each, start, end in ours):
             return False
