@@ -181,48 +181,77 @@ class _Pair:
         self._shift = shift
 
     def __iter__(self) -> Iterator[Found]:
-        yield from self._source()
-        yield from self._order()
-        yield from self._target()
+        sent = self._seen.sent[self._key]
+        for name, said, value in chain(self._source(), self._order(), self._target()):
+            when = f"; {value!r} was sent at {sent[value] / 1e9:.6f} s" if value in sent else ""
+            yield name, said + when
 
-    def _source(self) -> Iterator[Found]:
+    def _source(self) -> Iterator[tuple[str, str, Any]]:
         source, _ = self._names
         known, sent = self._seen.known[self._key], self._seen.sent[self._key]
         for value, times in Counter(known.values()).items():
             if value not in sent:
-                yield "unexpected", f"{source} has {value!r}, whose send failed or never began"
+                yield (
+                    "unexpected",
+                    f"{source} has {value!r}, whose send failed or never began",
+                    value,
+                )
             elif (time := self._seen.early.get((self._key, value), inf)) < sent[value]:
                 said = f"was polled at {time / 1e9:.6f} s, before it was sent"
-                yield "future-read", f"{value!r} of {source} {said}"
+                yield "future-read", f"{value!r} of {source} {said}", value
             elif times > 1:
-                yield "duplicate", f"{value!r} is in {source} {times} times"
+                yield "duplicate", f"{value!r} is in {source} {times} times", value
             elif self._complete and value not in self.place:
-                yield "lost-write", f"{value!r} was acknowledged or polled, but is not in {source}"
+                yield (
+                    "lost-write",
+                    f"{value!r} was acknowledged or polled, but is not in {source}",
+                    value,
+                )
 
-    def _order(self) -> Iterator[Found]:
+    def _order(self) -> Iterator[tuple[str, str, Any]]:
         source, target = self._names
         known, read = (
             each[self._key + self._shift] for each in (self._seen.known, self._seen.logs)
         )
         for offset, value in known.items() if self._complete else ():
             if offset not in read and value in self.copies:
-                yield "lost-copy", f"{value!r} was acknowledged at offset {offset} of {target}"
+                yield (
+                    "lost-copy",
+                    f"{value!r} was acknowledged at offset {offset} of {target}",
+                    value,
+                )
         for value, place in self.place.items():
             if place <= self._reached and value not in self.copies:
-                yield "lost-copy", f"{value!r} of {source} is not in {target}, a later record is"
+                yield (
+                    "lost-copy",
+                    f"{value!r} of {source} is not in {target}, a later record is",
+                    value,
+                )
         for before, after in pairwise(self.copies):
             if self.place[after] < self.place[before]:
-                yield "copy-order", f"{target} has {before!r} before {after!r}, unlike {source}"
+                yield (
+                    "copy-order",
+                    f"{target} has {before!r} before {after!r}, unlike {source}",
+                    after,
+                )
 
-    def _target(self) -> Iterator[Found]:
+    def _target(self) -> Iterator[tuple[str, str, Any]]:
         source, target = self._names
         for value, times in Counter(self.target).items():
             polls = self._seen.copiers[self._key, value] + self._seen.unknown
             if value not in self._seen.sent[self._key]:
-                yield "unexpected", f"{target} has {value!r}, which was never sent to {source}"
+                yield (
+                    "unexpected",
+                    f"{target} has {value!r}, which was never sent to {source}",
+                    value,
+                )
             elif not polls:
-                yield "G1a", f"{target} has {value!r}, but no copy of it can have succeeded"
+                yield "G1a", f"{target} has {value!r}, but no copy of it can have succeeded", value
             if times > (1 if self._once else max(polls, 1)):
-                yield "duplicate-copy", f"{value!r} of {source} is in {target} {times} times"
+                yield "duplicate-copy", f"{value!r} of {source} is in {target} {times} times", value
             elif self._once and (commits := self._seen.copiers[self._key, value]) > 1:
-                yield "duplicate-copy", f"{commits} copies of {value!r} of {source} were committed"
+                yield (
+                    "duplicate-copy",
+                    f"{commits} copies of {value!r} of {source} were committed",
+                    value,
+                )

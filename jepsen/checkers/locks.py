@@ -28,13 +28,18 @@ def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
     calls = indexed(history)
     acquired, uses = successes(calls, "acquire"), successes(calls, "use")
     tokens = Counter(each.value for each in acquired)
+    last = {each.value: each for each in acquired}
     anomalies = {
-        "duplicate-token": [f"{token} was given {n} times" for token, n in tokens.items() if n > 1],
-        "token-order": list(_lower(acquired)),
-        "use-after-loss": list(_lower(uses)),
-        "future-read": list(_early(acquired, uses)),
+        "duplicate-token": [
+            f"{_name(each, history)} got a token that was given {tokens[token]} times"
+            for token, each in last.items()
+            if tokens[token] > 1
+        ],
+        "token-order": list(_lower(acquired, history)),
+        "use-after-loss": list(_lower(uses, history)),
+        "future-read": list(_early(acquired, uses, history)),
         "unexpected": list(_foreign(calls, history)),
-        "overlapping-holds": list(_overlaps(_holds(calls))),
+        "overlapping-holds": list(_overlaps(_holds(calls), history)),
     }
     anomalies = {name: examples for name, examples in anomalies.items() if examples}
     wrong = anomalies.keys() - ({"overlapping-holds"} if expires else set())
@@ -42,7 +47,7 @@ def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
     return Verdict(not wrong if acquired else None, {**anomalies}, figures)
 
 
-def _lower(found: list[Success]) -> Iterator[str]:
+def _lower(found: list[Success], ops: list[Op]) -> Iterator[str]:
     """Operations with a lower token than one that had been granted or used before they began."""
     by_end = sorted(found, key=attrgetter("ended"))
     ends = [each.ended for each in by_end]
@@ -50,14 +55,14 @@ def _lower(found: list[Success]) -> Iterator[str]:
     for each in found:
         earlier = bisect(ends, each.begun)
         if earlier and each.value < highest[earlier - 1].value:
-            yield f"{_name(each)} after {_name(highest[earlier - 1])}"
+            yield f"{_name(each, ops)} after {_name(highest[earlier - 1], ops)}"
 
 
-def _early(acquired: list[Success], uses: list[Success]) -> Iterator[str]:
+def _early(acquired: list[Success], uses: list[Success], ops: list[Op]) -> Iterator[str]:
     asked = {each.value: each.begun for each in reversed(acquired)}
     for use in uses:
         if use.ended < asked.get(use.value, 0):
-            yield f"{_name(use)} used the lock before anybody asked for this token"
+            yield f"{_name(use, ops)} used the lock before anybody asked for this token"
 
 
 def _foreign(calls: list[Call], history: list[Op]) -> Iterator[str]:
@@ -94,14 +99,15 @@ def _holds(calls: list[Call]) -> list[Success]:
     return holds
 
 
-def _overlaps(holds: list[Success]) -> Iterator[str]:
+def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:
     longest: Success | None = None
     for hold in sorted(holds, key=attrgetter("begun")):
         if longest and hold.begun < longest.ended:
-            yield f"{_name(hold)} got the lock while {_name(longest)} held it"
+            yield f"{_name(hold, ops)} got the lock while {_name(longest, ops)} held it"
         if longest is None or hold.ended > longest.ended:
             longest = hold
 
 
-def _name(each: Success) -> str:
-    return f"process {each.process} with token {each.value}"
+def _name(each: Success, ops: list[Op]) -> str:
+    at_s = ops[each.begun].time / 1e9
+    return f"process {each.process} with token {each.value} at {at_s:.6f} s"

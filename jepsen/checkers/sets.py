@@ -22,12 +22,13 @@ from operator import attrgetter
 from typing import Any
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, Call, Op
+from jepsen.histories.operation import FAIL, Call, Op, named
 from jepsen.histories.subhistories import Success, indexed, successes
 
 
 def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
     """Check a history. Stale elements are always reported, but only wrong if `linearizable`."""
+    history = list(history)
     calls = indexed(history)
     reads = successes(calls, "read")
     added = {
@@ -42,14 +43,15 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
     for element in added:
         fate = _fate(known.get(element, inf), there.get(element, -1), missing.get(element, -1))
         fates[fate].append(element)
+    twice = dict(_duplicated(reads))
     anomalies = {
-        "lost": fates["lost"],
-        "stale": fates["stale"],
-        "duplicated": [*dict.fromkeys(_duplicated(reads))],
-        "unexpected": [element for element in known if element not in added],
+        "lost": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["lost"]],
+        "stale": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["stale"]],
+        "duplicated": [f"{x!r} is repeated in {named(history[at])}" for x, at in twice.items()],
+        "unexpected": [f"{x!r} is in {named(history[known[x]])}" for x in known if x not in added],
     }
     anomalies = {name: elements for name, elements in anomalies.items() if elements}
-    if linearizable and not anomalies and (misplaced := _misplaced(calls, reads)):
+    if linearizable and not anomalies and (misplaced := _misplaced(calls, reads, history)):
         anomalies["misplaced"] = [misplaced]
     wrong = anomalies.keys() - (set() if linearizable else {"stale"})
     seen = len(fates["stable"]) + len(fates["stale"])
@@ -86,13 +88,13 @@ def _fate(known: float, there: int, missing: int) -> str:
     return "lost" if known < missing else "never-read"
 
 
-def _duplicated(reads: list[Success]) -> Iterator[Any]:
+def _duplicated(reads: list[Success]) -> Iterator[tuple[Any, int]]:
     for read in reads:
         if len(set(read.value)) < len(read.value):
-            yield from (element for element, times in Counter(read.value).items() if times > 1)
+            yield from ((x, read.begun) for x, times in Counter(read.value).items() if times > 1)
 
 
-def _misplaced(calls: Iterable[Call], reads: list[Success]) -> str:
+def _misplaced(calls: Iterable[Call], reads: list[Success], history: list[Op]) -> str:
     """Describe the first impossible read, if any.
 
     The set only grows, so reads are ordered by their size. Each one takes effect as early as
@@ -104,10 +106,10 @@ def _misplaced(calls: Iterable[Call], reads: list[Success]) -> str:
     ended = {add.value: add.ended for add in successes(adds, "add")}
     now, before = 0, set[Any]()
     for read in sorted(reads, key=lambda read: (len(read.value), read.begun)):
-        elements, who = set(read.value), f"process {read.process} read"
+        elements, who = set(read.value), f"{named(history[read.begun])} has"
         if hidden := before - elements:
             new, old = min(elements - before, key=str), min(hidden, key=str)
-            return f"{who} {new!r} without {old!r}, and another read {old!r} without {new!r}"
+            return f"{who} {new!r} without {old!r}, and another has {old!r} without {new!r}"
         now = max(now, read.begun, *map(begun.__getitem__, elements - before))
         if now > read.ended:
             return f"{who} {max(elements, key=begun.__getitem__)!r} before it was added"

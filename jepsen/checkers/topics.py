@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import INFO, OK, Op, ended
+from jepsen.histories.operation import INFO, OK, Op, ended, named
 
 LOOK: Final = "look"
 
@@ -25,23 +25,24 @@ class Known:
         self.states: defaultdict[str, list[Any]] = defaultdict(lambda: [None])
         """By name. After an operation with an unknown outcome, several states are possible."""
         self.seen: dict[int | str, dict[str, Any]] = {}
+        self._looks: dict[int | str, Op] = {}
 
     def hear(self, op: Op) -> None:
         """Process the completion of an operation."""
         if op.f == LOOK:
             if op.type == OK:
-                self.seen[op.process] = op.value
+                self.seen[op.process], self._looks[op.process] = op.value, op
         elif op.type in (OK, INFO):
             name, state = op.value
             self.states[name] = [state] if op.type == OK else [*self.states[name], state]
 
     def wrong(self, process: int | str) -> Iterator[str]:
         """Describe wrong states in the last look of a process."""
-        seen = self.seen[process]
+        seen, who = self.seen[process], named(self._looks[process])
         for name in sorted(self.states.keys() | seen.keys()):
             if seen.get(name) not in self.states[name]:
                 states = " or ".join(map(str, self.states[name]))
-                yield f"process {process} saw {name} as {seen.get(name)}, expected {states}"
+                yield f"{who} saw {name} as {seen.get(name)}, expected {states}"
 
 
 def judge(history: Iterable[Op]) -> Verdict:

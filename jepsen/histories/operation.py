@@ -39,6 +39,11 @@ class Op(NamedTuple):
     """The reason for the outcome, for people."""
 
 
+def named(op: Op) -> str:
+    """An operation in a sentence. Reports link such words to the timeline."""
+    return f"process {op.process}'s {op.f} at {op.time / 1e9:.6f} s"
+
+
 class Call(NamedTuple):
     """An invocation and its completion."""
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Op, ended
+from jepsen.histories.operation import OK, Op, ended, named
 
 EXAMPLES_MAX: Final = 10
 ANOMALY: Final = "duplicate-id"
@@ -23,13 +23,7 @@ def judge(history: Iterable[Op]) -> Verdict:
             if id_ not in first:
                 first[id_] = invoke
             elif (count := count + 1) <= EXAMPLES_MAX:
-                wrong.append(
-                    f"{_named(invoke)} returned {end.value!r}, as did {_named(first[id_])}"
-                )
+                wrong.append(f"{named(invoke)} returned {end.value!r}, as did {named(first[id_])}")
     figures = {"ids": len(first), "anomalies": {ANOMALY: count} if count else {}}
     valid = not wrong if len(first) + count > 1 else None
     return Verdict(valid, {ANOMALY: wrong} if wrong else {}, figures)
-
-
-def _named(op: Op) -> str:
-    return f"process {op.process}'s {op.f} at {op.time / 1e9:.6f} s"

@@ -37,6 +37,7 @@ def test_a_lock_that_expires_may_have_two_holders_by_the_clock() -> None:
     assert verdict.valid
     assert verdict.anomalies == {
         "overlapping-holds": [
-            "process 1 with token 2 got the lock while process 0 with token 1 held it"
+            "process 1 with token 2 at 0.000000 s got the lock while "
+            "process 0 with token 1 at 0.000000 s held it"
         ]
     }

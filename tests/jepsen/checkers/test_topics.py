@@ -30,5 +30,5 @@ def test_every_broker_has_to_know_what_was_acknowledged(text: str, valid: bool |
 
 def test_a_sentence_says_what_is_wrong() -> None:
     assert judge(history(f"{MADE}; 2 ok look {{}}")).anomalies == {
-        "lost-change": ["process 2 saw a as None, expected [1, 100]"]
+        "lost-change": ["process 2's look at 0.000000 s saw a as None, expected [1, 100]"]
     }
