@@ -205,7 +205,10 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     assert Path("store/latest/history.jsonl").exists()
 
 
-def test_a_history_is_valid_under_the_model_that_allows_its_anomaly(quorate: Runner) -> None:
+def test_a_history_is_valid_under_the_model_that_allows_its_anomaly(
+    quorate: Runner, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
     Path("skew.json").write_text(
         '[{"type": "ok", "process": 0, "value": [["r", "x", null], ["w", "y", 1]]},'
         ' {"type": "ok", "process": 1, "value": [["r", "y", null], ["w", "x", 1]]}]'
