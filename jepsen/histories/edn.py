@@ -174,13 +174,13 @@ def _operation(form: Any) -> Op:
     if not isinstance(form, dict) or not {"type", "process", "f"} <= with_defaults(form).keys():
         raise ValueError(f"not an operation: {form}")
     get = form.get
-    op = Op(form["type"], form["process"], form["f"], get("value"), get("time") or 0, get("error"))
+    process, f, time = form["process"], form["f"], get("time") or 0
+    name = "txn" if f is None else str(f)
+    op = Op(form["type"], process, name, get("value"), time, get("error"))
     if op.type not in (INVOKE, OK, FAIL, INFO):
         raise ValueError(f"the type of an operation is invoke, ok, fail or info, not {op.type}")
-    if not (isinstance(op.process, int | str) and isinstance(op.time, int)):
+    if not (isinstance(process, int | str) and isinstance(time, int)):
         raise ValueError(f"the process or the time is not a whole number: {form}")
-    if not isinstance(op.f, str):
-        op = op._replace(f="txn" if op.f is None else str(op.f))
     if not get("rebalance-log"):
         return op
     try:
