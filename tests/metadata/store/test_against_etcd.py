@@ -15,6 +15,7 @@ from metadata.store import errors
 from metadata.store.errors import DuplicateKey, InvalidRequest, Refused
 from metadata.store.operations import Compact, Delete, Operation, Revoke, Txn
 from metadata.store.state.machine import StoreMachine, checked_write, encode_entry, encode_write
+from metadata.store.state.results import Rows
 from metadata.store.state.rows import MODIFIED, VERSION
 from raftlog.types import LogPosition
 from tests.metadata.store.etcd import NEWEST, Answer, Etcd, Event, running
@@ -26,6 +27,11 @@ HISTORIES = 100
 LENGTH = 50
 
 
+def unpacked(value: Any) -> Any:
+    """An answer with lists for the rows of large results."""
+    return [unpacked(each) for each in value] if type(value) in (list, Rows) else value
+
+
 class Ours:
     """A machine that begins where etcd is."""
 
@@ -34,7 +40,7 @@ class Ours:
         machine.on_answer = lambda session, number, answer: self._answers.append(answer)
         self._machine = machine
         self._answers: list[Any] = []
-        self.keys = machine.keys
+        self.keys, self.auth = machine.keys, machine.auth
         self.keys.restore(base, base, [])
 
     def ask(self, operation: Operation) -> Answer:
@@ -48,7 +54,7 @@ class Ours:
         revision, refusal, value = self._answers.pop()
         if refusal is not None:
             return 0, type(errors.decode(refusal)), None
-        return revision, None, value
+        return revision, None, unpacked(value)
 
     def events(self) -> list[Event]:
         """All that is kept."""
