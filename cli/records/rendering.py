@@ -7,6 +7,7 @@ import binascii
 import json
 import re
 from collections.abc import Callable
+from operator import methodcaller
 from typing import TYPE_CHECKING, Any
 
 from cli.exits import CommandFailed, ExitCode
@@ -36,6 +37,9 @@ _KNOWN = (
 )
 FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
 _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
+_ask_headers = methodcaller("headers")
+"""For a name that it cannot decode, confluent-kafka sets an exception and returns a broken list.
+Python notices that in this call, but not in a direct one that it has optimized."""
 
 
 def headers_of(message: Message) -> Any:
@@ -44,7 +48,7 @@ def headers_of(message: Message) -> Any:
     Do not ask such a message again: it then returns a list that crashes Python.
     """
     try:
-        return message.headers() or ()
+        return _ask_headers(message) or ()
     except (UnicodeDecodeError, SystemError):
         raise CommandFailed(
             f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "

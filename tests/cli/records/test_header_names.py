@@ -16,9 +16,8 @@ from partitions.records import Record, build_batch
 from tests.cli.records.test_parsing import Shown
 
 
-def store(mock, topic):
+def store(mock, topic, names=("caf?", "plain", "caf?")):
     """Mock brokers check no CRC. Only the leader takes the batch."""
-    names = ("caf?", "plain", "caf?")
     records = [Record(value=b"v", headers=((name, b"1"), ("b", None))) for name in names]
     batch = bytes(build_batch(records, base_timestamp=1)).replace(b"caf?", b"caf\xe9")
     types = wire.messages(wire.ApiKey.PRODUCE)
@@ -41,6 +40,12 @@ def test_they_are_printed_exactly(quorate, mock, monkeypatch):
     assert len(fetches) == 1
     twice = quorate("consume", "odd", "-p", "0", "-c", "1", "-f", "%h %h", "-b", mock.bootstrap)
     assert (twice.code, twice.out.count("=1,b=")) == (ExitCode.OK, 2)
+
+
+def test_also_after_python_has_optimized_the_call(quorate, mock):
+    store(mock, "late", ["plain"] * 300 + ["caf?"])
+    result = quorate("consume", "late", "-p", "0", "-e", "-o", "json", "-b", mock.bootstrap)
+    assert json.loads(result.out.splitlines()[-1])["headers"][0] == [{"base64": "Y2Fm6Q=="}, "1"]
 
 
 def test_a_record_that_is_gone_is_named(quorate, mock, monkeypatch):
