@@ -28,8 +28,8 @@ EXPECT = "import pathlib, sys; sys.exit(not pathlib.Path(sys.argv[1]).exists())"
 INTERRUPT = """
 import os, pathlib, signal, sys, time
 mine, other, ending = sys.argv[1:]
-pathlib.Path(mine).touch()
 try:
+    pathlib.Path(mine).touch()
     while not pathlib.Path(other).exists():
         time.sleep(0.01)
     if ending:

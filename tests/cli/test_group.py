@@ -171,7 +171,7 @@ def test_a_group_with_members_is_left_alone(quorate: Runner, fake: FakeAdmin) ->
         ["--topic", "t", "--to-latest", "--to-earliest"],
         ["--topic", "t", "--all-topics", "--to-latest"],
         ["--topic", "t", "--by-duration", "60"],
-        ["--topic", "t", "--to-datetime", "yesterday"],
+        ["--topic", "t", "--to-datetime", "some day"],
     ],
 )
 def test_what_makes_no_sense_is_refused(
