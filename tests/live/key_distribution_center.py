@@ -33,6 +33,7 @@ default_realm = {realm}
 dns_lookup_kdc = false
 dns_canonicalize_hostname = false
 rdns = false
+udp_preference_limit = 1
 default_rcache_name = file2:{root}/replays
 [realms]
 {realm} = {{
@@ -43,7 +44,7 @@ localhost = {realm}
 """
 KDC_CONFIG: Final = """\
 [kdcdefaults]
-kdc_listen = 127.0.0.1:{port}
+kdc_listen = ""
 kdc_tcp_listen = 127.0.0.1:{port}
 [realms]
 {realm} = {{
@@ -52,6 +53,7 @@ kdc_tcp_listen = 127.0.0.1:{port}
   acl_file = {root}/acl
 }}
 """
+"""Only TCP: the UDP port of that number is the reservation of `free_ports`."""
 
 
 def _run(program: str, *arguments: str) -> None:

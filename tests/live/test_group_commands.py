@@ -23,7 +23,7 @@ from tests.cli.conftest import Result, Runner
 from tests.live.cluster import ROOT, Cluster
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 PATIENCE_S = 30.0
 PARTITIONS = 3
