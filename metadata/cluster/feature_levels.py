@@ -11,6 +11,7 @@ Until then, brokers only write what the release of the present level reads.
 | 4 | streams groups, dead letters of share groups |
 | 5 | the leader's clock in logs, checked times in sidecars, address ranges in access rules |
 | | `StoreFoundersSet`, a store that follows the voters, and its own level 2 |
+| 6 | references in the write-ahead log |
 
 A new format belongs to a new level, unless the newest level was never in use.
 """
@@ -26,7 +27,7 @@ from metadata.cluster.records import FeatureRange
 LEVEL_FEATURE: Final = "quorate.version"
 """The feature whose level is the cluster's feature level."""
 LEVEL_MIN: Final = 1
-LEVEL_MAX: Final = 5
+LEVEL_MAX: Final = 6
 """The level of new clusters."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What this release supports."""
@@ -44,6 +45,7 @@ DEAD_LETTERS: Final = 4
 LEADER_CLOCK: Final = 5
 ADDRESS_RANGES: Final = 5
 STORE_MEMBERS: Final = 5
+LARGE_DATA: Final = 6
 """The level from which on the cluster may use each of these."""
 
 
