@@ -64,6 +64,13 @@ def _optional_address(text: str) -> str:
     return _peer_address(text) if text else text
 
 
+def _store_limit(name: str, default: int, least: int, meaning: str) -> ConfigDef:
+    values = Whole(least, INT64)
+    return ConfigDef(
+        name, ConfigType.LONG, str(default), Scope.BROKER, values, meaning, kafka=False
+    )
+
+
 _QUEUED_BYTES = 256 * 1024 * 1024
 _DIRECTORY = Pattern(r"[^,\x00]{1,4096}", "the path of one directory")
 
@@ -274,6 +281,34 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "Shared secret that clients of `store.listener` must present. It encrypts nothing. "
         "Don't reuse `peer.secret`: anyone who knows that can join as a broker.",
         kafka=False,
+    ),
+    _store_limit(
+        "store.quota.bytes",
+        1024 * 1024 * 1024,
+        1024,
+        "Memory for the store's keys, values, history and leases. A full store accepts only reads, "
+        "deletes and compactions. Use the same value on all brokers.",
+    ),
+    _store_limit(
+        "store.history.revisions",
+        10_000,
+        0,
+        "Past revisions that the store keeps for reads and watches. Its leader's value applies.",
+    ),
+    _store_limit(
+        "store.max.transaction.keys",
+        1_000_000,
+        1,
+        "Keys in the ranges of a transaction of the store. Brokers pause while they look at them.",
+    ),
+    _store_limit(
+        "store.max.watches", 1_000_000, 1, "Watches of the store's clients, of a kilobyte each."
+    ),
+    _store_limit(
+        "store.max.pending.bytes",
+        256 * 1024 * 1024,
+        1024,
+        "Memory for writes over etcd's API that wait for a majority.",
     ),
 )
 

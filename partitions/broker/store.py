@@ -69,6 +69,7 @@ class BrokerStore:
         address_of: Callable[[int], str],
     ) -> None:
         """`address_of(node)` is the address of a broker's peer listener."""
+        self._settings = settings
         self._properties = properties
         self._fs = fs
         self._engine = engine
@@ -118,7 +119,14 @@ class BrokerStore:
             on_support(Support(level, "the cluster's is too low: run `quorate cluster upgrade`"))
 
         replica = MachineReplica(StoreMachine(), command_bytes_max=ENTRY_BYTES_MAX)
-        parts = self._engine, self._rpc, replica, self._properties, StoreLimits()
+        limits = StoreLimits(
+            history_revisions=self._settings.integer("store.history.revisions"),
+            quota_bytes=self._settings.integer("store.quota.bytes"),
+            transaction_keys=self._settings.integer("store.max.transaction.keys"),
+            watches=self._settings.integer("store.max.watches"),
+            pending_bytes=self._settings.integer("store.max.pending.bytes"),
+        )
+        parts = self._engine, self._rpc, replica, self._properties, limits
         member = self.member = member_of(*parts, fixed=FIXED, survey=survey)
         member.membership.address_of = self._address_of
         FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata)

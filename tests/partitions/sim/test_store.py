@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from metadata.store.errors import StoreError
-from metadata.store.member import Member
+import pytest
+
+from metadata.store.errors import NoSpace, StoreError
+from metadata.store.member import Member, StoreLimits
 from metadata.store.operations import Operation, Put
 from metadata.store.snapshots import GAP
 from partitions.testing import SimCluster
@@ -61,6 +63,26 @@ def test_what_was_written_survives_a_power_cut_and_a_forced_recovery() -> None:
     cluster.brokers[3].start()
     assert cluster.run(value(cluster, 3, b"a")) == b"2"
     assert cluster.run(write(cluster, 3, Put(b"a", b"3"))) > GAP
+
+
+def test_the_limits_are_settings() -> None:
+    limits = {
+        "store.history.revisions": "1",
+        "store.quota.bytes": "2000",
+        "store.max.transaction.keys": "3",
+        "store.max.watches": "4",
+        "store.max.pending.bytes": "5000",
+    }
+    cluster = SimCluster(1, settings=SETTINGS)
+    cluster.start()
+    assert member(cluster, 1).limits == StoreLimits()
+    cluster.brokers[1].crash()
+    cluster.brokers[1].settings |= limits
+    cluster.start()
+    assert member(cluster, 1).limits == StoreLimits(1, 2000, 3, 4, 5000)
+    cluster.run(write(cluster, 1, Put(b"a", bytes(2000))))
+    with pytest.raises(NoSpace):
+        member(cluster, 1).check(Put(b"b", b""))
 
 
 def test_without_its_setting_a_member_goes_on_for_the_others() -> None:
