@@ -13,7 +13,7 @@ from uuid import uuid4
 import trio
 
 from metadata.etcd.bbolt.reader import is_database
-from metadata.input.files import InvalidFile, Kind, read_bytes
+from metadata.input.files import MIB, InvalidFile, Kind, read_bytes
 from metadata.store.snapshots import MAGIC, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
 from metadata.store.state.machine import GROUP, StoreMachine
@@ -23,13 +23,15 @@ from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DIRECTORY_ID_BYTES, Voter
-from raftlog.disk.snapshot_file import SNAPSHOT_BYTES_MAX
 from raftlog.errors import Misconfigured
 from raftlog.host.service import WAL_PART_BYTES, format_directory
 from raftlog.logs import get_logger
 from raftlog.types import Configuration, ReplicaId
 
 log = get_logger()
+
+SNAPSHOT = Kind("a snapshot", 32 * 1024 * MIB)
+"""Four times the largest quota that etcd suggests."""
 
 
 async def save_parts(parts: AsyncIterable[bytes], path: Path) -> Saved:
@@ -109,8 +111,7 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
 
 def _read(path: Path) -> StoreMachine:
     try:
-        kind = Kind("a snapshot", SNAPSHOT_BYTES_MAX)
-        file = read_bytes(path, kind, lambda head: head.startswith(MAGIC) or is_database(head))
+        file = read_bytes(path, SNAPSHOT, lambda head: head.startswith(MAGIC) or is_database(head))
         if file.startswith(MAGIC + STALE):
             log.warning(WARNING, file=str(path))
         return successor(_read_etcd(file) if is_database(file) else read(file))
