@@ -15,8 +15,10 @@ import cbor2
 
 _NEGATIVE, _TEXT, _MAP = 1, 3, 5
 """Major types. Their order is: numbers, strings, lists, maps."""
-_SIMPLE: Final = frozenset([0xF4, 0xF5, 0xF6])
-"""The initial bytes of false, true and null."""
+_WHOLE: Final = frozenset([*range(24), *range(0x20, 0x38), 0xF4, 0xF5, 0xF6])
+"""Bytes that are a value: -24 to 23, false, true and null."""
+_SHORT_NUMBERS: Final = {0x18: 2, 0x19: 3, 0x1A: 5}
+"""Sizes of numbers of up to 32 bits, by their first byte."""
 _INT64_MAX = 2**63 - 1
 
 
@@ -66,19 +68,19 @@ class Scan:
             kind = head >> 5
             if number & 1 == key_parity and kind != _TEXT:
                 raise InvalidCbor("a map has a key that is not text")
-            if head in _SIMPLE:
+            if head in _WHOLE:
                 self._at += 1
             elif kind > _MAP:
                 self._special(head)
-            else:
-                self._value(kind, self._argument(head & 31))
-
-    def _value(self, kind: int, argument: int) -> None:
-        """Check the content after the head of a number, string or container."""
-        if kind <= _NEGATIVE:
-            if argument > _INT64_MAX:
+            elif kind > _NEGATIVE:
+                self._content(kind, self._argument(head & 31))
+            elif head in _SHORT_NUMBERS and self._at + _SHORT_NUMBERS[head] <= len(data):
+                self._at += _SHORT_NUMBERS[head]
+            elif self._argument(head & 31) > _INT64_MAX:
                 raise InvalidCbor("a number needs more than 64 bits")
-            return
+
+    def _content(self, kind: int, argument: int) -> None:
+        """Check what follows the head of a string or container."""
         left = len(self._data) - self._at
         if argument > left:
             raise InvalidCbor(f"a length of {argument} where {left} bytes are left")

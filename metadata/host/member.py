@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from types import ModuleType
 from typing import Any
@@ -20,6 +20,7 @@ from metadata.store.member import Member
 from metadata.store.operations import Operation, Range
 from metadata.store.stale_snapshots import parts_of_replica
 from metadata.store.state.ranges import select
+from metadata.store.state.rows import Row
 from metadata.store.state.transactions import read
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
@@ -79,11 +80,22 @@ class LocalStore(Store):
         url: str = await start(self.nursery, self.member, self._host, address)
         return url
 
-    async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
-        if self.member.reads.need_not_ask(max_age_ms):
-            await self._checkpoint()
-        else:
+    def _fresh(self, max_age_ms: int | None) -> Awaitable[None]:
+        fresh = self.member.reads.need_not_ask(max_age_ms)
+        return self._checkpoint() if fresh else self._current()
+
+    async def _get(self, key: bytes, revision: int, max_age_ms: int | None) -> Row | None:
+        if revision:
+            return await super()._get(key, revision, max_age_ms)
+        await self._fresh(max_age_ms)
+        machine = self.member.machine
+        while machine.busy:
             await self._current()
+        machine.keys.operations.ranges += 1
+        return machine.keys.get(key)
+
+    async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
+        await self._fresh(max_age_ms)
         while self.member.machine.busy:
             await self._current()
         keys = self.member.machine.keys

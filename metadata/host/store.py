@@ -38,7 +38,7 @@ from metadata.store.operations import (
 )
 from metadata.store.stale_snapshots import MAJORITY_US
 from metadata.store.state.machine import refuse_invalid
-from metadata.store.state.rows import LEASE
+from metadata.store.state.rows import LEASE, Row
 from metadata.store.tls import Tls
 from metadata.store.values import (
     Key,
@@ -76,9 +76,12 @@ class Store(AuthMethods):
         `max_age`: accept an answer that is stale by so many seconds; math.inf reads from one member
         only.
         """
-        wanted = Range(as_bytes(key), None, 0, revision)
-        _, (found, _, _) = await self._read(wanted, _in_ms(max_age))
-        return KeyValue(*found[0]) if found else None
+        row = await self._get(as_bytes(key), revision, _in_ms(max_age))
+        return None if row is None else KeyValue._make(row)
+
+    async def _get(self, key: bytes, revision: int, max_age_ms: int | None) -> Row | None:
+        _, (found, _, _) = await self._read(Range(key, None, 0, revision), max_age_ms)
+        return found[0] if found else None
 
     async def range(
         self,

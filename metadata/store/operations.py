@@ -294,6 +294,19 @@ def checked(fields: Any) -> Operation:
     return operation
 
 
+def is_plain_put(put: Put) -> bool:
+    """Whether it is valid for sure: most puts are small, and have no options."""
+    key, value = put.key, put.value
+    return (
+        type(key) is type(value) is bytes
+        and 0 < len(key) <= LEVEL_1_KEY_BYTES
+        and len(value) <= LEVEL_1_VALUE_BYTES
+        and type(put.lease) is int
+        and put.lease == 0
+        and put.previous is put.keep_value is put.keep_lease is False
+    )
+
+
 def _checked(fields: Any, nested: int, room: int) -> Operation:
     if type(fields) is not list or not fields or type(fields[0]) is not int:
         raise InvalidRequest("an operation is a list that begins with its number")
@@ -306,6 +319,9 @@ def _checked(fields: Any, nested: int, room: int) -> Operation:
         raise InvalidRequest(f"{kind.__name__} cannot be part of a transaction")
     if kind is Txn:
         return _checked_txn(fields[1:], nested, room)
+    if kind is Put and len(fields) == 1 + len(Put._fields):
+        if is_plain_put(put := Put(*fields[1:])):
+            return put
     operation: Operation = _unpack(_SHAPES[kind], fields[1:], kind.__name__)
     if type(operation) is Put and (
         (operation.value and operation.keep_value) or (operation.lease and operation.keep_lease)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Final
 
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
@@ -14,7 +15,8 @@ WAITING_BYTES_MAX: Final = 32 * 1024 * 1024
 """Maximum size of pending writes: with the member's own they fit in the buffer to the leader."""
 
 
-class _PendingRequest(NamedTuple):
+@dataclass(slots=True)
+class _PendingRequest:
     client: Hashable
     give_up: Callable[[], object]
     on_late: Callable[[], object]

@@ -238,7 +238,8 @@ class Stream:
             view = received[:count]
             consumed, needed = consume(view)
             if consumed == count:
-                await self._until_resumed()
+                if self._repeats:
+                    await self._until_resumed()
                 continue
             if not await self._read_rest(consume, view[consumed:], needed):
                 return

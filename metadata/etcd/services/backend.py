@@ -93,17 +93,22 @@ class Backend:
         copy it."""
         wanted = revision or self.member.machine.keys.revision, self.member.replica.state.term
         if wanted != self._header[0]:
-            self._header = wanted, self._new_header(*wanted)
+            self._header = wanted, self._new_header(wanted[0])
         return self._header[1]
 
     def cluster_header(self) -> Any:
         """The header of responses about the members, which belong to no revision."""
-        return self._new_header(0, self.member.replica.state.term)
+        return self._new_header(0)
 
-    def _new_header(self, revision: int, term: int) -> Any:
-        return ResponseHeader(
-            cluster_id=self.cluster_id, member_id=self.member_id, revision=revision, raft_term=term
-        )
+    def fill_header(self, header: Any, revision: int) -> None:
+        """Set the fields of a response's own header."""
+        header.cluster_id, header.member_id = self.cluster_id, self.member_id
+        header.revision, header.raft_term = revision, self.member.replica.state.term
+
+    def _new_header(self, revision: int) -> Any:
+        header = ResponseHeader()
+        self.fill_header(header, revision)
+        return header
 
     def write(
         self, call: Call, operation: Operation, then: Callable[[int, Any], None], size: int = 0

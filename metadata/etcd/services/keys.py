@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from metadata.etcd.call import Call
-from metadata.etcd.messages import CompactionResponse, PutResponse, RangeResponse
+from metadata.etcd.messages import CompactionResponse, PutResponse
 from metadata.etcd.pieces import Large
 from metadata.etcd.services.backend import Backend, guarded
 from metadata.etcd.services.requests import (
@@ -21,7 +21,7 @@ from metadata.etcd.services.requests import (
 )
 from metadata.etcd.services.responses import (
     delete_response,
-    key_value,
+    one_key_response,
     put_response,
     range_response,
     txn_response,
@@ -29,7 +29,6 @@ from metadata.etcd.services.responses import (
 from metadata.etcd.services.sending import CONGESTED_WHOLE_BYTES, reply_in_pieces, whole_bytes
 from metadata.store.operations import Compact, Operation, writes
 from metadata.store.state.machine import refuse_invalid
-from metadata.store.state.packing import row_of
 from metadata.store.state.ranges import Steps, select
 from metadata.store.state.sessions import size
 from metadata.store.state.transactions import ROW_BYTES, perform
@@ -57,17 +56,15 @@ class KeyService:
             self._backend.confirmed(call, self._range, request)
 
     def _range(self, call: Call, request: Any) -> None:
-        keys = self._backend.keys
-        if self._backend.auth.enabled and request.key:
-            self._backend.check_read(call, request.key, end_of(request.range_end))
-        if len(request.ListFields()) == 1 + request.serializable and request.key:
+        keys, key = self._backend.keys, request.key
+        if self._backend.auth.enabled and key:
+            self._backend.check_read(call, key, end_of(request.range_end))
+        if len(request.ListFields()) == 1 + request.serializable and key:
             # Most reads only have a key: this takes half the time of the rest.
-            packed = keys.packed(request.key)
+            packed = keys.packed(key)
             if packed is None or len(packed) <= CONGESTED_WHOLE_BYTES:
                 keys.operations.ranges += 1
-                found = [] if packed is None else [key_value(row_of(packed))]
-                header = self._backend.header()
-                call.reply(RangeResponse(header=header, kvs=found, count=len(found)))
+                call.reply(one_key_response(packed, self._backend.header()))
                 return
         wanted = range_of(request)
         if wanted.revision:
@@ -102,7 +99,9 @@ class KeyService:
             return
 
         def written(revision: int, previous: None) -> None:
-            call.reply(PutResponse(header=self._backend.header(revision)))
+            response = PutResponse()  # this takes half the time of a header for the constructor
+            self._backend.fill_header(response.header, revision)
+            call.reply(response)
 
         self._backend.write(call, put_of(request), written, size_of(request))
 

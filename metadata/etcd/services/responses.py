@@ -20,9 +20,20 @@ from metadata.etcd.messages import (
 )
 from metadata.etcd.pieces import Large
 from metadata.etcd.services.requests import sorted_after_limit
-from metadata.store.state.packing import VIEW_BYTES
+from metadata.store.state.packing import VIEW_BYTES, row_of
 from metadata.store.state.results import Rows
 from metadata.store.state.rows import KEY, VALUE, Row
+
+
+def one_key_response(packed: bytes | None, header: Any) -> Any:
+    """The response to a read of one key. Setting fields takes half the time of constructors."""
+    response = RangeResponse()
+    response.header.CopyFrom(header)
+    if packed is not None:
+        response.count = 1
+        kv = response.kvs.add()
+        kv.key, kv.value, kv.create_revision, kv.mod_revision, kv.version, kv.lease = row_of(packed)
+    return response
 
 
 def key_value(row: Row) -> Any:

@@ -31,8 +31,6 @@ from metadata.store.auth.table import Auth, row_bytes
 from metadata.store.errors import InvalidRequest, LeaseExists, LeaseNotFound, Refused, TooLarge
 from metadata.store.operations import (
     KINDS,
-    LEVEL_1_KEY_BYTES,
-    LEVEL_1_VALUE_BYTES,
     NESTED_MAX,
     REQUEST_BYTES_MAX,
     WITHIN_TXN,
@@ -53,6 +51,7 @@ from metadata.store.operations import (
     checked,
     decode,
     encode,
+    is_plain_put,
     level_of,
 )
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_level
@@ -123,25 +122,12 @@ def refuse_if_large(size: int) -> None:
 
 def refuse_invalid(operation: Operation) -> None:
     """Validate an operation before it is sent, as `checked_write` does. Raises Refused."""
-    if type(operation) is Put and _is_plain(operation):
+    if type(operation) is Put and is_plain_put(operation):
         return
     fields = _as_lists(encode(operation))
     checked(fields)
     if type(operation) is Txn or level_of(operation) > LEVEL_MIN:  # the others are smaller
         refuse_if_large(len(cbor2.dumps(fields)))
-
-
-def _is_plain(put: Put) -> bool:
-    """Whether it is valid for sure: most puts are small, and have no options."""
-    key, value = put.key, put.value
-    return (
-        type(key) is type(value) is bytes
-        and 0 < len(key) <= LEVEL_1_KEY_BYTES
-        and len(value) <= LEVEL_1_VALUE_BYTES
-        and type(put.lease) is int
-        and put.lease == 0
-        and put.previous is put.keep_value is put.keep_lease is False
-    )
 
 
 def _as_lists(value: Any) -> Any:
