@@ -40,7 +40,7 @@ settings.register_profile(
 )
 settings.load_profile("quorate")
 
-SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim", "soak": r"mark\.soak|tests\.soak"}
+SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim", "soak": r"mark\.soak|tests\.soak|soak\.first"}
 """What the text of a module has if it has tests with this marker."""
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections import Counter
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -44,13 +45,22 @@ class Outline(NamedTuple):
     """The docstring."""
 
 
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """`ast.walk` without expressions, which are nine tenths of a tree."""
+    yield node
+    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for inner in getattr(node, field, ()):
+            yield from statements(inner)
+
+
 @cache
 def outline(path: Path) -> Outline:
     """The file, parsed once for all tests."""
-    tree = ast.parse(path.read_text(encoding="utf-8"), str(path))
+    text = path.read_text(encoding="utf-8")
+    tree = ast.parse(text, str(path))
     found = Outline([], set(), [], ast.get_docstring(tree) or "")
     loops = []
-    for node in ast.walk(tree):  # outer nodes come first
+    for node in ast.walk(tree) if "sleep" in text else statements(tree):  # outer ones first
         match node:
             case ast.While() | ast.For():
                 loops.append(range(node.lineno, node.end_lineno + 1))

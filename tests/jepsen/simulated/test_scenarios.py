@@ -16,12 +16,19 @@ SEED = 3
 UNAVAILABLE_S_MAX = 8
 """Maximum time without writes while a majority is up: an election, and the clients' reaction."""
 MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot")
+WITH_FAULTS = ("queue", "txn", "table", "share")
+"""Workloads that `make test` runs with faults, here or in `tests/jepsen/damage`."""
 
 
 @pytest.mark.parametrize(
     ("workload", "scenario"),
     [
-        *((workload, "quiet") for workload in WORKLOADS),
+        *(
+            pytest.param(
+                workload, "quiet", marks=pytest.mark.soak if workload in WITH_FAULTS else ()
+            )
+            for workload in WORKLOADS
+        ),
         ("queue", "power"),
         pytest.param("queue", "restarts", marks=pytest.mark.soak),
         pytest.param("share", "share", marks=pytest.mark.soak),

@@ -20,6 +20,19 @@ from tests.partitions.wire.bodies import schema_of
 from tests.partitions.wire.pieces import Length, framed, lied, request_pieces
 
 EACH_API = pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name.lower())
+EACH_VERSION = pytest.mark.parametrize(
+    ("api", "version"),
+    [
+        pytest.param(
+            api,
+            version,
+            id=f"{api.key.name.lower()}-{version}",
+            marks=() if version in (api.first, api.last) else pytest.mark.soak,
+        )
+        for api in APIS
+        for version in range(api.first, api.last + 1)
+    ],
+)
 A_MINUTE_US = 60_000_000
 ALLOCATED_BYTES_MAX = 32 * 1024
 NULL = -1
@@ -37,11 +50,10 @@ ASKED_ONCE = {30, 31}
 """APIs that pass such an item on once: their clients make lists with repetitions."""
 
 
-def requests(api: Api) -> Iterator[tuple[FakeServices, int, Any]]:
-    """A new broker, a version, and an ordinary request of it."""
-    for version in range(api.first, api.last + 1):
-        services, topic_id = broker()
-        yield services, version, request(api.key, version, topic_id)
+def ordinary(api: Api, version: int) -> tuple[FakeServices, Any]:
+    """A new broker, and an ordinary request to it."""
+    services, topic_id = broker()
+    return services, request(api.key, version, topic_id)
 
 
 def is_answered(services: FakeServices, frame: bytes) -> bool:
@@ -59,26 +71,26 @@ def is_answered(services: FakeServices, frame: bytes) -> bool:
     return answered
 
 
-@EACH_API
-def test_requests_that_are_cut_or_continued(api: Api) -> None:
-    for services, version, body in requests(api):
-        content = framed([*request_pieces(api.key, version, body)])[4:]
-        assert is_answered(services, framed([content]))
-        assert not is_answered(services, framed([content, b"\0\0"])), version
-        for size in range(len(content)):
-            assert not is_answered(services, framed([content[:size]])), (version, size)
+@EACH_VERSION
+def test_requests_that_are_cut_or_continued(api: Api, version: int) -> None:
+    services, body = ordinary(api, version)
+    content = framed([*request_pieces(api.key, version, body)])[4:]
+    assert is_answered(services, framed([content]))
+    assert not is_answered(services, framed([content, b"\0\0"])), version
+    for size in range(len(content)):
+        assert not is_answered(services, framed([content[:size]])), (version, size)
 
 
-@EACH_API
-def test_lengths_that_lie(api: Api) -> None:
-    for services, version, body in requests(api):
-        pieces = [*request_pieces(api.key, version, body)]
-        lengths = [(at, piece) for at, piece in enumerate(pieces) if isinstance(piece, Length)]
-        for at, length in lengths:
-            is_answered(services, lied(pieces, at, max(length.number - 1, NULL)))
-            is_answered(services, lied(pieces, at, length.number + 1))
-            assert length.nullable or not is_answered(services, lied(pieces, at, NULL))
-            assert allocated_bytes(lied(pieces, at, length.number_max)) < ALLOCATED_BYTES_MAX
+@EACH_VERSION
+def test_lengths_that_lie(api: Api, version: int) -> None:
+    services, body = ordinary(api, version)
+    pieces = [*request_pieces(api.key, version, body)]
+    lengths = [(at, piece) for at, piece in enumerate(pieces) if isinstance(piece, Length)]
+    for at, length in lengths:
+        is_answered(services, lied(pieces, at, max(length.number - 1, NULL)))
+        is_answered(services, lied(pieces, at, length.number + 1))
+        assert length.nullable or not is_answered(services, lied(pieces, at, NULL))
+        assert allocated_bytes(lied(pieces, at, length.number_max)) < ALLOCATED_BYTES_MAX
 
 
 def allocated_bytes(frame: bytes) -> int:
@@ -91,13 +103,13 @@ def allocated_bytes(frame: bytes) -> int:
     return peak
 
 
-@EACH_API
-def test_odd_values_are_answered(api: Api) -> None:
+@EACH_VERSION
+def test_odd_values_are_answered(api: Api, version: int) -> None:
     schema = schema_of(api.key)
-    for services, version, body in requests(api):
-        for field, value in oddities(schema, schema.request, version, body):
-            frame = b"".join(wire.encode_request(api.key, version, 1, None, body))
-            assert is_answered(services, frame), (version, field, value)
+    services, body = ordinary(api, version)
+    for field, value in oddities(schema, schema.request, version, body):
+        frame = b"".join(wire.encode_request(api.key, version, 1, None, body))
+        assert is_answered(services, frame), (version, field, value)
 
 
 def oddities(schema: Schema, name: str, version: int, body: Any) -> Iterator[tuple[str, Any]]:

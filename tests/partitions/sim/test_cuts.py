@@ -78,7 +78,7 @@ async def shown(client: SimClient, node: int) -> int:
     return -1 if answer is None else answer.topics[0].partitions[0].offset
 
 
-@pytest.mark.parametrize("seed", first(2, range(5)))
+@pytest.mark.parametrize("seed", first(1, range(5)))
 def test_a_leader_that_is_cut_off_shows_no_end_that_has_been_passed(seed: int) -> None:
     """The others may have chosen another and gone on before it gives up."""
     cluster = SimCluster(seed)

@@ -66,7 +66,7 @@ def test_a_log_removed_with_its_mark_is_missed_by_what_it_belonged_to(node: int,
 
 
 @pytest.mark.parametrize("power", first(1, [True, False]), ids=["crash", "kill"])
-@pytest.mark.parametrize("node", [1, 4], ids=["voter", "observer"])
+@pytest.mark.parametrize("node", first(1, [1, 4]), ids=["voter", "observer"])
 def test_a_first_run_that_ends_anywhere_can_be_followed_by_another(node: int, power: bool) -> None:
     """Whatever a process does before its first round is durable must not look like a lost log."""
     call = marked = 0

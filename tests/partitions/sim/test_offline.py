@@ -17,6 +17,7 @@ from raftlog.disk.segments import Segment as MetadataSegment
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP
 from tests.partitions.kit import batch_of
+from tests.soak import first
 
 TOPIC = "words"
 SECOND_US = 1_000_000
@@ -316,7 +317,9 @@ def test_a_broker_whose_copy_of_the_metadata_is_damaged_ends(
     assert "copy of the metadata: entry 7" in victim.failure
 
 
-@pytest.mark.parametrize("interrupted_us", [None, 0, 5_000, 10_000, 20_000, 50_000, 100_000])
+@pytest.mark.parametrize(
+    "interrupted_us", first(2, [None, 10_000, 0, 5_000, 20_000, 50_000, 100_000])
+)
 def test_an_offline_replica_is_removed_and_added_again_while_clients_write(
     interrupted_us: int | None,
 ) -> None:

@@ -9,6 +9,7 @@ import pytest
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from raftlog.testing.busy_process import BusyProcess
+from tests import soak
 from tests.partitions.kit import batch_of
 
 PARTITIONS = 300
@@ -58,7 +59,7 @@ def starved(seed: int) -> SimCluster:
     return cluster
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", soak.first(1, range(2)))
 def test_the_controller_is_killed_and_everything_is_led_again(seed: int) -> None:
     cluster = starved(seed)
     controller = cluster.controller()

@@ -102,7 +102,7 @@ def expires_by_the_leaders_clock(seed):
     assert {replica.log.last() for replica in replicas(cluster)} == last, "an idle log stays idle"
 
 
-@pytest.mark.parametrize("seed", first(2, range(1, 5)))
+@pytest.mark.parametrize("seed", first(1, range(1, 5)))
 def test_producers_expire_by_the_leaders_clock_on_every_replica(seed):
     expires_by_the_leaders_clock(seed)
 

@@ -106,7 +106,7 @@ def test_a_voter_with_a_new_disk_votes_again() -> None:
     cluster.run(story())
 
 
-@pytest.mark.parametrize("seed", first(4, range(10)))
+@pytest.mark.parametrize("seed", first(2, range(10)))
 def test_a_change_is_completed_whoever_dies(seed: int) -> None:
     cluster = SimCluster(seed, 5, voters=(1, 2, 3))
     cluster.start()

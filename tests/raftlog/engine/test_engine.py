@@ -11,6 +11,7 @@ import pytest
 from raftlog.engine import Outcome
 from raftlog.types import EntryKind
 from tests.raftlog.engine.rig import Node, Rig
+from tests.soak import first
 
 
 class Writer:
@@ -74,7 +75,7 @@ def test_a_pass_makes_one_round_of_many_proposals() -> None:
     assert leader.engine.statistics().rounds - before <= 2
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", first(3, range(8)))
 def test_acknowledged_writes_survive_crashes_of_any_node(seed: int) -> None:
     rig = Rig(seed)
     writer = Writer(rig)
@@ -92,7 +93,7 @@ def test_acknowledged_writes_survive_crashes_of_any_node(seed: int) -> None:
     assert len(writer.acknowledged) >= 10
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", first(3, range(6)))
 def test_acknowledged_writes_survive_power_loss_of_all_nodes(seed: int) -> None:
     rig = Rig(seed)
     writer = Writer(rig)

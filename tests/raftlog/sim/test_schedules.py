@@ -97,7 +97,7 @@ def test_recording_changes_nothing() -> None:
     assert plain.trace.digest() == recorded.trace.digest()
 
 
-@pytest.mark.parametrize("seed", first(2, RECORDED))
+@pytest.mark.parametrize("seed", first(1, RECORDED))
 def test_any_part_of_a_run_is_a_fair_run(seed: int) -> None:
     """The right code breaks nothing, whatever is left out: what shrinking finds is a defect."""
     cluster, events = record(seed)

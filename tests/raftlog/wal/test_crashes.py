@@ -31,7 +31,7 @@ def _crash(driver: Driver, random: Random) -> None:
         driver.disk.crash()
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", first(2, range(4)))
 def test_power_loss_at_every_call(seed: int) -> None:
     probe = Driver(VirtualDisk(Random(seed)), Random(seed))
     assert not _run(probe, STEPS)
@@ -51,7 +51,7 @@ def test_power_loss_at_every_call(seed: int) -> None:
         driver.start()
 
 
-@pytest.mark.parametrize("seed", first(30, range(80)))
+@pytest.mark.parametrize("seed", first(15, range(80)))
 def test_many_crashes_in_a_row(seed: int) -> None:
     random = Random(f"crashes {seed}")
     driver = Driver(VirtualDisk(random, page_bytes=1024), random)

@@ -22,6 +22,7 @@ from partitions.coordinators.share_groups.share_partition import (
     _done,
 )
 from partitions.errors import ErrorCode, KafkaError
+from tests import soak
 from tests.partitions.coordinators.share_groups.one_by_one import History
 
 ACCEPT, RELEASE, REJECT = (
@@ -49,7 +50,7 @@ def fetch(
     return list(partition.acquire(member, 0, read, records))
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", soak.first(20, range(60)))
 def test_a_history(seed: int) -> None:
     History(seed).play(STEPS)
 

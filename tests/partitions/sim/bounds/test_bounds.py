@@ -17,6 +17,7 @@ from partitions.broker.component_settings import timing
 from partitions.storage.compaction import compact
 from tests.partitions.sim.bounds.cases import NUMBERS, Case, every_case, extremes, settings_of
 from tests.partitions.sim.bounds.workload import Workload
+from tests.soak import first
 
 SEED = int(os.environ.get("SEED") or 1)
 CASES = {str(case): case for case in every_case()}
@@ -83,7 +84,7 @@ def check(case: Case) -> None:
     assert [each for each in errors if "disk" not in each or "move" not in ruled_out] == []
 
 
-@pytest.mark.parametrize("name", [*SAMPLE, "broker:offsets.topic.segment.bytes=1"])
+@pytest.mark.parametrize("name", first(2, ["broker:offsets.topic.segment.bytes=1", *SAMPLE]))
 def test_a_sample(name: str) -> None:
     check(CASES[name])
 

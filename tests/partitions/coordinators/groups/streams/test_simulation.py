@@ -208,7 +208,7 @@ def play(seed: int) -> None:
     assert world.group.state == "Stable"
 
 
-@pytest.mark.parametrize("seed", first(20, range(60)))
+@pytest.mark.parametrize("seed", first(8, range(60)))
 def test_a_history(seed: int) -> None:
     play(seed)
 
