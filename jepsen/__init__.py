@@ -9,6 +9,7 @@ reads all data again, and checks the history of the clients. Start reading at `r
 - `clients`: how each kind of system executes these operations.
 - `workers`: the life of a client during a run.
 - `systems`: how to start, kill and stop the systems under test.
+- `adapter`: the public names for adapters of other systems; `options` has their options.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
 - `faults`: the faults, and their schedule.
 - `live`: runs with real processes.

@@ -6,15 +6,17 @@ import json
 import logging
 import re
 import shutil
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
 from jepsen.checkers import crashes
 from jepsen.checkers.coverage import CUT
+from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import kind_of
@@ -24,10 +26,11 @@ from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
 from jepsen.live.runner import Plan, Run, Watch
+from jepsen.options import configured, recorded
 from jepsen.reports.report import report
 from jepsen.systems import SYSTEMS
 from jepsen.systems.quorate_nodes import QuorateNodes
-from jepsen.systems.system import System
+from jepsen.systems.system import NODES, System
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 from metadata.input.files import REPORT as REPORT_KIND
@@ -53,13 +56,34 @@ class RunOptions(NamedTuple):
     system: str
     workload: str
     plan: Plan
-    nodes: int = 3
+    nodes: int = NODES
     links: str | None = None
     """The kind of links; None selects the best kind on this machine."""
     mutants: Sequence[str] = ()
     """Names of deliberate bugs to add to the nodes."""
     consistency_model: str | None = None
     """A name in `isolation.MODELS`; None is the workload's own."""
+    system_options: Mapping[str, str] = MappingProxyType({})
+    """See `jepsen.options`."""
+
+
+def adapter_of(system: str, system_options: Mapping[str, str]) -> type[System]:
+    """The class of a system, with the values of its options. Raises Unsuitable."""
+    return configured(SYSTEMS[system], system_options)
+
+
+def node_count(adapter: type[System], asked: int | None) -> int:
+    """See `System`."""
+    return adapter.node_count(asked) if hasattr(adapter, "node_count") else asked or NODES
+
+
+def promised_model(adapter: type[System], workload: str) -> str | None:
+    """The consistency model that the system promises for a workload. Raises Unsuitable."""
+    promised = getattr(adapter, "promised_model", lambda kind: None)
+    model: str | None = promised(WORKLOADS[workload]().client)
+    if model is not None and model not in MODELS:
+        raise Unsuitable(f"The system promises {model!r}, which is not one of {', '.join(MODELS)}.")
+    return model
 
 
 def workloads_of(system: str) -> list[str]:
@@ -166,7 +190,8 @@ def injectable(plan: Plan, system: System, workload: Workload) -> tuple[Plan, di
 def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> dict[str, str]:
     """Run the workload. Returns the faults that could not be injected, with the reasons."""
     workload = WORKLOADS[options.workload]()
-    system = SYSTEMS[options.system](directory, links, range(1, options.nodes + 1))
+    adapter = adapter_of(options.system, options.system_options)
+    system = adapter(directory, links, range(1, options.nodes + 1))
     if isinstance(system, QuorateNodes):
         system.mutants = options.mutants
     try:
@@ -218,6 +243,7 @@ def write_results(
     found = None if verdict is None else asdict(verdict)
     document = {
         "system": options.system,
+        "system_options": recorded(SYSTEMS[options.system], options.system_options),
         "workload": options.workload,
         "consistency_model": options.consistency_model,
         "nodes": options.nodes,

@@ -54,6 +54,7 @@ def command(results: Mapping[str, Any]) -> str:
         "rate": f"{results['rate']:g}",
     }
     given = [*options.items(), *(("mutant", name) for name in results.get("mutants", ()))]
+    given += [("system-option", f"{k}={v}") for k, v in results.get("system_options", {}).items()]
     words = (word for name, value in given for word in (f"--{name}", str(value)))
     return shlex.join(["quorate", "jepsen", "run", *words])
 

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import secrets
 import subprocess
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Final
 
+from jepsen.systems import process_tree
+from jepsen.systems.process_tree import MARK, ProcessTree
+
 _REAPER: Final = """
-while read -r what groups; do
+while read -r what pids; do
   case $what in
-    also) nodes="$nodes $groups" ;;
-    only) nodes=$groups ;;
+    also) nodes="$nodes $pids" ;;
+    only) nodes=$pids ;;
   esac
 done
-[ -z "$nodes" ] || kill -9 $nodes
+[ -z "$nodes" ] || "$@" $nodes || for node in $nodes; do kill -9 "-$node"; done
 """
-_NODE: Final = 'echo "also -$$" >&0; exec "$@" </dev/null'
+_NODE: Final = f'mark=$(($1 + $$)); shift; {MARK}; echo "also $$" >&0; exec "$@" </dev/null'
 
 
 class Reaper:
@@ -27,8 +32,14 @@ class Reaper:
     """
 
     def __init__(self) -> None:
+        self._base = (1 + secrets.randbits(29)) << 32
+        """A node's mark is this plus the id of its first process."""
+        kill = [sys.executable, "-I", process_tree.__file__, str(self._base)]
         self._process = subprocess.Popen(
-            ["sh", "-c", _REAPER], stdin=subprocess.PIPE, start_new_session=True, text=True
+            ["sh", "-c", _REAPER, "sh", *kill],
+            stdin=subprocess.PIPE,
+            start_new_session=True,
+            text=True,
         )
 
     def start(
@@ -40,7 +51,7 @@ class Reaper:
     ) -> subprocess.Popen[bytes]:
         """Start a node in its own process group, so that Ctrl-C only reaches the run."""
         return subprocess.Popen(
-            ["sh", "-c", _NODE, "sh", *command],
+            ["sh", "-c", _NODE, "sh", str(self._base), *command],
             stdin=self._process.stdin,
             stdout=log,
             stderr=subprocess.STDOUT if log else None,
@@ -49,10 +60,14 @@ class Reaper:
             start_new_session=True,
         )
 
+    def tree(self, pid: int) -> ProcessTree:
+        """All processes of a node that `start` has returned."""
+        return ProcessTree(pid, self._base + pid)
+
     def keep(self, nodes: Iterable[int]) -> None:
         """Set the nodes that are still running."""
         assert self._process.stdin is not None
-        self._process.stdin.write(" ".join(["only", *(f"-{pid}" for pid in nodes)]) + "\n")
+        self._process.stdin.write(" ".join(["only", *map(str, nodes)]) + "\n")
         self._process.stdin.flush()
 
     def close(self) -> None:

@@ -6,7 +6,7 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
@@ -20,11 +20,14 @@ from jepsen.links.links import Links
 from jepsen.links.relay import PassThrough, Relay
 from jepsen.systems.clocks import Clocks
 from jepsen.systems.process_reaper import Reaper
+from jepsen.systems.process_tree import State
+from jepsen.systems.system import NODES
 from raftlog import free_ports
 
 READY_S: Final = 60.0
 STOP_S: Final = 15.0
 POLL_S: Final = 0.1
+LOG_LINE_MAX: Final = 300
 
 
 class Processes:
@@ -41,6 +44,18 @@ class Processes:
     """Why nodes cannot be replaced; empty if they can."""
     no_reassignments: ClassVar[str] = "it has no partitions that can move"
     """Why partitions cannot move to other nodes; empty if they can."""
+    stop_signal: ClassVar[signal.Signals] = signal.SIGTERM
+    """Shuts a node down."""
+
+    @classmethod
+    def node_count(cls, asked: int | None) -> int:
+        """See `System`."""
+        return asked or NODES
+
+    @classmethod
+    def promised_model(cls, kind: str) -> str | None:
+        """See `System`."""
+        return None
 
     def __init__(
         self, directory: Path, links: Links | None = None, nodes: Sequence[int] = (1, 2, 3)
@@ -89,6 +104,8 @@ class Processes:
         raise NotImplementedError
 
     def _start(self, node: int) -> None:
+        if node in self._running:  # its first process has ended, but children may be left
+            self._reaper.tree(self._running[node].pid).kill()
         with (self.directory / f"{node}.log").open("ab") as log:
             self._running[node] = self._reaper.start(
                 [*self.links.enter(node), *self.command(node)],
@@ -117,11 +134,31 @@ class Processes:
         for node in self.nodes:
             while not serves(node):
                 if not self._runs(node) or time.monotonic() > deadline:
-                    raise Unsuitable(f"node {node} does not serve: see {self.directory}/{node}.log")
+                    raise Unsuitable(f"node {node} does not serve: {self._last_words(node)}")
                 time.sleep(POLL_S)  # other processes have no event to wait for
+
+    def _last_words(self, node: int) -> str:
+        path, lines = self.directory / f"{node}.log", []
+        with suppress(OSError), path.open("rb") as log:
+            log.seek(max(0, path.stat().st_size - LOG_LINE_MAX))
+            lines = log.read(LOG_LINE_MAX).decode(errors="replace").strip().splitlines()
+        return f"see {path}, which ends: {lines[-1].strip()}" if lines else f"see {path}"
 
     def leader(self) -> int | None:
         return None
+
+    def current_leaders(self) -> Mapping[Hashable, int | None]:
+        """See `System`."""
+        return {None: self.leader()}
+
+    def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
+        """See `System`."""
+        return {}
+
+    def process_state(self, node: int) -> State | None:
+        """See `System`."""
+        process = self._running.get(node)
+        return "down" if process is None else self._reaper.tree(process.pid).state()
 
     def ended(self) -> list[tuple[int, str]]:
         codes = [(node, process.poll()) for node, process in self._running.items()]
@@ -130,10 +167,11 @@ class Processes:
     def kill(self, node: int) -> None:
         if node in self._running:
             process = self._running.pop(node)
-            with suppress(
-                ProcessLookupError
-            ):  # the first process may have ended before its children
-                os.killpg(process.pid, signal.SIGKILL)
+            tree = self._reaper.tree(process.pid)
+            tree.kill()
+            if tree.state() != "down":  # another user's, or hung in the kernel
+                self._running[node] = process
+                return
             process.wait()
             self._reaper.keep(self.pids)
         self._stopped.discard(node)
@@ -141,18 +179,19 @@ class Processes:
     def terminate(self, node: int) -> None:
         if self._runs(node):
             self._go_on()
-            self._signal(node, signal.SIGTERM)
+            self._signal(node, self.stop_signal)
             with suppress(subprocess.TimeoutExpired):
                 self._running[node].wait(STOP_S)
         self.kill(node)
 
     def pause(self, node: int) -> None:
-        if self._runs(node):
-            self._signal(node, signal.SIGSTOP)
+        if node in self._running:
+            self._reaper.tree(self._running[node].pid).pause()
             self._stopped.add(node)
 
     def resume(self, node: int) -> None:
-        self._signal(node, signal.SIGCONT)
+        if node in self._running:
+            self._reaper.tree(self._running[node].pid).resume()
         self._stopped.discard(node)
 
     def _signal(self, node: int, number: signal.Signals) -> None:
@@ -227,7 +266,7 @@ class Processes:
     def stop(self) -> None:
         self._go_on()
         for node in self._running:
-            self._signal(node, signal.SIGTERM)
+            self._signal(node, self.stop_signal)
         deadline = time.monotonic() + STOP_S
         for node, process in list(self._running.items()):
             try:

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from pathlib import Path
 from random import Random
-from typing import ClassVar, Protocol
+from typing import ClassVar, Final, Protocol
 
 from jepsen.clients.client import Client
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.disks.disks import Disks
 from jepsen.links.links import Links
 from jepsen.systems.clocks import Clocks
+from jepsen.systems.process_tree import State
+
+NODES: Final = 3
 
 
 class System(Protocol):
@@ -19,6 +22,9 @@ class System(Protocol):
 
     Faults may overlap, so each method may be called for a node that is already down or paused.
     `heal` ends both states.
+
+    A system may lack `node_count` and `promised_model`, and the methods that show the effects of
+    faults: `process_state`, `current_leaders` and `current_replicas`. `jepsen.options` has options.
     """
 
     kinds: ClassVar[frozenset[str]]
@@ -41,6 +47,14 @@ class System(Protocol):
     def __init__(self, directory: Path, links: Links, nodes: Sequence[int]) -> None:
         """The system keeps all files in `directory`, with the log of node 1 in `1.log`."""
 
+    @classmethod
+    def node_count(cls, asked: int | None) -> int:
+        """The number of nodes, given `--nodes`. Raises Unsuitable."""
+
+    @classmethod
+    def promised_model(cls, kind: str) -> str | None:
+        """The default of `--consistency-model` for a kind of client; None is the workload's."""
+
     def prepare_frames(self) -> str:
         """Let the links distinguish the requests of clients. Call it before `start`.
 
@@ -58,6 +72,15 @@ class System(Protocol):
 
     def leader(self) -> int | None:
         """The current leader, if known."""
+
+    def current_leaders(self) -> Mapping[Hashable, int | None]:
+        """The leader of each partition. Raises Failed and Unknown."""
+
+    def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
+        """The nodes of each partition. Raises Failed and Unknown."""
+
+    def process_state(self, node: int) -> State | None:
+        """What the operating system says of the node's processes; None if it cannot be asked."""
 
     def ended(self) -> list[tuple[int, str]]:
         """The nodes that stopped by themselves and are still down, with their exit reasons."""

@@ -60,7 +60,7 @@ def test_only_one_module_differs_between_systems():
         f"{path.relative_to(ROOT)}:{line}"
         for package in packages
         for path in (ROOT / package).rglob("*.py")
-        if path != ROOT / "raftlog/system.py"
+        if path not in (ROOT / "raftlog/system.py", ROOT / "jepsen/systems/process_tree.py")
         for line in offences(path.read_text(encoding="utf-8"))
     ]
     assert not found, "use raftlog.system"

@@ -23,7 +23,7 @@ PUBLIC = """
     metadata metadata.aio metadata.blocking metadata.syncobj metadata.syncobj.batteries
     metadata.tooz.Driver
     partitions.testbroker partitions.pytest_plugin.kafka partitions.pytest_plugin.kafka_broker
-    jepsen.systems.processes.Processes jepsen.checkers.verdict.Verdict
+    jepsen.adapter jepsen.systems.processes.Processes jepsen.checkers.verdict.Verdict
     jepsen.clients.key_value.Register jepsen.clients.client.Failed jepsen.clients.client.Unknown
     jepsen.clients.client.Unsuitable
 """.split()  # noqa: SIM905

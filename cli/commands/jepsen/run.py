@@ -24,11 +24,31 @@ from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from jepsen.live.runner import Progress
+    from jepsen.live.runner import Plan, Progress
+    from jepsen.runs import RunOptions
 
 WEEK_S: Final = 604_800
 time_limit_option: Final = partial(
     click.option, "--time-limit", type=Seconds(1, WEEK_S), default=30.0, show_default=True
+)
+
+
+def _pairs(ctx: click.Context, param: click.Parameter, texts: Sequence[str]) -> dict[str, str]:
+    pairs = [text.partition("=") for text in texts]
+    if not all(name and equals for name, equals, _ in pairs):
+        raise click.BadParameter("each one has the form NAME=VALUE")
+    return {name.replace("_", "-"): value for name, _, value in pairs}
+
+
+system_option: Final = click.option(
+    "--system-option",
+    "-O",
+    "system_options",
+    metavar="NAME=VALUE",
+    multiple=True,
+    callback=_pairs,
+    help="An option of the system's adapter, such as isolation=read-committed for postgres. An "
+    "unknown name lists the options. May be repeated.",
 )
 
 
@@ -58,6 +78,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     default="quorate",
     help="The system to test; your own as MODULE:CLASS.",
 )
+@system_option
 @click.option(
     "--workload",
     type=choice("jepsen.workloads:WORKLOADS"),
@@ -79,7 +100,9 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     help="How network links are broken: `namespaces` need root, `proxies` do not. [default: "
     "what can do most of the faults here, `namespaces` if both can]",
 )
-@click.option("--nodes", type=click.IntRange(1, 9), default=3, show_default=True)
+@click.option(
+    "--nodes", type=click.IntRange(1, 9), help="Number of nodes. [default: 3, or the system's own]"
+)
 @time_limit_option(help="Seconds of random faults.")
 @click.option(
     "--each",
@@ -110,11 +133,12 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @output_option
 def run(
     system: str,
+    system_options: Mapping[str, str],
     workload: str | None,
     model: str | None,
     nemeses: str,
     links: str | None,
-    nodes: int,
+    nodes: int | None,
     time_limit: float,
     each_s: float | None,
     pace: float,
@@ -134,12 +158,14 @@ def run(
     workload = workload or next(iter(runs.workloads_of(system)), None)
     if workload is None:
         raise click.UsageError(f"No workload is known to fit {system}: add --workload.")
-    check_model(workload, model)
     seed = random.getrandbits(32) if seed is None else seed
     plan = Plan(_faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace)
-    options = runs.RunOptions(
-        system, workload, plan, nodes, links, mutants, consistency_model=model
-    )
+    options = _options(system, system_options, workload, plan, nodes)
+    if model is None and (reason := _too_strict(options)):
+        raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
+    check_model(workload, model)
+    model = model or options.consistency_model
+    options = options._replace(links=links, mutants=mutants, consistency_model=model)
     try:
         directory = runs.new_directory(store, options)
     except Unsuitable as error:
@@ -147,6 +173,33 @@ def run(
     note(f"{system}, {workload}, seed {seed}: {directory}")
     verdict = runs.make(options, directory, _show)
     emit_verdict(output, directory, verdict)
+
+
+def _options(
+    system: str, given: Mapping[str, str], workload: str, plan: Plan, nodes: int | None = None
+) -> RunOptions:
+    """The options of a run, with the system's own defaults."""
+    from jepsen import runs
+    from jepsen.clients.client import Unsuitable
+
+    try:
+        adapter = runs.adapter_of(system, given)
+        count, model = runs.node_count(adapter, nodes), runs.promised_model(adapter, workload)
+    except Unsuitable as error:
+        raise click.UsageError(str(error)) from error
+    return runs.RunOptions(
+        system, workload, plan, count, consistency_model=model, system_options=given
+    )
+
+
+def _too_strict(options: RunOptions) -> str:
+    """The reason, if the workload checks more than the system promises."""
+    model = options.consistency_model
+    try:
+        check_model(options.workload, model)
+    except click.BadParameter:
+        return f"{options.workload} checks more than {model}, which {options.system} promises here"
+    return ""
 
 
 def _faults(names: str) -> Sequence[str]:
@@ -181,6 +234,7 @@ def _named(anomalies: Mapping[str, int]) -> str:
     default=("quorate", "store"),
     help="A system to test. May be repeated. [default: quorate and its store]",
 )
+@system_option
 @time_limit_option(help="Seconds for each run.")
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
@@ -188,33 +242,53 @@ def _named(anomalies: Mapping[str, int]) -> str:
 @store_option
 @output_option
 def test_all(
-    systems: Sequence[str], time_limit: float, seed: int | None, store: Path, output: str
+    systems: Sequence[str],
+    system_options: Mapping[str, str],
+    time_limit: float,
+    seed: int | None,
+    store: Path,
+    output: str,
 ) -> None:
     """Run every workload that a system supports, under all faults."""
     from jepsen import runs
     from jepsen.checkers.verdict import worst
-    from jepsen.faults import FAULTS
-    from jepsen.live.runner import Plan
     from jepsen.reports.outcomes import WORDS
 
     seed = random.getrandbits(32) if seed is None else seed
     rows, verdicts = [], []
-    for system in systems:
-        for workload in runs.workloads_of(system):
-            options = runs.RunOptions(system, workload, Plan(list(FAULTS), time_limit, seed))
-            directory = runs.new_directory(store, options)
-            verdict = runs.make(options, directory, lambda progress: None)
-            note(f"{system}, {workload}, seed {seed}: {WORDS[verdict.valid]}")
-            verdicts.append(verdict)
-            rows.append(
-                {
-                    "system": system,
-                    "workload": workload,
-                    "seed": seed,
-                    "verdict": WORDS[verdict.valid],
-                    "run": str(directory),
-                }
-            )
-            seed += 1
+    for options in _all_runs(systems, system_options, time_limit, seed):
+        directory = runs.new_directory(store, options)
+        verdict = runs.make(options, directory, lambda progress: None)
+        row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}
+        note(f"{row['system']}, {row['workload']}, seed {row['seed']}: {WORDS[verdict.valid]}")
+        verdicts.append(verdict)
+        rows.append(row | {"verdict": WORDS[verdict.valid], "run": str(directory)})
     emit_rows(output, rows, {name: name.upper() for name in rows[0]})
     click.get_current_context().exit(CODES[worst(verdicts)])
+
+
+def _all_runs(
+    systems: Sequence[str], given: Mapping[str, str], time_limit: float, seed: int
+) -> list[RunOptions]:
+    """Each system gets the options that it has, and all get those that none has."""
+    from jepsen import runs
+    from jepsen.faults import FAULTS
+    from jepsen.live.runner import Plan
+    from jepsen.options import declared
+    from jepsen.systems import SYSTEMS
+
+    known = {system: declared(SYSTEMS[system]) for system in systems}
+    unknown = set(given).difference(*known.values())
+    found: list[RunOptions] = []
+    for system in systems:
+        own = {name: text for name, text in given.items() if name in {*known[system], *unknown}}
+        for workload in runs.workloads_of(system):
+            plan = Plan(list(FAULTS), time_limit, seed + len(found))
+            options = _options(system, own, workload, plan)
+            if reason := _too_strict(options):
+                note(f"left out: {reason}")
+            else:
+                found.append(options)
+    if not found:
+        raise click.UsageError(f"No workload is known to fit {', '.join(systems)}: use `run`.")
+    return found

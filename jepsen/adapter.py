@@ -1,0 +1,48 @@
+"""All that the adapter of a system needs. These names are public, and stay.
+
+    from jepsen.adapter import Failed, Option, Processes, Register, Unknown
+
+- A system is a subclass of `Processes`, or implements `System`. `Option` declares its options.
+- A client implements `Client`. It raises `Failed` or `Unknown`. For a key-value store, it is enough
+  to implement `Keys`: `KEY_VALUE_CLIENTS` has the clients on top of it by their kinds.
+- A workload implements `Workload`: it gets a history of `Op`, and returns a `Verdict`.
+"""
+
+from __future__ import annotations
+
+from jepsen.checkers.verdict import Verdict
+from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
+from jepsen.clients.key_value import CLIENTS as KEY_VALUE_CLIENTS
+from jepsen.clients.key_value import Append, Bank, Keys, Register, Set
+from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
+from jepsen.links.links import Links
+from jepsen.options import Option
+from jepsen.systems.processes import Processes
+from jepsen.systems.system import System
+from jepsen.workloads.workload import Workload
+
+__all__ = [
+    "Processes",
+    "System",
+    "Option",
+    "Links",
+    "Unsuitable",
+    "Client",
+    "Failed",
+    "Unknown",
+    "Keys",
+    "KEY_VALUE_CLIENTS",
+    "Register",
+    "Append",
+    "Bank",
+    "Set",
+    "Workload",
+    "Verdict",
+    "Op",
+    "calls",
+    "INVOKE",
+    "OK",
+    "FAIL",
+    "INFO",
+    "NEMESIS",
+]

@@ -1,0 +1,140 @@
+"""All processes of a node, also those in other groups and sessions, like PostgreSQL's.
+
+They are the process group of its first process, and all descendants. An orphan is found by its
+mark: the limit on file locks, which Linux ignores and hands down. Unlike the environment, it is not
+cleared or overwritten with a title. Without /proc, `ps` lists the processes, and there is no mark.
+
+This module runs alone, when a run has been killed, so it only uses the standard library:
+
+    python process_tree.py MARK_BASE PID...
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Final, Literal, NamedTuple
+
+State = Literal["running", "paused", "down"]
+MARK: Final = '{ ulimit -S -w "$mark" || ulimit -S -x "$mark"; } 2>/dev/null'
+"""Marks a shell, and all that it starts. dash and bash have different letters."""
+SIGNAL_S: Final = 5.0
+"""How long to wait for the effect of a signal."""
+POLL_S: Final = 0.005
+_STILL: Final = frozenset("TtDZ")
+"""Stopped; waiting in the kernel, which a process with a pending SIGSTOP does not leave; ending."""
+
+
+class _Process(NamedTuple):
+    pid: int
+    state: str
+    parent: int
+    group: int
+
+
+def _read(path: str) -> str:
+    try:
+        with open(path, "rb", buffering=0) as file:
+            return file.read(8192).decode("latin-1")
+    except OSError:  # the process has ended
+        return ""
+
+
+def _processes() -> Iterator[_Process]:
+    """Those of this machine that have not ended."""
+    if not _read("/proc/self/stat"):
+        command = ["ps", "-A", "-o", "pid=", "-o", "state=", "-o", "ppid=", "-o", "pgid="]
+        listed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
+        for pid, state, parent, group in map(str.split, listed.stdout.splitlines()):
+            if state[0] != "Z":
+                yield _Process(int(pid), state[0].replace("U", "D"), int(parent), int(group))
+        return
+    for pid in filter(str.isdecimal, os.listdir("/proc")):
+        fields = _read(f"/proc/{pid}/stat").rpartition(")")[2].split()
+        if fields and (fields[0] not in "ZX" or int(fields[17]) > 1):  # other threads may be left
+            yield _Process(int(pid), fields[0], int(fields[1]), int(fields[2]))
+
+
+def is_stopped(pid: int) -> bool:
+    """Whether a signal has stopped this one process."""
+    return any(each.pid == pid and each.state in "Tt" for each in _processes())
+
+
+def _send(pids: Iterable[int], number: int) -> None:
+    for pid in pids:
+        with suppress(ProcessLookupError, PermissionError):  # `state` shows what is left
+            os.kill(pid, number)
+
+
+class ProcessTree:
+    """The processes that descend from `root`, the leader of a process group. It may have ended."""
+
+    def __init__(self, root: int, mark: int) -> None:
+        self._root = root
+        self._mark = f" {mark} "
+
+    def _members(self) -> dict[int, str]:
+        """Their states by pid, parents first."""
+        found: dict[int, str] = {}
+        others = [each for each in _processes() if each.group]
+        new = [each for each in others if each.group == self._root or self._is_marked(each.pid)]
+        while new:
+            found.update((each.pid, each.state) for each in new)
+            others = [each for each in others if each.pid not in found]
+            new = [each for each in others if each.parent in found or each.group in found]
+        return found
+
+    def _is_marked(self, pid: int) -> bool:
+        return self._mark in _read(f"/proc/{pid}/limits")
+
+    def state(self) -> State:
+        """`running` if any process is."""
+        states = set(self._members().values())
+        if not states:
+            return "down"
+        return "paused" if states <= _STILL and not states.isdisjoint("Tt") else "running"
+
+    def pause(self) -> None:
+        """Send SIGSTOP, also to processes that are forked meanwhile, and wait for its effect."""
+        self._stop()
+
+    def _stop(self) -> list[int]:
+        _send([-self._root], signal.SIGSTOP)
+        told: set[int] = set()
+        deadline = time.monotonic() + SIGNAL_S
+        while True:
+            members = self._members()
+            moving = [
+                pid
+                for pid, state in members.items()
+                if state not in "TtZ" and (state != "D" or pid not in told)
+            ]
+            if not moving or time.monotonic() > deadline:
+                return list(members)
+            _send(moving, signal.SIGSTOP)
+            told.update(moving)
+            time.sleep(POLL_S)
+
+    def resume(self) -> None:
+        """Send SIGCONT."""
+        _send(reversed(self._members()), signal.SIGCONT)
+
+    def kill(self) -> None:
+        """Send SIGKILL, and wait for its effect. All are stopped first, so that none forks, or sees
+        another one end."""
+        members = self._stop()
+        deadline = time.monotonic() + SIGNAL_S
+        while members and time.monotonic() < deadline:
+            _send(reversed(members), signal.SIGKILL)
+            time.sleep(POLL_S)
+            members = list(self._members())
+
+
+if __name__ == "__main__":
+    for _root in map(int, sys.argv[2:]):
+        ProcessTree(_root, int(sys.argv[1]) + _root).kill()
