@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from raftlog.types import ReplicaId
 
 
@@ -39,6 +41,31 @@ class Compacted(RaftError):
 
 class CorruptLog(RaftError):
     """Durable data on this machine's disk was changed or lost: this replica must not vote."""
+
+
+class ReadFailed(Exception):
+    """The read of a WouldBlock was too slow, or lacked a descriptor or memory: try again."""
+
+
+ReadDone = Callable[[ReadFailed | None], None]
+
+
+class WouldBlock(Exception):
+    """The data is not in memory. Call `wait`, then do the whole operation again: the log may have
+    been truncated, compacted or deleted meanwhile."""
+
+    def __init__(self, start: Callable[[ReadDone, bool], None]) -> None:
+        super().__init__("the read would wait for the disk")
+        self._start = start
+
+    def wait(self, callback: ReadDone, *, urgent: bool = False) -> None:
+        """Start the read. `callback` runs once, later and within a bounded time: with None when it
+        is worth trying again, or with the error.
+
+        The data stays in memory during the callback, and during what that passes to `call_soon`.
+        `urgent` reads do not queue behind those of consumers.
+        """
+        self._start(callback, urgent)
 
 
 class CannotSave(RaftError):

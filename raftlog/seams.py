@@ -52,6 +52,12 @@ class Reactor(Protocol):
         for segment syncs that must not delay the write-ahead log's.
         """
 
+    def offload_read(
+        self, job: Callable[[], object], done: Callable[[BaseException | None], None]
+    ) -> None:
+        """Like `offload`, on a thread of its own: these jobs run side by side, end in any order,
+        and may hang. The caller bounds their number. Only brokers use it."""
+
 
 class File(Protocol):
     """An open file. Offsets and sizes are bytes. Every method may raise OSError."""
@@ -61,6 +67,12 @@ class File(Protocol):
 
     def pread(self, length: int, offset: int) -> bytes:
         """Up to `length` bytes; fewer only at the end of the file."""
+
+    def pread_nowait(self, length: int, offset: int) -> bytes | None:
+        """The same without waiting for the disk; None unless all of it is in memory."""
+
+    def pread_once(self, length: int, offset: int) -> bytes:
+        """Like `pread`, and the bytes do not stay in the page cache."""
 
     def sync(self) -> None:
         """fdatasync: what was written is durable when this returns. An error is final."""
@@ -80,6 +92,9 @@ class FileSystem(Protocol):
 
     def open(self, path: str, *, create: bool = False) -> File:
         """Open for reading and writing; FileNotFoundError unless it exists or `create`."""
+
+    def try_open(self, path: str) -> File:
+        """Open an existing file for a read that may fail: never waits for a free descriptor."""
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""

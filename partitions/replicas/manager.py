@@ -37,6 +37,7 @@ from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
+from partitions.storage.readers.pool import ReadPool
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
@@ -90,7 +91,8 @@ class ReplicaManager:
         self._fs = fs
         self._reactor = reactor
         self._me = me
-        self._files = FileCache(fs, file_limits)
+        self.readers = ReadPool(fs, reactor)
+        self._files = FileCache(fs, file_limits, self.readers)
         self._segment_bytes_max = file_limits.segment_bytes
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings

@@ -99,6 +99,8 @@ class ClosedWrites:
     def pread(self, length: int, offset: int) -> bytes:
         return self._borrow(self.path).pread(length, offset)
 
+    pread_nowait = pread_once = pread
+
     def size(self) -> int:
         return self._borrow(self.path).size()
 

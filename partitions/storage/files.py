@@ -4,7 +4,7 @@ Segment files are opened when first used, with a limit of open files. One cache 
 of a broker. A file with unsynced writes is pinned: closing it could lose the error of a failed
 write-back. If too many are, further ones are closed all the same, and checked when they are synced
 (`closed_writes`). Everything here runs on the event loop, except `release` and the FileSystem,
-which the storage thread uses too.
+which the storage thread uses too. Reads inside `nowait` never wait for the disk (`readers`).
 
 A missing, replaced or unreadable file or directory is damage to its partition: CorruptLog, which
 takes only its group offline. Failed writes and syncs, and a full disk, remain OSErrors and end the
@@ -17,11 +17,12 @@ import errno
 import sys
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar, cast
 
 from partitions.storage.closed_writes import ClosedWrites
+from partitions.storage.readers.pool import TRANSIENT, ReadPool
 from raftlog.errors import CorruptLog
 from raftlog.seams import File, FileSystem
 
@@ -31,6 +32,8 @@ OPEN_FILES_MAX = 8
 """Enough for one log; a shared cache should get a limit that suits the process."""
 DECODED_MAX = 32
 """Limit of small files whose decoded content is kept."""
+KNOWN_MAX = 16_384
+"""Files that were opened lately. Opening any other may have to wait for the disk."""
 _NOT_AS_LEFT = frozenset(
     {
         errno.ENOENT,
@@ -70,17 +73,20 @@ class PartitionFile:
     and end the process.
     """
 
-    __slots__ = ("_file", "_path", "pwrite")
+    __slots__ = ("_file", "_path", "on_truncate", "pwrite")
 
     def __init__(self, file: File, path: str) -> None:
         self._file = file
         self._path = path
         self.pwrite = file.pwrite
+        self.on_truncate: Callable[[str], None] | None = None
 
     def size(self) -> int:
         return self._file.size()
 
     def truncate(self, size: int) -> None:
+        if self.on_truncate is not None:
+            self.on_truncate(self._path)
         self._file.truncate(size)
 
     def sync(self) -> None:
@@ -94,9 +100,23 @@ class PartitionFile:
         try:
             return self._file.pread(length, offset)
         except OSError as error:
-            raise CorruptLog(
-                f"{self._path}: {length} bytes at {offset} cannot be read: {error}"
-            ) from error
+            raise self._unreadable(length, offset, error) from error
+
+    def pread_nowait(self, length: int, offset: int) -> bytes | None:
+        """After an error, a read that waits decides."""
+        try:
+            return self._file.pread_nowait(length, offset)
+        except OSError:
+            return None
+
+    def pread_once(self, length: int, offset: int) -> bytes:
+        try:
+            return self._file.pread_once(length, offset)
+        except OSError as error:
+            raise self._unreadable(length, offset, error) from error
+
+    def _unreadable(self, length: int, offset: int, error: OSError) -> CorruptLog:
+        return CorruptLog(f"{self._path}: {length} bytes at {offset} cannot be read: {error}")
 
 
 class PartitionFileSystem:
@@ -114,6 +134,10 @@ class PartitionFileSystem:
     def open(self, path: str, *, create: bool = False) -> PartitionFile:
         with _ours(path, "cannot be opened", _UNREADABLE):
             return PartitionFile(self._fs.open(path, create=create), path)
+
+    def try_open(self, path: str) -> PartitionFile:
+        with _ours(path, "cannot be opened", _UNREADABLE):
+            return PartitionFile(self._fs.try_open(path), path)
 
     def exists(self, path: str) -> bool:
         with _ours(path, "cannot be read", _UNREADABLE):
@@ -173,14 +197,40 @@ class _Pin:
         """The file was removed: close it at the last release."""
 
 
+class _NoWait:
+    """The blocks of `FileCache.nowait`. The outermost one is an operation."""
+
+    __slots__ = ("depth", "pool")
+
+    def __init__(self, pool: ReadPool | None) -> None:
+        self.pool = pool
+        self.depth = 0
+
+    def __enter__(self) -> None:
+        self.depth += 1
+
+    def __exit__(self, *_: object) -> None:
+        self.depth -= 1
+        if not self.depth and self.pool is not None:
+            self.pool.used.clear()
+
+
 class FileCache:
     """Least recently used files of one FileSystem; pinned ones do not count against the limit.
 
     There may be thousands of pinned files, so no method iterates over them.
     """
 
-    def __init__(self, fs: FileSystem, limits: FileLimits | None = None) -> None:
+    def __init__(
+        self, fs: FileSystem, limits: FileLimits | None = None, pool: ReadPool | None = None
+    ) -> None:
+        """Without a `pool`, all reads wait for the disk."""
         self.fs = PartitionFileSystem(fs)
+        self.pool = pool
+        self._nowait = _NoWait(pool)
+        self._known: OrderedDict[str, None] = OrderedDict()
+        if pool is not None:
+            pool.on_opened = self._know
         self._limits = limits or FileLimits()
         self._open: dict[str, File] = {}
         self._idle: OrderedDict[int, str] = OrderedDict()
@@ -202,14 +252,63 @@ class FileCache:
         """The open file at `path`."""
         file = self._open.get(path)
         if file is None:
-            file = self._open[path] = self.fs.open(path, create=create)
-            self._idle[id(file)] = path
+            file = self._keep(path, self.fs.open(path, create=create))
         elif id(file) in self._idle:
             self._idle.move_to_end(id(file))
         self._settle()
         while len(self._idle) > self._limits.idle:
             self._close_oldest(file)
         return file
+
+    def _keep(self, path: str, file: PartitionFile) -> File:
+        self._open[path] = file
+        self._idle[id(file)] = path
+        if self.pool is not None:
+            file.on_truncate = self.pool.drop
+            self._know(path)
+        return file
+
+    def _know(self, path: str) -> None:
+        self._known[path] = None
+        self._known.move_to_end(path)
+        if len(self._known) > KNOWN_MAX:
+            self._known.popitem(last=False)
+
+    def nowait(self) -> AbstractContextManager[None]:
+        """In this block, `read`, `size` and `decoded` raise WouldBlock instead of waiting for the
+        disk. Code in it changes nothing before its last read. Blocks may be nested."""
+        return self._nowait
+
+    def read(self, path: str, length: int, position: int) -> bytes:
+        """Bytes of an existing file, as `File.pread`. Raises CorruptLog; see also `nowait`."""
+        if length <= 0:
+            return b""
+        if self._nowait.depth and self.pool is not None:
+            return self.pool.read(path, length, position, self._get_nowait)
+        return self.get(path).pread(length, position)
+
+    def size(self, path: str) -> int:
+        """The length of an existing file; see also `nowait`."""
+        if not self._nowait.depth or self.pool is None:
+            return self.get(path).size()
+        if self._get_nowait(path) is None:
+            self.read(path, 1, 0)
+            self._know(path)
+        return (self._get_nowait(path) or self.get(path)).size()
+
+    def _get_nowait(self, path: str) -> File | None:
+        """The open file; None if the system may have to read its name or its inode first."""
+        assert self.pool is not None
+        if path not in self._open:
+            if path not in self._known:
+                return None
+            try:
+                self._keep(path, self.fs.try_open(path))
+            except OSError as error:
+                if error.errno not in TRANSIENT:
+                    raise
+                raise self.pool.refusal(f"{path} cannot be opened: {error}") from error
+        return self.get(path)
 
     def _close_oldest(self, wanted: File) -> None:
         """Close the least recently used file, but not `wanted`."""
@@ -246,11 +345,7 @@ class FileCache:
         if found is not None:
             self._decoded.move_to_end(path)
             return cast("T", found)
-        file = self.fs.open(path)
-        try:
-            result = decode(file.pread(file.size(), 0), path)
-        finally:
-            file.close()
+        result = decode(self.read(path, self.size(path), 0), path)
         self._decoded[path] = result
         if len(self._decoded) > DECODED_MAX:
             self._decoded.popitem(last=False)
@@ -267,6 +362,9 @@ class FileCache:
         """Like `forget`, for a file that stays as it is until its syncs have ended."""
         self._settle()
         self._decoded.pop(path, None)
+        if self.pool is not None:
+            self.pool.drop(path)
+            self._known.pop(path, None)
         file = self._open.pop(path, None)
         if file is None:
             return

@@ -85,8 +85,8 @@ class BatchFile(ABC):
         return self.files.get(self.log_path, create=True)
 
     def read(self, length: int, position: int) -> bytes:
-        """Bytes of the file, as `File.pread`."""
-        return self.file.pread(length, position)
+        """Bytes of the file, as `FileCache.read`."""
+        return self.files.read(self.log_path, length, position)
 
     def corrupt(self, position: int, text: str) -> CorruptLog:
         """An error with the byte position."""

@@ -15,6 +15,7 @@ from raftlog import system
 from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
 from raftlog.system import VECTORS_MAX, write_at
+from raftlog.system.page_cache import CachedReader, uncached
 from raftlog.types import Buffer
 
 _FLAGS = os.O_RDWR | os.O_CLOEXEC
@@ -23,11 +24,12 @@ _FLAGS = os.O_RDWR | os.O_CLOEXEC
 class OsFile:
     """An open file; implements `raftlog.seams.File`."""
 
-    __slots__ = ("_fd", "_syncs", "path")
+    __slots__ = ("_cached", "_fd", "_syncs", "path")
 
     def __init__(self, path: str, *, create: bool, syncs: bool = True) -> None:
         self.path = path
         self._syncs = syncs
+        self._cached: CachedReader | None = None
         self._fd = os.open(path, _FLAGS | os.O_CREAT if create else _FLAGS, 0o600)
 
     def fileno(self) -> int:
@@ -67,6 +69,18 @@ class OsFile:
             missing -= len(piece)
         return b"".join(pieces)
 
+    def pread_nowait(self, length: int, offset: int) -> bytes | None:
+        """The same without waiting for the disk; None unless all of it is in memory."""
+        cached = self._cached
+        if cached is None:
+            cached = self._cached = CachedReader(self._fd)
+        return cached.read(length, offset)
+
+    def pread_once(self, length: int, offset: int) -> bytes:
+        """Like `pread`, and the bytes do not stay in the page cache."""
+        with uncached(self._fd, length, offset):
+            return self.pread(length, offset)
+
     def sync(self) -> None:
         """After an error the kernel may have dropped the pages: never call it again."""
         if self._syncs:
@@ -82,7 +96,7 @@ class OsFile:
 
     def close(self) -> None:
         """Close the file without a sync. A second call does nothing."""
-        fd, self._fd = self._fd, -1
+        fd, self._fd, self._cached = self._fd, -1, None
         if fd >= 0:
             os.close(fd)
 
@@ -109,6 +123,10 @@ class OsFileSystem:
     def open(self, path: str, *, create: bool = False) -> OsFile:
         """Open for reading and writing; a new file gets mode 0600."""
         return OsFile(self._resolve(path), create=create, syncs=self._syncs)
+
+    def try_open(self, path: str) -> OsFile:
+        """Open an existing file for a read that may fail."""
+        return OsFileSystem.open(self, path)
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""

@@ -106,6 +106,8 @@ class OverlayFile:
             parts.append(bytes(content[begin:end]))
         return b"".join(parts)
 
+    pread_nowait = pread_once = pread
+
     def sync(self) -> None:
         """Nothing is to be kept."""
 
@@ -167,6 +169,8 @@ class OverlayFileSystem:
         if not node.changed:
             for path in [path for path, known in self._files.items() if known is node]:
                 del self._files[path]
+
+    try_open = open
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""

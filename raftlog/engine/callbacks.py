@@ -43,6 +43,12 @@ class GuardedReactor:
         """Run `job` on a storage thread, then `done` on the loop, under the guard."""
         self._reactor.offload(job, partial(self.guard, done), background=background)
 
+    def offload_read(
+        self, job: Callable[[], object], done: Callable[[BaseException | None], None]
+    ) -> None:
+        """Run `job` on a thread for reads, then `done` on the loop, under the guard."""
+        self._reactor.offload_read(job, partial(self.guard, done))
+
     def guard(self, callback: Callable[..., object], *args: object) -> None:
         """Call `callback`, and pass any exception to `broken`."""
         try:

@@ -1,4 +1,4 @@
-"""`seams.Reactor` on trio: one flusher task, one timer task, two storage threads."""
+"""`seams.Reactor` on trio: one flusher task, one timer task, and the storage threads."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
+from functools import partial
 from heapq import heappop, heappush
 from queue import SimpleQueue
 from random import Random, SystemRandom
@@ -113,6 +114,59 @@ class _Lane:
                 done(error)
 
 
+class _Readers:
+    """A thread for each job that runs at the same time. They report through a lane.
+
+    Nobody waits for them at the end, since a read may hang.
+    """
+
+    def __init__(self, lane: _Lane) -> None:
+        self._lane = lane
+        self._jobs: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
+        self._threads = self._busy = 0
+        self._reporting = threading.Lock()
+        self._is_closed = False
+
+    def add(self, job: Job, done: Done) -> None:
+        """Run `job`. If the system allows no thread at all, the lane does."""
+        if self._busy >= self._threads:
+            with suppress(RuntimeError):
+                threading.Thread(target=self._run, name="reader", daemon=True).start()
+                self._threads += 1
+        self._busy += 1
+        (self._jobs if self._threads else self._lane.jobs).put((job, partial(self._done, done)))
+
+    def _done(self, done: Done, error: BaseException | None) -> None:
+        self._busy -= 1
+        done(error)
+
+    def _run(self) -> None:
+        while self._run_one(self._jobs.get()):
+            pass
+
+    def _run_one(self, item: tuple[Job, Done] | None) -> bool:
+        if item is None:
+            return False
+        job, done = item
+        failure = None
+        try:
+            job()
+        except BaseException as error:
+            failure = error
+        with self._reporting:
+            if not self._is_closed:
+                self._lane.results.append((done, failure))
+                self._lane.event.set()
+        return True
+
+    def close(self) -> None:
+        """The threads end after their jobs, whose results are dropped."""
+        with self._reporting:
+            self._is_closed = True
+        for _ in range(self._threads):
+            self._jobs.put(None)
+
+
 class TrioReactor:
     """Time, deferral and storage threads for one process. Use `run` in a nursery."""
 
@@ -130,6 +184,7 @@ class TrioReactor:
         self._timer_wake = Wake()
         self._armed_us = 0
         self._lanes = (_Lane("storage"), _Lane("storage-background"))
+        self._readers = _Readers(self._lanes[1])
 
     def now_us(self) -> int:
         """Monotonic microseconds."""
@@ -159,9 +214,13 @@ class TrioReactor:
         """Run `job` on a storage thread, then `done` on the loop."""
         self._lanes[background].jobs.put((job, done))
 
+    def offload_read(self, job: Job, done: Done) -> None:
+        """Run `job` on a thread of its own, then `done` on the loop."""
+        self._readers.add(job, done)
+
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. Exceptions of callbacks are raised here, whichever task ran them."""
-        with self._lanes[0].running(), self._lanes[1].running():
+        with self._lanes[0].running(), self._lanes[1].running(), closing(self._readers):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._run_soon)
                 nursery.start_soon(self._run_timers)

@@ -15,6 +15,8 @@ seed and calls give the same disk:
 
 `kill()` ends the process only: everything stays as the page cache shows it, still at risk.
 Files opened before a crash or kill refuse every use.
+
+All pages are in the page cache, until `evict()` makes them cold. Writes and reads warm them.
 """
 
 from __future__ import annotations
@@ -65,9 +67,12 @@ class Faults:
 class VirtualFile:
     """An open file of a VirtualDisk; implements `raftlog.seams.File`."""
 
-    __slots__ = ("_disk", "_incarnation", "_inode", "_open")
+    __slots__ = ("_disk", "_incarnation", "_inode", "_open", "may_fail", "path")
 
-    def __init__(self, disk: VirtualDisk, inode: Inode) -> None:
+    def __init__(self, disk: VirtualDisk, inode: Inode, path: str = "") -> None:
+        self.path = path
+        self.may_fail = False
+        """Was it opened by `try_open`?"""
         self._disk = disk
         self._inode = inode
         self._incarnation = disk.incarnation
@@ -106,7 +111,39 @@ class VirtualFile:
         self._inode.write(data, offset)
 
     def pread(self, length: int, offset: int) -> bytes:
-        """Read from the page cache."""
+        """Read; cold pages come from the disk."""
+        inode = self._inode
+        if inode.cold and self._from_disk(length, offset) and self._disk.keeps_pages:
+            inode.cold.difference_update(inode.pages(length, offset))
+        return self._read(length, offset)
+
+    def pread_nowait(self, length: int, offset: int) -> bytes | None:
+        """Read from the page cache; None if a page is cold."""
+        self._check()
+        if self._inode.cold and self._is_cold(length, offset):
+            return None
+        return self._read(length, offset)
+
+    def pread_once(self, length: int, offset: int) -> bytes:
+        """Read, and make the pages cold."""
+        self._from_disk(length, offset)
+        self._inode.cold.update(self._inode.pages(length, offset))
+        return self._read(length, offset)
+
+    def _is_cold(self, length: int, offset: int) -> bool:
+        return not self._inode.cold.isdisjoint(self._inode.pages(length, offset))
+
+    def _from_disk(self, length: int, offset: int) -> bool:
+        self._check()
+        if not self._is_cold(length, offset):
+            return False
+        self._disk.cold_reads += 1
+        self._disk.on_cold_read(self.path)
+        if self.may_fail:
+            self._disk.faults.check("read")
+        return True
+
+    def _read(self, length: int, offset: int) -> bytes:
         self._check()
         if self._inode.unreadable:
             raise OSError(errno.EIO, os.strerror(errno.EIO))
@@ -165,6 +202,11 @@ class VirtualDisk:
         self.open_files = 0
         self.descriptors_max: int | None = None
         """Open files at which calls that need a descriptor fail with EMFILE; None: unlimited."""
+        self.keeps_pages = True
+        """False: cold pages stay cold when they are read, as under pressure for memory."""
+        self.cold_reads = 0
+        self.on_cold_read: Callable[[str], object] = len
+        """Called with the path whenever a read waits for the disk."""
         self.cut_at_call: int | None = None
         """Raise PowerCut in this call (counted in `calls`); the test then calls `crash()`."""
 
@@ -181,6 +223,22 @@ class VirtualDisk:
     def fail_write(self, nth: int = 1, code: int = errno.EIO) -> None:
         """The nth write from now fails and writes nothing."""
         self.faults.add("write", nth, code)
+
+    def fail_read(self, nth: int = 1, code: int = errno.ENOMEM) -> None:
+        """The nth read of cold pages from now fails, among those of files from `try_open`."""
+        self.faults.add("read", nth, code)
+
+    def evict(self, path: str = "", share: float = 1.0) -> None:
+        """Make this share of the pages cold, in a file or in all files below a directory."""
+        parent, name = self._parent(path) if path else (None, "")
+        nodes = [self.root if parent is None else parent.entries.get(name)]
+        while nodes:
+            node = nodes.pop()
+            if isinstance(node, Directory):
+                nodes += node.entries.values()
+            elif node is not None:
+                pages = node.pages(len(node.content), 0)
+                node.cold.update(p for p in pages if share >= 1 or self.random.random() < share)
 
     def size(self, path: str) -> int:
         """Length of a file in bytes."""
@@ -237,7 +295,13 @@ class VirtualDisk:
             self.count("create")
         if isinstance(node, Directory):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
-        return VirtualFile(self, node)
+        return VirtualFile(self, node, path)
+
+    def try_open(self, path: str) -> VirtualFile:
+        """Open an existing file for reads that may fail."""
+        file = self.open(path)
+        file.may_fail = True
+        return file
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""

@@ -20,6 +20,7 @@ class Inode:
 
     __slots__ = (
         "at_risk",
+        "cold",
         "content",
         "durable_size",
         "forgotten",
@@ -40,6 +41,13 @@ class Inode:
         """The size whose sync failed. A later sync makes it durable only if the size was set again
         since, even to the same value."""
         self.unreadable = False
+        self.cold: set[int] = set()
+        """Pages that are not in the page cache."""
+
+    def pages(self, length: int, offset: int) -> range:
+        """The pages of these bytes, as far as the file has them."""
+        end = min(offset + length, len(self.content))
+        return range(offset // self.page_bytes, -(-end // self.page_bytes) if end > offset else 0)
 
     def write(self, data: Buffer, offset: int) -> None:
         """Change the content, after saving the durable content of the affected pages."""
@@ -57,6 +65,8 @@ class Inode:
         elif page not in self.at_risk:
             self._put_aside(page)
         content[offset:end] = data
+        if self.cold:
+            self.cold.difference_update(self.pages(end - offset, offset))
         if end > size:
             self.forgotten_size = None
 

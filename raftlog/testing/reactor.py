@@ -163,9 +163,11 @@ class VirtualProcess:
         "_paused_until",
         "_reactor",
         "alive",
+        "in_job",
         "latency",
         "name",
         "random",
+        "read_latency",
     )
 
     def __init__(
@@ -188,6 +190,10 @@ class VirtualProcess:
         self.alive = True
         self.latency = latency
         """Duration of a storage job: (random, background) -> microseconds. May be replaced."""
+        self.read_latency: Callable[[Random], int] = steady_reads
+        """Duration of a job of `offload_read`, in microseconds. May be replaced."""
+        self.in_job = False
+        """True while a job of a storage thread runs, instead of the event loop."""
         self._reactor = reactor
         self._offset_us = clock_offset_us
         self._drift_ppm = drift_ppm
@@ -239,7 +245,27 @@ class VirtualProcess:
         start = max(self._reactor._now, self._busy_until[lane])
         finish = start + self.latency(self.random, background)
         self._busy_until[lane] = finish
-        self._post(finish, partial(complete, job, done))
+        self._post(finish, partial(complete, partial(self._run_job, job), done))
+
+    def offload_read(
+        self, job: Callable[[], object], done: Callable[[BaseException | None], None]
+    ) -> None:
+        """Run `job` at some moment of its latency, and `done` at its end: the file may change
+        before the read, or after it."""
+        now, latency = self._reactor._now, self.read_latency(self.random)
+
+        def report(error: BaseException | None) -> None:
+            self._post(now + latency, partial(done, error))
+
+        read_us = now + int(self.random.random() * latency)
+        self._post(read_us, partial(complete, partial(self._run_job, job), report))
+
+    def _run_job(self, job: Callable[[], object]) -> None:
+        self.in_job = True
+        try:
+            job()
+        finally:
+            self.in_job = False
 
     def crash(self) -> None:
         """End this incarnation: none of its callbacks run any more."""
@@ -295,3 +321,8 @@ def steady_disk(random: Random, background: bool) -> int:
     """Latency of a good drive: 100-400 microseconds per sync, ten times that in the background."""
     latency = 100 + int(random.random() * 300)
     return latency * 10 if background else latency
+
+
+def steady_reads(random: Random) -> int:
+    """Latency of a read from a good drive: 100-400 microseconds."""
+    return 100 + int(random.random() * 300)

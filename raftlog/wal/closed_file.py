@@ -27,6 +27,8 @@ class ClosedFile:
         with closing(self._fs.open(self._path)) as file:
             return file.pread(length, offset)
 
+    pread_nowait = pread_once = pread
+
     def size(self) -> int:
         with closing(self._fs.open(self._path)) as file:
             return file.size()

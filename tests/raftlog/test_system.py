@@ -54,13 +54,14 @@ def offends(node):
     return False
 
 
-def test_only_one_module_differs_between_systems():
+def test_only_one_package_differs_between_systems():
     packages = ("raftlog", "metadata", "partitions", "jepsen", "cli")
     found = [
         f"{path.relative_to(ROOT)}:{line}"
         for package in packages
         for path in (ROOT / package).rglob("*.py")
-        if path not in (ROOT / "raftlog/system.py", ROOT / "jepsen/systems/process_tree.py")
+        if path.parent != ROOT / "raftlog/system"
+        and path != ROOT / "jepsen/systems/process_tree.py"
         for line in offences(path.read_text(encoding="utf-8"))
     ]
     assert not found, "use raftlog.system"

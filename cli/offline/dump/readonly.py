@@ -30,6 +30,8 @@ class ReadOnlyFile:
             missing -= len(piece)
         return b"".join(pieces)
 
+    pread_nowait = pread_once = pread
+
     def size(self) -> int:
         """Length in bytes."""
         return os.fstat(self._fd).st_size
@@ -59,6 +61,8 @@ class ReadOnlyFileSystem:
     def open(self, path: str, *, create: bool = False) -> ReadOnlyFile:
         """Open a file for reading; a missing one is not created."""
         return ReadOnlyFile(self.root / path)
+
+    try_open = open
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""

@@ -111,6 +111,17 @@ class Descriptors:
                 self._make_room(_NAMES[error.errno])
         return call()
 
+    def retry_briefly(self, call: Callable[[], T]) -> T:
+        """The same for a call that may fail: it does not wait, and leaves half of the reserve."""
+        while len(self._reserve) > RESERVE // 2:
+            try:
+                return call()
+            except OSError as error:
+                if error.errno not in _NAMES:
+                    raise
+                self._make_room(_NAMES[error.errno])
+        return call()
+
     def _make_room(self, limit: str) -> None:
         now = time.monotonic()
         if now >= self._short_until:
@@ -139,9 +150,13 @@ class ReserveFileSystem(OsFileSystem):
     def __init__(self, root: Path, descriptors: Descriptors, *, sync: bool) -> None:
         super().__init__(root, sync=sync)
         self._retry = descriptors.retry
+        self._retry_briefly = descriptors.retry_briefly
 
     def open(self, path: str, *, create: bool = False) -> OsFile:
         return self._retry(partial(super().open, path, create=create))
+
+    def try_open(self, path: str) -> OsFile:
+        return self._retry_briefly(partial(super().try_open, path))
 
     def listdir(self, path: str) -> list[str]:
         return self._retry(partial(super().listdir, path))

@@ -1,0 +1,154 @@
+"""The blocks of files that are being read or were read lately, within a limit of bytes.
+
+A block is a run of chunks. Each chunk of a file belongs to at most one block, the newest. Files
+only grow, or all their blocks are dropped; so a block that met the end of its file is right as far
+as it goes.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from raftlog.errors import CorruptLog
+
+if TYPE_CHECKING:
+    from partitions.storage.readers.pool import Wait
+
+STREAMS_MAX = 8192
+"""Ends of blocks that are remembered, to notice who reads on."""
+MARK_CHUNKS = 16
+MARKS_MAX = 1024
+"""Every so many chunks are remembered, and so many of them, to notice what is read twice."""
+
+
+class Block:
+    """Chunks `first` to `stop` - 1 of a file: queued, then read by a thread, then finished."""
+
+    __slots__ = (
+        "asked_us",
+        "data",
+        "error",
+        "first",
+        "holders",
+        "is_dropped",
+        "path",
+        "position",
+        "run",
+        "size",
+        "stop",
+        "waits",
+        "waking",
+    )
+
+    def __init__(self, path: str, first: int, stop: int, chunk_bytes: int, run: int) -> None:
+        self.path = path
+        self.first = first
+        self.stop = stop
+        self.position = first * chunk_bytes
+        self.size = (stop - first) * chunk_bytes
+        """Bytes to read; those that were read, once it is finished."""
+        self.run = run
+        """Chunks that came from the disk right before it."""
+        self.data: bytes | None = None
+        self.error: CorruptLog | None = None
+        self.waits: dict[Wait, None] = {}
+        self.holders = 0
+        """Operations that need it when they are done again."""
+        self.waking = 0
+        """Those of them that are being done again now."""
+        self.asked_us = 0
+        """When it was last asked for, or finished."""
+        self.is_dropped = False
+
+
+class ReadBuffer:
+    """Blocks by file and chunk. Those that were read to their end are evicted first."""
+
+    def __init__(self) -> None:
+        self.files: dict[str, dict[int, Block]] = {}
+        self.size = 0
+        """Bytes of the blocks that are running or finished."""
+        self._unread: dict[Block, None] = {}
+        self._spent: dict[Block, None] = {}
+        """The finished blocks, least recently used first."""
+        self._ends: OrderedDict[tuple[str, int], int] = OrderedDict()
+        self._marks: OrderedDict[tuple[str, int], None] = OrderedDict()
+
+    def add(self, path: str, first: int, stop: int, chunk_bytes: int) -> Block:
+        """A new block from chunk `first` on. It ends early at another one."""
+        chunks = self.files.setdefault(path, {})
+        stop = next((number for number in range(first + 1, stop) if number in chunks), stop)
+        before = chunks.get(first - 1)
+        run = self._ends.get((path, first), 0)
+        if not run and before is not None and before.data is None:
+            run = before.run + first - before.first
+        block = Block(path, first, stop, chunk_bytes, run)
+        chunks.update(dict.fromkeys(range(first, stop), block))
+        return block
+
+    def finish(self, block: Block, size: int, *, was_cold: bool) -> None:
+        """A running block has its data, or its error."""
+        self.size += size - block.size
+        block.size = size
+        self._unread[block] = None
+        if was_cold:
+            self._ends[block.path, block.stop] = block.run + block.stop - block.first
+            if len(self._ends) > STREAMS_MAX:
+                self._ends.popitem(last=False)
+        else:
+            block.run = 0
+
+    def use(self, block: Block, now_us: int, *, to_end: bool) -> None:
+        """A read was served from a finished block."""
+        block.asked_us = now_us
+        if to_end or block in self._spent:
+            self._unread.pop(block, None)
+            self._spent.pop(block, None)
+            self._spent[block] = None
+        else:
+            self._unread[block] = self._unread.pop(block)
+
+    def was_read_before(self, block: Block) -> bool:
+        """Did the same bytes come from the disk not long ago? Notes that they do now."""
+        first = -(-block.first // MARK_CHUNKS) * MARK_CHUNKS
+        marks = [(block.path, number) for number in range(first, block.stop, MARK_CHUNKS)]
+        found = any(mark in self._marks for mark in marks)
+        self._marks.update(dict.fromkeys(marks))
+        while len(self._marks) > MARKS_MAX:
+            self._marks.popitem(last=False)
+        return found
+
+    def shrink(self, size: int, *, unread_too: bool) -> bool:
+        """Evict blocks that nobody holds, down to `size` bytes; False if that is not enough."""
+        for blocks in (self._spent, self._unread) if unread_too else (self._spent,):
+            left, evicted = self.size, []
+            for block in blocks:
+                if left <= size:
+                    break
+                if not block.holders:
+                    evicted.append(block)
+                    left -= block.size
+            for block in evicted:
+                self.remove(block)
+        return self.size <= size
+
+    def finished(self) -> Iterator[Block]:
+        """A copy of all finished blocks."""
+        return iter([*self._spent, *self._unread])
+
+    def remove(self, block: Block) -> None:
+        """Forget a block. The bytes of a running one count until its thread is done."""
+        block.is_dropped = True
+        if block in self._spent or block in self._unread:
+            self._spent.pop(block, None)
+            self._unread.pop(block, None)
+            self.size -= block.size
+            block.data = None
+        chunks = self.files.get(block.path, {})
+        for number in range(block.first, block.stop):
+            if chunks.get(number) is block:
+                del chunks[number]
+        if not chunks:
+            self.files.pop(block.path, None)

@@ -1,0 +1,364 @@
+"""The pool of readers: which blocks are read, in which order, and who waits for them.
+
+Two queues take turns: one for clients, and one for urgent reads and for operations that have begun.
+Read-ahead only uses what these leave. A thread opens and closes the file itself, so its descriptor
+is never closed under it. Everything but `_Job` runs on the event loop.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+
+from partitions.storage.readers.buffer import Block, ReadBuffer
+from partitions.storage.readers.turns import Turns
+from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
+from raftlog.logs import get_logger
+from raftlog.seams import File, FileSystem, Reactor
+
+log = get_logger()
+
+RUN_CHUNKS = 4
+"""After so many chunks in a row, somebody reads on: there is read-ahead, and the page cache does
+not keep the data."""
+AHEAD_CHUNKS_MIN, AHEAD_CHUNKS_MAX = 8, 64
+QUEUED_MAX = 20_000
+HELD_BYTES_MAX = 256 * 1024 * 1024
+"""What one operation may hold: more than the largest batch."""
+IDLE_US = 10_000_000
+"""A block that is not used for this time is freed."""
+SWEEP_US = 250_000
+FAILURE_US = 100_000
+"""A failure is reported after this time, so that nobody repeats a read in a tight loop."""
+WARNING_US = 60_000_000
+TRANSIENT = frozenset(
+    {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.ETIMEDOUT}
+)
+"""Errors that say nothing about the file."""
+
+
+class ReadLimits(NamedTuple):
+    """The settings of the pool."""
+
+    threads: int = 8
+    buffer_bytes: int = 64 * 1024 * 1024
+    timeout_us: int = 10_000_000
+    chunk_bytes: int = 64 * 1024
+    """The unit of reads from the disk. It never changes."""
+
+
+@dataclass(slots=True)
+class ReadCounters:
+    """Totals since the start."""
+
+    reads: int = 0
+    """Reads by the threads that somebody has asked for."""
+    reads_ahead: int = 0
+    read_bytes: int = 0
+    failures: int = 0
+    """Waits that ended with an error to be retried."""
+
+
+class Wait:
+    """An operation that waits for a block."""
+
+    __slots__ = ("block", "callback", "held", "until_us")
+
+    def __init__(self, block: Block, held: list[Block], callback: ReadDone, until_us: int) -> None:
+        self.block = block
+        self.held = held
+        self.callback = callback
+        self.until_us = until_us
+
+
+class _Job:
+    """Reads a block on a thread."""
+
+    __slots__ = ("_fs", "_once", "_place", "data", "was_cold")
+
+    def __init__(self, fs: FileSystem, block: Block, *, once: bool) -> None:
+        self._fs = fs
+        self._place = block.path, block.size, block.position
+        self._once = once
+        self.data = b""
+        self.was_cold = False
+
+    def __call__(self) -> None:
+        path, length, position = self._place
+        with closing(self._fs.try_open(path)) as file:
+            data = file.pread_nowait(length, position)  # the newest data stays in the page cache
+            if data is None:
+                self.was_cold = True
+                data = (file.pread_once if self._once else file.pread)(length, position)
+        self.data = data
+
+
+class ReadPool:
+    """One per broker."""
+
+    def __init__(self, fs: FileSystem, reactor: Reactor, limits: ReadLimits | None = None) -> None:
+        self.limits = limits or ReadLimits()
+        self.counters = ReadCounters()
+        self.buffer = ReadBuffer()
+        self.turns = Turns(reactor)
+        self.running = 0
+        self.used: list[Block] = []
+        """The blocks that the current operation has read from; `FileCache.nowait` clears it."""
+        self.on_opened: Callable[[str], None] = lambda path: None
+        """Called with the path of a file that a thread has read."""
+        self._fs = fs
+        self._reactor = reactor
+        self._chunk_bytes = self.limits.chunk_bytes
+        self._queues: tuple[dict[Block, None], dict[Block, None]] = {}, {}
+        """Of clients, and the urgent one."""
+        self._urgent_is_next = True
+        self._waits: dict[Wait, None] = {}
+        self._woken = 0
+        """Waits that have ended, and still hold their blocks."""
+        self._quiet_until_us = 0
+        self._sweeps = False
+
+    @property
+    def queued(self) -> int:
+        """Reads that wait for a thread, or for memory."""
+        return len(self._queues[False]) + len(self._queues[True])
+
+    @property
+    def is_crowded(self) -> bool:
+        """Would a further read wait long? Then a client gets one at a time."""
+        return self.queued >= self.limits.threads
+
+    # --- reading
+
+    def read(
+        self, path: str, length: int, position: int, opened: Callable[[str], File | None]
+    ) -> bytes:
+        """As `File.pread`, from the buffer and the page cache. `opened(path)` is the file, unless
+        opening it may have to wait. Raises WouldBlock and CorruptLog."""
+        chunks, end = self.buffer.files.get(path), position + length
+        if chunks is None:
+            return self._cached(path, position, end, opened)
+        pieces: list[bytes | memoryview] = []
+        at, last = position, None
+        while at < end:
+            block = chunks.get(at // self._chunk_bytes)
+            if block is not None and block.error is not None:
+                raise CorruptLog(str(block.error))
+            if block is not None and block.data and at < block.position + block.size:
+                pieces.append(self._piece(block, block.data, at, end))
+                at, last = at + len(pieces[-1]), block
+                continue
+            stop = self._next_finished(chunks, at, end)
+            if block is not None and block.data is not None:  # it has met the end of the file
+                self.used.append(block)
+                self.on_opened(path)
+            pieces.append(self._cached(path, at, stop, opened))
+            at, last = at + len(pieces[-1]), None
+            if at < stop:
+                break
+        data = b"".join(pieces)
+        if last is not None and last.run >= RUN_CHUNKS:
+            self._read_ahead(last, chunks, end, length)
+        return data
+
+    def _piece(self, block: Block, data: bytes, at: int, end: int) -> memoryview:
+        self.used.append(block)
+        to_end = end > block.position + block.size - self._chunk_bytes
+        self.buffer.use(block, self._reactor.now_us(), to_end=to_end)
+        piece = memoryview(data)[at - block.position : end - block.position]
+        self.turns.spend(len(piece))
+        return piece
+
+    def _next_finished(self, chunks: dict[int, Block], at: int, end: int) -> int:
+        """The position of the next chunk after that of `at` that is in the buffer, or `end`."""
+        unit = self._chunk_bytes
+        for number in range(at // unit + 1, -(-end // unit)):
+            if number in chunks and chunks[number].data:
+                return number * unit
+        return end
+
+    def _cached(self, path: str, at: int, end: int, opened: Callable[[str], File | None]) -> bytes:
+        file = opened(path)
+        data = None if file is None else file.pread_nowait(end - at, at)
+        if data is None:
+            raise self.missing(path, at, end)
+        self.turns.spend(len(data))
+        return data
+
+    def missing(self, path: str, at: int, end: int) -> WouldBlock:
+        """The error for an operation that needs these bytes from the disk."""
+        has_begun = any(block.waking for block in self.used)
+        held = list(dict.fromkeys(self.used)) if has_begun else []
+        if sum(block.size for block in held) > HELD_BYTES_MAX:
+            return self.refusal(f"{path}: one operation reads more than {HELD_BYTES_MAX} bytes")
+        unit = self._chunk_bytes
+        return WouldBlock(partial(self._wait, path, at // unit, -(-end // unit), held))
+
+    def refusal(self, text: str) -> WouldBlock:
+        """The error for an operation that cannot read now, and should be tried again."""
+        return WouldBlock(lambda callback, urgent: self._fail_later(callback, text))
+
+    def drop(self, path: str) -> None:
+        """A file was truncated, replaced or removed. Those who wait for it begin again."""
+        for block in dict.fromkeys(self.buffer.files.get(path, {}).values()):
+            self._remove(block)
+            self._wake(block)
+
+    def _remove(self, block: Block) -> None:
+        self.buffer.remove(block)
+        for queue in self._queues:
+            queue.pop(block, None)
+
+    # --- waiting
+
+    def _wait(
+        self, path: str, first: int, stop: int, held: list[Block], callback: ReadDone, urgent: bool
+    ) -> None:
+        block = self.buffer.files.get(path, {}).get(first)
+        clients, others = self._queues
+        if block is None or block.data is not None:
+            if self.queued >= QUEUED_MAX:
+                self._fail_later(callback, f"{QUEUED_MAX} reads wait for the disk")
+                return
+            block = self.buffer.add(path, first, stop, self._chunk_bytes)
+            clients[block] = None
+        if (urgent or held) and block in clients:
+            others[block] = clients.pop(block)
+        block.asked_us = now_us = self._reactor.now_us()
+        wait = Wait(block, [*held, block], callback, now_us + self.limits.timeout_us)
+        for each in wait.held:
+            each.holders += 1
+        self._waits[wait] = block.waits[wait] = None
+        if block.error is not None:
+            self._wake(block)
+        self._sweep_later()
+        self._start()
+
+    def _wake(self, block: Block, failure: str = "") -> None:
+        for wait in list(block.waits):
+            self._end(wait, failure)
+
+    def _end(self, wait: Wait, failure: str) -> None:
+        del self._waits[wait], wait.block.waits[wait]
+        if failure:
+            for block in wait.held:
+                block.holders -= 1
+            self._fail_later(wait.callback, failure)
+        else:
+            self._woken += 1
+            self.turns.later(partial(self._call, wait), from_disk=True)
+
+    def _call(self, wait: Wait) -> None:
+        """The operation is done again in the callback, or in a call that this defers."""
+        for block in wait.held:
+            block.waking += 1
+        wait.callback(None)
+        self._reactor.call_soon(partial(self._release, wait.held))
+
+    def _release(self, held: Sequence[Block]) -> None:
+        self._woken -= 1
+        for block in held:
+            block.waking -= 1
+            block.holders -= 1
+        self._start()
+
+    def _fail_later(self, callback: ReadDone, text: str) -> None:
+        self.counters.failures += 1
+        now_us = self._reactor.now_us()
+        if now_us >= self._quiet_until_us:
+            self._quiet_until_us = now_us + WARNING_US
+            log.warning("reads are slow or fail, and are repeated", reason=text, queued=self.queued)
+        later = partial(self.turns.later, partial(callback, ReadFailed(text)))
+        self._reactor.call_at(now_us + FAILURE_US, later)
+
+    def _sweep_later(self) -> None:
+        if not self._sweeps:
+            self._sweeps = True
+            self._reactor.call_at(self._reactor.now_us() + SWEEP_US, self._sweep)
+
+    def _sweep(self) -> None:
+        """End waits that are too long. Their blocks keep their place for clients that retry."""
+        self._sweeps, now_us = False, self._reactor.now_us()
+        late_ms = self.limits.timeout_us // 1000
+        while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
+            self._end(wait, f"{wait.block.path} was not read within {late_ms} ms")
+        for block in self.buffer.finished():
+            if not block.holders and block.asked_us < now_us - IDLE_US:
+                self.buffer.remove(block)
+        self._start()
+        if self._waits or self.buffer.files or self.buffer.size:
+            self._sweep_later()
+
+    # --- the threads
+
+    def _start(self) -> None:
+        while self.queued and self.running < self.limits.threads:
+            clients, others = self._queues
+            queue = others if others and self._urgent_is_next else clients or others
+            block = next(iter(queue))
+            forsaken_us = self._reactor.now_us() - 2 * self.limits.timeout_us
+            if not block.waits and block.asked_us < forsaken_us:
+                self._remove(block)
+                continue
+            room = self.limits.buffer_bytes - block.size
+            if not self.buffer.shrink(room, unread_too=True):
+                if self.running or self._woken:
+                    return
+                if others and self.buffer.size:  # the operation that holds memory has to end
+                    queue, block = others, next(reversed(others))
+            del queue[block]
+            self._urgent_is_next = queue is clients
+            self.counters.reads += 1
+            self._run(block)
+
+    def _read_ahead(self, last: Block, chunks: dict[int, Block], end: int, length: int) -> None:
+        """A read of `length` bytes has ended in block `last`: get the next one's bytes."""
+        unit = self._chunk_bytes
+        if self.queued or 2 * self.running >= self.limits.threads:
+            return
+        count = min(max(-(-length // unit), AHEAD_CHUNKS_MIN), AHEAD_CHUNKS_MAX)
+        wanted, first = -(-end // unit) + count, last.first
+        while first < wanted and (block := chunks.get(first)) is not None:
+            if block.data is not None and block.size < (block.stop - block.first) * unit:
+                return  # the end of the file
+            first = block.stop
+        stop = max(wanted, first + count // 2)
+        room = self.limits.buffer_bytes * 3 // 4 - (stop - first) * unit
+        last.holders += 1
+        if first < wanted and self.buffer.shrink(room, unread_too=False):
+            self.counters.reads_ahead += 1
+            self._run(self.buffer.add(last.path, first, stop, unit))
+        last.holders -= 1
+
+    def _run(self, block: Block) -> None:
+        self.running += 1
+        self.buffer.size += block.size
+        is_much = block.run + block.stop - block.first >= RUN_CHUNKS
+        job = _Job(self._fs, block, once=is_much and not self.buffer.was_read_before(block))
+        self._reactor.offload_read(job, partial(self._finished, block, job))
+
+    def _finished(self, block: Block, job: _Job, error: BaseException | None) -> None:
+        if error is not None and not isinstance(error, OSError | MemoryError):
+            raise error
+        self.running -= 1
+        self.counters.read_bytes += len(job.data)
+        block.asked_us = self._reactor.now_us()
+        text = "" if error is None else f"{block.path} cannot be read at {block.position}: {error}"
+        is_damage = isinstance(error, OSError) and error.errno not in TRANSIENT
+        if block.is_dropped or (error is not None and not (is_damage and block.waits)):
+            self.buffer.size -= block.size
+            self._remove(block)
+            self._wake(block, text)
+        else:
+            if is_damage:
+                block.error = CorruptLog(f"{text}. This replica must not vote")
+            else:
+                block.data = job.data
+                self.on_opened(block.path)
+            self.buffer.finish(block, len(job.data), was_cold=job.was_cold)
+            self._wake(block)
+        self._start()

@@ -1,0 +1,132 @@
+"""Reads that do not wait for the disk, and reads that leave nothing in the page cache.
+
+Linux has RWF_NOWAIT, which some file systems refuse. Elsewhere mincore tells which pages are in
+memory. A system with neither is read as if all were.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import mmap
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import cache
+from io import BytesIO
+from typing import Final
+
+LARGE_BYTES: Final = 128 * 1024
+"""A larger read asks mincore first. One that misses with RWF_NOWAIT makes the kernel allocate all
+its pages and ask the disk for them, on the caller's thread."""
+_REFUSED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM)
+_RESIDENT: Final = bytes(byte & 1 for byte in range(256))
+
+
+def _advise(descriptor: int, length: int, offset: int, advice: str) -> None:
+    with suppress(AttributeError, OSError):
+        os.posix_fadvise(descriptor, offset, length, getattr(os, f"POSIX_FADV_{advice}"))
+
+
+class CachedReader:
+    """Reads one open file, as far as it is in memory.
+
+    The kernel's read-ahead is switched off for the descriptor: it would bring old data into the
+    page cache unnoticed, and nobody would drop it.
+    """
+
+    __slots__ = ("_descriptor", "_has_nowait")
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._has_nowait = hasattr(os, "RWF_NOWAIT") and hasattr(os, "preadv")
+        _advise(descriptor, 0, 0, "RANDOM")
+
+    def read(self, length: int, offset: int) -> bytes | None:
+        """Up to `length` bytes, fewer only at the end; None unless all are in memory."""
+        if self._has_nowait:
+            try:
+                return self._read_nowait(length, offset)
+            except NotImplementedError:
+                self._has_nowait = False
+            except OSError as error:
+                if error.errno not in _REFUSED:
+                    raise
+                self._has_nowait = False
+        length = min(length, os.fstat(self._descriptor).st_size - offset)
+        if length <= 0:
+            return b""
+        if not is_resident(self._descriptor, length, offset):
+            return None
+        data = os.pread(self._descriptor, length, offset)
+        return data if len(data) == length else None
+
+    def _read_nowait(self, length: int, offset: int) -> bytes | None:
+        descriptor, flag = self._descriptor, os.RWF_NOWAIT
+        if length > LARGE_BYTES:
+            length = max(0, min(length, os.fstat(descriptor).st_size - offset))
+            if length and not is_resident(descriptor, length, offset):
+                return None
+        try:
+            data = BytesIO(bytes(length))  # the one way to fill a bytes object without a copy
+            count = os.preadv(descriptor, (data.getbuffer(),), offset, flag)
+        except BlockingIOError:
+            return None if offset < os.fstat(descriptor).st_size else b""
+        if count < length:
+            if offset + count < os.fstat(descriptor).st_size:
+                return None
+            data.truncate(count)
+        return data.getvalue()
+
+
+def is_resident(descriptor: int, length: int, offset: int) -> bool:
+    """Are these bytes of a file in memory? True if the system does not tell."""
+    ask, skipped = _mincore(), offset % mmap.PAGESIZE
+    pages = None if ask is None else ask(descriptor, length + skipped, offset - skipped)
+    return pages is None or 0 not in pages.translate(_RESIDENT)
+
+
+@cache
+def _mincore() -> Callable[[int, int, int], bytes | None] | None:
+    """A function that returns a byte for each page. Python's mmap would need another descriptor."""
+    try:
+        import ctypes  # few processes need it
+
+        libc = ctypes.PyDLL(None)  # these calls are too short to release the GIL
+        map_, mincore, unmap = libc.mmap, libc.mincore, libc.munmap
+    except (ImportError, OSError, AttributeError):
+        return None
+    pointer, size, number = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
+    if ctypes.sizeof(pointer) != 8:  # the width of off_t is unknown
+        return None
+    map_.argtypes, map_.restype = [pointer, size, number, number, number, ctypes.c_int64], pointer
+    mincore.argtypes, unmap.argtypes = [pointer, size, pointer], [pointer, size]
+    failed = pointer(-1).value
+
+    def ask(descriptor: int, length: int, offset: int) -> bytes | None:
+        pages = ctypes.create_string_buffer(-(-length // mmap.PAGESIZE))
+        address = map_(None, length, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, offset)
+        if address == failed:
+            return None
+        try:
+            return None if mincore(address, length, pages) else pages.raw
+        finally:
+            unmap(address, length)
+
+    return ask
+
+
+@contextmanager
+def uncached(descriptor: int, length: int, offset: int) -> Iterator[None]:
+    """These bytes are read in the block, and do not stay in the page cache, if that can be told."""
+    bypass = getattr(fcntl, "F_NOCACHE", None)
+    if bypass is not None:
+        with suppress(OSError):
+            fcntl.fcntl(descriptor, bypass, 1)
+    try:
+        yield
+    finally:
+        _advise(descriptor, length, offset, "DONTNEED")
+        if bypass is not None:
+            with suppress(OSError):
+                fcntl.fcntl(descriptor, bypass, 0)
