@@ -16,8 +16,7 @@ entry's term whenever it is read, for a follower or for a consumer, and opening 
 file before all durable data is verified. The log start moves by committed trims, and by retention
 on a disk that has no room for them.
 
-Start reading at `log.PartitionLog` (the methods for Raft first, then those for consumers, retention
-and snapshots), `sidecar` (the format) and `recovery` (after a crash). `states` are
+Start reading at `log`, `sidecar` (the format) and `recovery` (after a crash). `states` are
 independent of the rest.
 """
 

@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 
-from partitions.storage import log, reading
+from partitions.storage import reading
 from partitions.storage.compaction import adoption, receiving
 from partitions.storage.compaction.part import CompactedPart
+from partitions.storage.log import trimming
 from partitions.storage.syncing import SyncState
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
@@ -33,7 +34,7 @@ def adopt_for_a_log_that_has_changed(patch: Patch) -> None:
     def count(part: CompactedPart, segments: Any, job: Any, files: Any) -> int:
         return sum(segment.end_offset <= files[-1].end for segment in segments)
 
-    patch.setattr(log, "matches", count)
+    patch.setattr(trimming, "matches", count)
 
 
 def end_at_a_gap(patch: Patch) -> None:
@@ -52,7 +53,7 @@ def compact_what_is_not_committed(patch: Patch) -> None:
     def eager(part: Any, segments: Any, index: int, end: int, newest_ms: int) -> Any:
         return right(part, segments, 1 << 62, end, newest_ms)
 
-    patch.setattr(log, "find_compactable", eager)
+    patch.setattr(trimming, "find_compactable", eager)
 
 
 def remove_files_that_are_sent(patch: Patch) -> None:

@@ -1,0 +1,143 @@
+"""What a log consists of, and the questions that need no read."""
+
+from __future__ import annotations
+
+from partitions.storage.compaction.part import CompactedPart
+from partitions.storage.config import LogConfig
+from partitions.storage.files import FileCache
+from partitions.storage.leader_epochs import end_of_epoch
+from partitions.storage.recovery import Loaded
+from partitions.storage.segment import BatchFile, Segment
+from partitions.storage.snapshot_install import SnapshotReceiver
+from partitions.storage.syncing import SyncState
+from raftlog.core import decode_configuration
+from raftlog.types import (
+    Configuration,
+    Entry,
+    EntryKind,
+    LogPosition,
+    SnapshotMeta,
+)
+
+
+class LogContents:
+    """The state of a log."""
+
+    """The log of one partition."""
+
+    __slots__ = (
+        "compacted",
+        "config",
+        "files",
+        "log_start_offset",
+        "path",
+        "producers",
+        "states",
+        "superseded",
+        "sync",
+        "transactions",
+        "_birth",
+        "_configurations",
+        "_garbage",
+        "_manifest",
+        "_meta",
+        "_receiver",
+        "_rolled_ms",
+        "_runs",
+        "_segments",
+        "_unsaved_bytes",
+    )
+
+    def __init__(self, files: FileCache, path: str, config: LogConfig, loaded: Loaded) -> None:
+        """Used by `create` and `open`."""
+        self.path = path
+        self.config = config
+        self.files = files
+        self.sync = SyncState(files, path)
+        self._rolled_ms = 0
+        """Time of the last `roll_after`."""
+        self._adopt(loaded, 0)
+
+    def _adopt(self, loaded: Loaded, generation: int) -> None:
+        self.superseded = loaded.superseded
+        """The checkpoint for `open` belongs to a log that a snapshot has replaced since: the
+        write-ahead log's records of this group before that must be ignored."""
+        self._birth = loaded.birth
+        self._meta = loaded.meta
+        self._segments = loaded.segments
+        self._runs = loaded.runs
+        self.log_start_offset = loaded.log_start
+        self.states = loaded.states
+        self.producers = loaded.states.producers
+        self.transactions = loaded.states.transactions
+        self.compacted = CompactedPart(self.files, self.path, loaded.compacted, generation)
+        self._receiver: SnapshotReceiver | None = None
+        """A snapshot that is not installed yet."""
+        self._garbage: list[Segment] = []
+        self._manifest: bytes | None = None
+        self._unsaved_bytes = self._segments[-1].size
+        for segment in loaded.unsynced:
+            self.sync.touch(segment.raft_path)
+            if segment.size:
+                self.sync.touch(segment.log_path)
+        self._configurations = [
+            (index, decode_configuration(zero.payload))
+            for segment in self._segments
+            for index, zero in sorted(segment.zeros.items())
+            if zero.kind is EntryKind.CONFIG
+        ]
+
+    def snapshot(self) -> SnapshotMeta:
+        """The snapshot below the first segment."""
+        return self._meta
+
+    def last(self) -> LogPosition:
+        """The last entry."""
+        active = self._segments[-1]
+        return LogPosition(active.last_index, self._runs.last_term, active.end_offset)
+
+    @property
+    def end(self) -> int:
+        """The next offset to be assigned."""
+        return self._segments[-1].end_offset
+
+    @property
+    def size_bytes(self) -> int:
+        """Bytes of all batches."""
+        return sum(segment.size for segment in self._segments) + self.compacted.size_bytes
+
+    def batch_files(self) -> list[BatchFile]:
+        """The compacted files and the segments, oldest first; the last one grows."""
+        return [*self.compacted.files, *self._segments]
+
+    @property
+    def epoch_cache(self) -> tuple[tuple[int, int], ...]:
+        """(leader epoch, start offset), both rising (KIP-101)."""
+        return self._runs.epochs()
+
+    def end_of_epoch(self, epoch: int) -> tuple[int, int] | None:
+        """(largest epoch <= `epoch`, its end offset); None when undefined (KIP-101, KIP-279)."""
+        found = end_of_epoch(self._runs.epochs(), epoch, self.end)
+        return None if found[0] < 0 else found
+
+    def controls(self) -> list[Entry]:
+        """The CONTROL entries above the snapshot, oldest first."""
+        return [entry for segment in self._segments for entry in segment.controls()]
+
+    def _all_epochs(self) -> tuple[tuple[int, int], ...]:
+        """The epochs, with that of the snapshot if there is no earlier one."""
+        epochs, position = self._runs.epochs(), self._meta.position
+        if not epochs or epochs[0][1] > position.offset:
+            return ((position.term, position.offset), *epochs)
+        return epochs
+
+    def _configuration_at(self, index: int) -> Configuration:
+        for at, configuration in reversed(self._configurations):
+            if at <= index:
+                return configuration
+        return self._meta.configuration
+
+    def _receive_no_more(self) -> None:
+        if self._receiver is not None:
+            self._receiver.discard()
+            self._receiver = None

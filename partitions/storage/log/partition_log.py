@@ -1,0 +1,104 @@
+"""The life of a log: it is created or opened, synced, and closed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Self
+
+from partitions.storage.config import LogConfig
+from partitions.storage.files import FileCache
+from partitions.storage.log.trimming import TrimmedLog
+from partitions.storage.recovery import create_log, load_log
+from partitions.storage.snapshot_manifest import (
+    encode_recent,
+)
+from partitions.storage.syncing import encode_detail
+from raftlog.seams import FileSystem
+from raftlog.storage import Checkpoint
+from raftlog.types import (
+    SnapshotMeta,
+)
+
+
+class PartitionLog(TrimmedLog):
+    """The log of one partition."""
+
+    __slots__ = ()
+
+    @classmethod
+    def create(
+        cls,
+        fs: FileSystem,
+        path: str,
+        config: LogConfig,
+        snapshot: SnapshotMeta,
+        *,
+        files: FileCache | None = None,
+    ) -> Self:
+        """Create an empty log above `snapshot`; existing files at `path` are removed.
+
+        Nothing is synced: until the first `sync_job` has run (it also syncs the directory and
+        its parent) the write-ahead log must be able to create the log again.
+        """
+        files = files or FileCache(fs)
+        return cls(files, path, config, create_log(files, path, config, snapshot))
+
+    @classmethod
+    def open(
+        cls,
+        fs: FileSystem,
+        path: str,
+        config: LogConfig,
+        checkpoint: Checkpoint | None,
+        trusted_index: int | None,
+        *,
+        files: FileCache | None = None,
+    ) -> Self:
+        """Open the log up to its durable end; the rest is truncated.
+
+        It ends at min(checkpoint, trusted_index), without a checkpoint at `trusted_index`, but
+        never below where it begins: the position of a snapshot installed since may be higher. The
+        replay of the write-ahead log must skip entries at or below `last()`, and entries above
+        `last() + 1`, which a later truncation removes. `trusted_index` None is for reading a
+        stopped broker's files: all well-formed entries are accepted, with the CRCs checked after
+        the last point of the index. Raises CorruptLog naming the file.
+        """
+        files = files or FileCache(fs)
+        return cls(files, path, config, load_log(files, path, config, checkpoint, trusted_index))
+
+    # --- durability
+
+    def checkpoint(self) -> Checkpoint:
+        active = self._segments[-1]
+        detail = encode_detail(self._birth, active.base, active.size, active.side_size)
+        return Checkpoint(self.last(), detail)
+
+    def close(self) -> None:
+        """Release files; nothing is synced. The directory may be removed afterwards.
+
+        Waits for a sync job that changes names in the directory.
+        """
+        self.sync.close()
+        self._receive_no_more()
+        for segment in [*self._garbage, *self._segments]:
+            self.sync.forget(segment)
+        self.compacted.close()
+
+    def sync_job(self) -> Callable[[], None]:
+        """A job that makes all entries durable. It also removes trimmed segments, durably."""
+        producers = self._recent_producers()
+        if not self.has_garbage:
+            return self.sync.job(producers=producers)
+        manifest = self._manifest = self._encode_manifest(self._garbage)
+        removed = [path for segment in self._garbage for path in segment.all_paths()]
+        self._garbage = []
+        return self.sync.job(manifest, [*removed, *self.compacted.take_garbage()], producers)
+
+    def _recent_producers(self) -> Callable[[], bytes] | None:
+        """Save the producer table if opening the log would otherwise need many batch headers."""
+        if self._unsaved_bytes < self.config.producers_save_bytes:
+            return None
+        self._unsaved_bytes = 0
+        last = self.last()
+        return partial(encode_recent, last, self.states.copy(last.offset))
