@@ -8,10 +8,14 @@ from partitions.broker.broker import Broker
 from partitions.ops.health import ReadinessFacts
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
+from raftlog.metrics.pauses import PauseStatistics
 
 
 def sources_of(
-    broker: Broker, requests: RequestCounters, clients: Callable[[], ConnectionStatistics]
+    broker: Broker,
+    requests: RequestCounters,
+    clients: Callable[[], ConnectionStatistics],
+    pauses: Callable[[], PauseStatistics] = PauseStatistics,
 ) -> Sources:
     """`requests` are the counters of its sessions, `clients` returns those of its connections."""
     return Sources(
@@ -33,6 +37,7 @@ def sources_of(
         lambda: broker.services.quotas.throttles(broker.services.reactor.now_us()),
         broker.properties,
         lambda: broker.store,
+        pauses,
     )
 
 

@@ -229,6 +229,12 @@ def _consensus(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_raft_frames_received_total", engine.frames_in)
     yield one("quorate_raft_frames_sent_total", engine.frames_out)
     yield one("quorate_engine_passes_total", engine.passes)
+    pauses = sources.pauses()
+    yield one("quorate_event_loop_pause_seconds", pauses.all_us)
+    yield Rows(
+        "quorate_event_loop_pause_max_seconds",
+        lambda: [((window,), longest / 1e6) for window, longest in pauses.longest_us],
+    )
     yield one("quorate_wal_sync_seconds", engine.sync_us)
     yield one("quorate_wal_rounds_synced_in_place_total", engine.rounds_in_place)
 

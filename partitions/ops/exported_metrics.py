@@ -449,6 +449,20 @@ CONSENSUS = Section(
         Metric("quorate_raft_frames_sent_total", _C, (), "Frames to other brokers."),
         Metric("quorate_engine_passes_total", _C, (), "Event loop iterations that had work."),
         Metric(
+            "quorate_event_loop_pause_seconds",
+            _H,
+            (),
+            "Times in which the event loop did not look for input, since the broker serves "
+            "clients: it worked, waited for the disk, or got no processor. Those below 1 ms are "
+            "not counted.",
+        ),
+        Metric(
+            "quorate_event_loop_pause_max_seconds",
+            _G,
+            ("window",),
+            "The longest of them in the last `5s` and `1m`.",
+        ),
+        Metric(
             "quorate_wal_sync_seconds", _H, (), "Duration of each fdatasync of the write-ahead log."
         ),
         Metric("quorate_wal_rounds_total", _C, (), "Rounds written; several may share a sync."),

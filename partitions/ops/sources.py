@@ -22,6 +22,7 @@ from partitions.security.quotas import Throttle
 from raftlog.core.progress import ProgressState
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Group
+from raftlog.metrics.pauses import PauseStatistics
 from raftlog.types import ReplicaId
 
 if TYPE_CHECKING:
@@ -79,6 +80,8 @@ class Sources:
     """Of the broker's directory."""
     store: Callable[[], Member | None] = lambda: None
     """Its member of the embedded store."""
+    pauses: Callable[[], PauseStatistics] = PauseStatistics
+    """Those of its event loop."""
 
 
 class ReplicaStatistics(NamedTuple):

@@ -51,6 +51,7 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor
+from raftlog.host.loop_watch import LoopWatch
 from raftlog.host.peer_listener import listen, make_mesh
 from raftlog.host.tls_context import TlsContext
 
@@ -141,7 +142,7 @@ class _Process:
         stalls = StallDetector(reactor, room, broker.services.response_budget)
         counters = RequestCounters()
         shared = Shared(room, Pump(reactor), connections, stalls, lines)
-        sources = sources_of(broker, counters, lambda: _front(broker, room, connections))
+        sources = _sources(broker, counters, room, connections)
         listeners = [
             Listener(
                 name, sock, broker.services, limits, shared, counters, self._tls.clients.get(name)
@@ -281,6 +282,15 @@ def _tune_interpreter() -> None:
     gc.freeze()
     gc.set_threshold(20_000, 20, 50)
     sys.setswitchinterval(0.0005)
+
+
+def _sources(
+    broker: Broker, counters: RequestCounters, room: RequestBudget, connections: Connections
+) -> Sources:
+    watch = LoopWatch()
+    broker.when_ready(watch.start)
+    front = partial(_front, broker, room, connections)
+    return sources_of(broker, counters, front, watch.statistics)
 
 
 def _admin_port(

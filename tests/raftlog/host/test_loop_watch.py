@@ -1,0 +1,45 @@
+"""The pauses of an event loop are counted, and its waits for input are not."""
+
+from __future__ import annotations
+
+import time
+
+import trio
+
+from raftlog.host import loop_watch
+from raftlog.host.loop_watch import LoopWatch
+from raftlog.metrics.pauses import Pauses
+
+S = 1_000_000
+
+
+def test_the_longest_pause_is_forgotten_when_it_leaves_its_window():
+    pauses = Pauses()
+    for end_s, length in [(1, 300), (2, 900), (10, 400), (11, 200)]:
+        pauses.add(end_s * S, length)
+    assert dict(pauses.statistics(12 * S).longest_us) == {"5s": 400, "1m": 900}
+    assert dict(pauses.statistics(16 * S).longest_us) == {"5s": 200, "1m": 900}
+    assert dict(pauses.statistics(63 * S).longest_us) == {"5s": 0, "1m": 400}
+    assert pauses.statistics(99 * S).all_us.number == 4
+
+
+def test_a_task_that_blocks_is_a_pause():
+    async def main():
+        watch = LoopWatch()
+        watch.start()
+        await trio.lowlevel.checkpoint()
+        time.sleep(0.03)  # noqa: ASYNC251  # the pause
+        await trio.lowlevel.checkpoint()
+        return watch.statistics()
+
+    assert trio.run(main).all_us.total >= 30_000
+
+
+def test_a_wait_for_input_is_no_pause(monkeypatch):
+    times_ms = iter([0, 5_000, 5_007, 9_000])
+    monkeypatch.setattr(loop_watch, "monotonic_ns", lambda: next(times_ms) * 1_000_000)
+    watch = LoopWatch()
+    watch.before_io_wait(5)
+    watch.after_io_wait(5)
+    watch.before_io_wait(5)
+    assert dict(watch.statistics().longest_us) == {"5s": 7_000, "1m": 7_000}
