@@ -8,6 +8,7 @@ loopback. Machines are noisy: compare ratios from one run, and run more than onc
 - `run`: the table; `python -m bench.run --help` says how to pick parts of it.
 - `start`: how soon a new cluster serves.
 - `kafka`: the same client against Apache Kafka.
+- `large`: terabytes, old data on slow disks, and starts with many partitions.
 - `queues`: share groups beside Apache Kafka's, and RabbitMQ's quorum queues.
 - `client`: what runs in the client's process (produce, latency, consume).
 - `consumers`: consumer groups; it writes requests itself where a client library is too slow

@@ -51,9 +51,7 @@ class BenchCluster:
 
     def metrics(self, node: int) -> dict[str, str]:
         """What its admin port says now: value by name and labels."""
-        with urlopen(f"http://{self.admin[node]}/metrics", timeout=30) as answer:
-            lines = answer.read().decode().splitlines()
-        return dict(line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
+        return metrics_at(self.admin[node])
 
     def cpu_seconds(self) -> list[float]:
         """User and system time of each broker so far."""
@@ -95,10 +93,24 @@ def _facts(directory: Path) -> Any:
     return json.loads((directory / READY_FILE).read_text())
 
 
-def topic_on(bootstrap: str, topic: str, partitions: int, replicas: int = 3) -> None:
+def metrics_at(admin: str) -> dict[str, str]:
+    """What the admin port at host:port says now: value by name and labels."""
+    with urlopen(f"http://{admin}/metrics", timeout=30) as answer:
+        lines = answer.read().decode().splitlines()
+    return dict(line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
+
+
+def topic_on(
+    bootstrap: str,
+    topic: str,
+    partitions: int,
+    replicas: int = 3,
+    config: Mapping[str, str] | None = None,
+) -> None:
     """Create a topic, which may have no leaders yet."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_topics([NewTopic(topic, partitions, replicas)])[topic].result(30)
+    new = NewTopic(topic, partitions, replicas, config=dict(config or {}))
+    admin.create_topics([new])[topic].result(30)
 
 
 def delete_topics(bootstrap: str, topics: list[str]) -> None:

@@ -41,7 +41,10 @@ def is_warm(rounds: Sequence[Figures]) -> bool:
 
 
 def in_turn(
-    sides: Iterable[str], measure: Callable[[str, int], Figures], rounds: int = ROUNDS
+    sides: Iterable[str],
+    measure: Callable[[str, int], Figures],
+    rounds: int = ROUNDS,
+    warming_rounds_max: int = WARMING_ROUNDS_MAX,
 ) -> dict[str, Figures]:
     """For each figure, the median of each side. `measure(side, number)` is one round; no number is
     used twice."""
@@ -49,7 +52,7 @@ def in_turn(
     found: dict[str, list[Figures]] = {side: [] for side in sides}
     for side in found:
         warming: list[Figures] = []
-        while not is_warm(warming) and len(warming) < WARMING_ROUNDS_MAX:
+        while not is_warm(warming) and len(warming) < warming_rounds_max:
             warming.append(measure(side, next(numbers)))
         say(f"  warming up {side}", rounds=len(warming), still_rising=not is_warm(warming))
     for _ in range(rounds):

@@ -8,8 +8,9 @@ beside those of Apache Kafka and RabbitMQ's queues, meta: the embeddable store a
 Go), store-memory: members of a full store (QUOTA_MIB, VALUE_BYTES),
 syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
 judged, workers: one machine with several brokers, scale: thousands of partitions, tls and rights:
-what they cost, commands: `quorate produce` and `consume` with 1 GB and 10 GB, only when they are
-named. Each figure stands beside a reference from this run.
+what they cost, commands: `quorate produce` and `consume` with 1 GB and 10 GB, large: terabytes and
+slow disks (`python -m bench.large --help`), only when they are named.
+Each figure stands beside a reference from this run.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ from bench.compaction import bench_compaction, bench_compaction_load
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.kafka import bench_kafka
+from bench.large.run import bench_large
 from bench.queues import bench_queues
 from bench.rounds import Figures, in_turn
 from bench.scale import bench_scale
@@ -249,6 +251,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "histories": bench_histories,
     "workers": bench_workers,
     "scale": bench_scale,
+    "large": bench_large,
     "tls": bench_tls,
     "rights": bench_rights,
 }

@@ -21,19 +21,16 @@ SETTLE_S, IDLE_S, WRITE_S = 10.0, 30.0, 10.0
 
 
 def bench_scale() -> None:
-    """Creation, memory, idling, writes, the loss of a broker, and a restart of all."""
+    """Creation, memory, idling, writes, and the loss of a broker. `bench.large` has the starts."""
     click.echo(f"{PARTITIONS:,} partitions, load of the machine: {os.getloadavg()[0]:.1f}")
-    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as name:
-        directory = Path(name)
-        with running(directory) as cluster:
-            _create(cluster)
-            _idle(cluster)
-            _write(cluster)
-            _kill(cluster)
-        begin = time.monotonic()
-        with running(directory) as cluster:
-            took = time.monotonic() - begin + until(time.monotonic(), lambda: _all_led(cluster))
-            _say("start", took, "s", "at most 60", led=_led(cluster))
+    with (
+        tempfile.TemporaryDirectory(prefix="quorate-bench-") as name,
+        running(Path(name)) as cluster,
+    ):
+        _create(cluster)
+        _idle(cluster)
+        _write(cluster)
+        _kill(cluster)
 
 
 def _say(what: str, measured: float, unit: str, target: str, **more: Any) -> None:
@@ -54,14 +51,6 @@ def _create(cluster: BenchCluster) -> None:
     kib = [1024 * (b - a) / PARTITIONS for a, b in zip(before, after, strict=True)]
     pss_mib = [round(each) for each in after]
     _say("memory of an idle partition", max(kib), "KiB", "at most 20", pss_mib=pss_mib)
-
-
-def _all_led(cluster: BenchCluster) -> bool:
-    """Does every broker name the leaders of all partitions?"""
-    known = [leaders(Connection(address)) for address in cluster.addresses.values()]
-    return all(
-        len(each) == PARTITIONS and all(node >= 0 for node, _ in each.values()) for each in known
-    )
 
 
 def _led(cluster: BenchCluster) -> list[int]:

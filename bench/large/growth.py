@@ -1,0 +1,158 @@
+"""Memory and start of one broker with a tenth of its data and with all of it; then the deletion.
+
+Batches have 4 KiB, as many small producers send them. Before each start, the broker's files are
+dropped from the page cache.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+from bench.cluster import delete_topics
+from bench.frames import frame
+from bench.large import brokers
+from bench.large.brokers import Brokers, heap_mib, process_figure
+from bench.large.replay_clients import NEW, NEW_PARTITIONS, OneInFlight
+from bench.large.report import GB, Report, Sizes, progress
+from bench.large.slow_disk import evict
+from partitions import wire
+from partitions.records import Record, build_batch
+from partitions.wire import ApiKey
+
+TOPIC, PARTITIONS, RECORD_BYTES = "large", 8, 4096
+PRODUCE_VERSION = 9
+IN_FLIGHT, REQUESTS_A_TIMESTAMP = 16, 1_000
+BEFORE_KILL = 0.005
+"""The share of all data that is written just before each kill."""
+PAUSE_WINDOW_S = 5.0
+STOPS = ("a clean stop", "kill -9")
+
+
+class Start(NamedTuple):
+    """Until all partitions have a leader, and then."""
+
+    seconds: float
+    heap_mib: float
+    read_mb: float
+
+
+def disk_bytes(sizes: Sizes) -> float:
+    """With the batches' headers and the indexes."""
+    return 1.05 * sizes.gb * GB
+
+
+def measure(directory: Path, sizes: Sizes, report: Report) -> None:
+    """Medians of the starts."""
+    size, found, pauses, written = sizes.gb * GB, [], [], 0.0
+    with brokers.running(directory, 1) as broker:
+        broker.create_topic(TOPIC, PARTITIONS)
+        broker.create_topic(NEW, NEW_PARTITIONS)
+        _produce(broker, 1)
+        for target in (size / 10, size):
+            more, begin = target - written - sizes.rounds * BEFORE_KILL * size, time.monotonic()
+            with broker.pauses_ms() as meanwhile:
+                _produce(broker, more)
+            pauses += meanwhile
+            progress(f"{target / GB:g} GB", mb_per_second=more / (time.monotonic() - begin) / 1e6)
+            found.append(_restarts(broker, sizes.rounds, BEFORE_KILL * size))
+            written = target
+        for stop in STOPS:
+            _tell(report, sizes, stop, found[0][stop], found[1][stop])
+        report.pause(f"while {sizes.gb:g} GB are written", max(pauses))
+        report.pause(f"while {sizes.gb:g} GB are deleted", _delete(broker))
+
+
+def _tell(report: Report, sizes: Sizes, stop: str, small: Start, large: Start) -> None:
+    report.at_most(
+        f"{sizes.gb:g} GB against {sizes.gb / 10:g} GB, after {stop}: more heap",
+        large.heap_mib - small.heap_mib,
+        "MiB",
+        10,
+        small=small.heap_mib,
+        large=large.heap_mib,
+    )
+    report.at_most(
+        "  start time",
+        large.seconds / small.seconds,
+        "x",
+        1.3,
+        small_s=small.seconds,
+        large_s=large.seconds,
+        small_read_mb=small.read_mb,
+        large_read_mb=large.read_mb,
+    )
+
+
+def _restarts(broker: Brokers, rounds: int, before_kill: float) -> dict[str, Start]:
+    clean, killed = [], []
+    for _ in range(rounds):
+        _produce(broker, before_kill)
+        broker.kill(1)
+        killed.append(cold_start(broker, TOPIC))
+        broker.shut_down([1])
+        clean.append(cold_start(broker, TOPIC))
+    medians = [Start(*map(median, zip(*starts, strict=True))) for starts in (clean, killed)]
+    return dict(zip(STOPS, medians, strict=True))
+
+
+def cold_start(broker: Brokers, topic: str) -> Start:
+    """Start the only broker, with none of its files in the page cache."""
+    evict(broker.data(1).rglob("*"))
+    begin = time.monotonic()
+    broker.heal()
+    broker.wait_until_led(topic)
+    seconds, (pid,) = time.monotonic() - begin, broker.pids
+    return Start(seconds, heap_mib(pid), process_figure(pid, "io", "rchar") / 1e6)
+
+
+def _produce(broker: Brokers, size: float) -> None:
+    """Each request has one batch for every partition. A library would be the slower part."""
+    wanted, sent, answered, request = size / PARTITIONS / RECORD_BYTES, 0, 0, b""
+    with broker.connect(1) as connection:
+        while answered < wanted:
+            while sent < min(wanted, answered + IN_FLIGHT):
+                request = request if sent % REQUESTS_A_TIMESTAMP else _request()
+                connection.send(request)
+                sent += 1
+            for response in connection.receive():
+                _, body = wire.decode_response(ApiKey.PRODUCE, PRODUCE_VERSION, response)
+                for part in body.responses[0].partition_responses:
+                    if part.error_code:
+                        raise ConnectionError(f"a batch was refused: {part}")
+                answered += 1
+
+
+def _request() -> bytes:
+    types, now_ms = wire.messages(ApiKey.PRODUCE), time.time_ns() // 1_000_000
+    batch = bytes(build_batch([Record(value=os.urandom(RECORD_BYTES))], base_timestamp=now_ms))
+    parts = [types.PartitionProduceData(index=n, records=batch) for n in range(PARTITIONS)]
+    topic = types.TopicProduceData(name=TOPIC, partition_data=parts)
+    body = types.ProduceRequest(transactional_id=None, acks=-1, timeout=30_000, topic_data=[topic])
+    return frame(ApiKey.PRODUCE, PRODUCE_VERSION, body)
+
+
+def _delete(broker: Brokers) -> float:
+    """The longest pause until the files are gone, while another topic is written to."""
+    producer, before = OneInFlight(broker.bootstrap()), _stored_bytes(broker.data(1) / "partitions")
+    rest = _stored_bytes(broker.data(1)) - before
+    producer.measure(PAUSE_WINDOW_S)
+
+    def is_gone() -> bool:
+        producer.measure(0.2)
+        return _stored_bytes(broker.data(1)) < rest + before / 10
+
+    with broker.pauses_ms() as pauses:
+        begin = time.monotonic()
+        delete_topics(broker.bootstrap(), [TOPIC])
+        broker.wait_for("the deletion", is_gone)
+        progress("nine tenths are deleted", seconds=time.monotonic() - begin)
+        producer.measure(max(1.0, (time.monotonic() - begin) / 2))
+    return max(pauses)
+
+
+def _stored_bytes(directory: Path) -> int:
+    return sum(path.stat().st_size for path in directory.rglob("*"))

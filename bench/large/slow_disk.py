@@ -1,0 +1,103 @@
+"""A real slow disk for each broker: the kernel limits what its process reads from the device.
+
+Each process gets a cgroup of its own, with a limit on the device that holds the data. So the page
+cache, read-ahead, `sendfile` and reads that must not wait all behave as on a slow disk. Writes are
+not limited, and other processes are not affected. That needs root.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+BYTES_PER_SECOND = 125_000_000
+SAMPLE_BYTES = 128 << 20
+PREFIX = "quorate-bench-"
+_CGROUPS = Path("/sys/fs/cgroup")
+_READ = """
+import sys, time
+sys.stdin.readline()
+begin = time.monotonic()
+with open(sys.argv[1], "rb", buffering=0) as file:
+    while file.read(1 << 20):
+        pass
+print(time.monotonic() - begin)
+"""
+
+
+def evict(paths: Iterable[Path]) -> None:
+    """Write these files to the disk, and drop them from the page cache."""
+    for path in paths:
+        with suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as file:
+            os.fdatasync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+@contextmanager
+def slow_reads(directory: Path, pids: Iterable[int]) -> Iterator[None]:
+    """Limit each process's reads from the disk of `directory`. Raises OSError if that is not
+    possible here."""
+    device = _device(directory)
+    with ExitStack() as stack:
+        for pid in pids:
+            stack.enter_context(_limited(device, pid))
+        yield
+
+
+def measured_mb_per_second(directory: Path) -> float:
+    """How fast a plain program reads a file under the limit. Raises OSError like `slow_reads`."""
+    sample = directory / "sample"
+    sample.write_bytes(os.urandom(1 << 20) * (SAMPLE_BYTES >> 20))
+    evict([sample])
+    command = [sys.executable, "-c", _READ, str(sample)]
+    with (
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader,
+        slow_reads(directory, [reader.pid]),
+    ):
+        seconds = float(reader.communicate(b"\n")[0])
+    sample.unlink()
+    return SAMPLE_BYTES / seconds / 1e6
+
+
+def _device(directory: Path) -> str:
+    """major:minor of the whole disk."""
+    number = directory.stat().st_dev
+    block = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve(strict=True)
+    return ((block.parent if (block / "partition").exists() else block) / "dev").read_text().strip()
+
+
+@contextmanager
+def _limited(device: str, pid: int) -> Iterator[None]:
+    lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
+    member_of = {kind: path[1:] for _, kind, path in (line.split(":", 2) for line in lines)}
+    if "blkio" in member_of:
+        parent = former = _CGROUPS / "blkio" / member_of["blkio"]
+        file, limit = "blkio.throttle.read_bps_device", f"{device} {BYTES_PER_SECOND}"
+    else:  # version 2, in which a cgroup that has processes cannot have limited children
+        parent, former = _CGROUPS, _CGROUPS / member_of[""]
+        file, limit = "io.max", f"{device} rbps={BYTES_PER_SECOND}"
+    _remove_abandoned(parent)
+    cgroup = parent / f"{PREFIX}{pid}"
+    cgroup.mkdir()
+    try:
+        (cgroup / file).write_text(limit)
+        (cgroup / "cgroup.procs").write_text(str(pid))
+        yield
+    finally:
+        with suppress(FileNotFoundError):
+            for member in (cgroup / "cgroup.procs").read_text().split():
+                with suppress(ProcessLookupError):
+                    (former / "cgroup.procs").write_text(member)
+        cgroup.rmdir()
+
+
+def _remove_abandoned(parent: Path) -> None:
+    """A run that was killed leaves empty cgroups."""
+    for cgroup in parent.glob(f"{PREFIX}*"):
+        if not Path("/proc", cgroup.name.removeprefix(PREFIX)).exists():
+            with suppress(OSError):
+                cgroup.rmdir()
