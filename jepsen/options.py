@@ -40,9 +40,10 @@ class Option(Generic[V]):
     def parse(self, text: str) -> V:
         """Raises ValueError with what was expected."""
         kind: Any = type(self.default)
+        read: Any = (lambda word: _BOOLEANS[word.lower()]) if kind is bool else kind
         try:
-            value: V = _BOOLEANS[text.lower()] if kind is bool else kind(text)
-            if isinstance(value, float) and not isfinite(value):
+            value: V = read(text)
+            if kind is float and not isfinite(float(value)):
                 raise ValueError(text)
         except (KeyError, ValueError):
             raise ValueError(_KINDS[kind]) from None

@@ -19,7 +19,7 @@ from jepsen.checkers.coverage import CUT
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import kind_of
+from jepsen.faults import evidence, kind_of
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
@@ -43,7 +43,8 @@ RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
 NO_FAULT: Final = "none of the requested faults is supported"
-OF_THE_RUN: Final = ("not injectable", "faults", "broken on purpose")
+NO_EFFECT: Final = "no fault had an effect"
+OF_THE_RUN: Final = ("not injectable", "faults", "effects", "no effect", "broken on purpose")
 """Figures that no history shows."""
 EXCEPTION: Final = re.compile(r"[A-Z][A-Za-z]\w*")
 """The names of anomalies that a simulation finds inside the brokers."""
@@ -129,20 +130,20 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     Raises Unsuitable.
     """
     write_results(directory, options, None)
-    effects = set(filter(None, (kind_of(name).effect for name in options.plan.faults)))
-    needed = open_links(options.links, options.nodes, effects) if effects else nullcontext(Links())
+    wanted = set(filter(None, (kind_of(name).effect for name in options.plan.faults)))
+    needed = open_links(options.links, options.nodes, wanted) if wanted else nullcontext(Links())
     with needed as links:
         options = options._replace(links=links.kind)
         try:
-            left_out = _run(options, directory, links, watch)
+            left_out, effects = _run(options, directory, links, watch)
         except BaseException as error:
             write_results(directory, options, None, str(error) or type(error).__name__)
             raise
     verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
         verdict.figures["not injectable"] = left_out
-    if len(left_out) == len(options.plan.faults) > 0:
-        verdict.doubt(NO_FAULT)
+    verdict.figures |= evidence.figures(effects)
+    _doubt_faults(verdict, options.plan.faults)
     if options.plan.faults and not verdict.figures["availability"]:
         verdict.figures["faults"] = "none was injected: extend the run, or select supported faults"
     if options.mutants:
@@ -152,6 +153,14 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     if verdict.valid:
         _forget_disks(directory)
     return verdict
+
+
+def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
+    """A live run has not tested what it should if all its faults came to nothing."""
+    if len(verdict.figures.get("not injectable", ())) == len(faults) > 0:
+        verdict.doubt(NO_FAULT)
+    if {row["had_effect"] for row in verdict.figures.get(evidence.EFFECTS, ())} == {False}:
+        verdict.doubt(NO_EFFECT)
 
 
 def _forget_disks(directory: Path) -> None:
@@ -187,8 +196,11 @@ def injectable(plan: Plan, system: System, workload: Workload) -> tuple[Plan, di
     return replace(plan, faults=[name for name in plan.faults if name not in left_out]), left_out
 
 
-def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> dict[str, str]:
-    """Run the workload. Returns the faults that could not be injected, with the reasons."""
+def _run(
+    options: RunOptions, directory: Path, links: Links, watch: Watch
+) -> tuple[dict[str, str], list[dict[str, Any]]]:
+    """Run the workload. Returns the faults that could not be injected, with the reasons, and the
+    effects of the others."""
     workload = WORKLOADS[options.workload]()
     adapter = adapter_of(options.system, options.system_options)
     system = adapter(directory, links, range(1, options.nodes + 1))
@@ -206,7 +218,7 @@ def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> di
                 system.dump()
     finally:
         system.stop()
-    return left_out
+    return left_out, run.effects
 
 
 def history_of(path: Path) -> Iterable[Op]:
@@ -229,11 +241,11 @@ def add_stored(verdict: Verdict, results: dict[str, Any]) -> None:
         return
     figures, anomalies = results["verdict"]["figures"], results["verdict"]["anomalies"]
     verdict.figures |= {name: figures[name] for name in OF_THE_RUN if name in figures}
-    if len(figures.get("not injectable", ())) == len(results["faults"]) > 0:
-        verdict.doubt(NO_FAULT)
     if results["system"] == "simulated":
         for name in filter(EXCEPTION.fullmatch, anomalies):
             verdict.valid, verdict.anomalies[name] = False, anomalies[name]
+    else:
+        _doubt_faults(verdict, results["faults"])
 
 
 def write_results(

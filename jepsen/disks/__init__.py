@@ -1,7 +1,8 @@
 """Failing disks for quorate's nodes.
 
-A node and the run share three bytes of memory (`fault_flags`), which say whether the disk is full,
-slow or about to fail. In the node's process, `faulty_file_system` replaces `raftlog.disk.fs` and
+A node and the run share a few bytes of memory (`fault_flags`), which say whether the disk is full,
+slow or about to fail, and whether the node has met that.
+In the node's process, `faulty_file_system` replaces `raftlog.disk.fs` and
 obeys these flags. It also logs the unsynced pages (`unsynced_pages`), so that a power loss can
 revert them. `disk` has everything that a run can do to the disk of a node.
 

@@ -9,7 +9,7 @@ from random import Random
 from typing import Final
 
 from jepsen.disks import unsynced_pages
-from jepsen.disks.fault_flags import COUNT, map_flags
+from jepsen.disks.fault_flags import COUNT, MET, map_flags
 from raftlog.testing.disk_nodes import Inode
 
 NO_FILES: Final = "no files"
@@ -30,27 +30,35 @@ class Disk:
 
     def set(self, flag: int, value: int) -> None:
         """Set a fault flag. The node need not be running."""
-        self._flags[flag] = value
+        self._flags[MET + flag], self._flags[flag] = 0, value
+
+    def was_met(self, flag: int) -> bool:
+        """Whether a call of the node has met the fault since it was set."""
+        return bool(self._flags[MET + flag])
 
     def heal(self) -> None:
         """Clear all flags. Lost data stays lost."""
         self._flags[:] = bytes(COUNT)
 
-    def lose_power(self, random: Random, *, everything: bool = False) -> None:
+    def lose_power(self, random: Random, *, everything: bool = False) -> int:
         """Revert some or all of the unsynced pages. The node's process must have ended.
 
-        Without `everything`, each page is kept, lost or torn, in any combination.
+        Without `everything`, each page is kept, lost or torn, in any combination. Returns the
+        number of unsynced pages.
         """
         paths = {path.stat().st_ino: path for path in self._all()}
+        pages = 0
         for noted in sorted(self._undo.iterdir()):
             path = paths.get(int(noted.name))
             found = list(unsynced_pages.read(noted))
             if path is not None and found:
+                pages += len({note.page for note in found})
                 if everything:
                     _take_all_back(path, found)
                 else:
                     _take_back(path, found, random)
         self.forget_unsynced()
+        return pages
 
     def forget_unsynced(self) -> None:
         """Consider the current content of all files durable."""

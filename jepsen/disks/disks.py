@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -18,6 +19,8 @@ class Disks:
         self._nodes = nodes
         self._reason = reason
         self._disks: dict[int, Disk] = {}
+        self.erased = Counter[int]()
+        """How often each node has lost all its files."""
         self.rotten: int | None = None
         """The only node whose files may be damaged. It never loses power: after a power loss,
         damage may look like a torn write (`raftlog.disk`), and go undetected."""
@@ -46,6 +49,7 @@ class Disks:
     def erase(self, node: int) -> None:
         """Delete the node's files. It must not be running."""
         shutil.rmtree(self._directory / str(node), ignore_errors=True)
+        self.erased[node] += 1
         if node in self._disks:
             self._disks[node].forget_unsynced()
 

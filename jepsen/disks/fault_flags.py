@@ -12,7 +12,9 @@ FULL: Final = 1
 """1: files cannot grow."""
 SLOW: Final = 2
 """The duration of each sync, in hundredths of a second."""
-COUNT: Final = 3
+MET: Final = 3
+"""The node sets the byte this far after a flag when a call has met that fault."""
+COUNT: Final = 6
 
 
 def map_flags(path: Path) -> mmap.mmap:

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from mmap import mmap
 from pathlib import Path
 
-from jepsen.disks.fault_flags import ERROR, FULL, SLOW, map_flags
+from jepsen.disks.fault_flags import ERROR, FULL, MET, SLOW, map_flags
 from jepsen.disks.unsynced_pages import UndoLog
 from jepsen.mutants.table import Patch
 from raftlog.disk.fs import OsFile, OsFileSystem
@@ -32,6 +32,7 @@ class FaultyFile(OsFile):
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         end = offset + sum(map(len, buffers))
         if self._flags[FULL] and end > self.size():
+            self._flags[MET + FULL] = 1
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self._notes.change(offset, end)
         super().pwrite(buffers, offset)
@@ -42,9 +43,10 @@ class FaultyFile(OsFile):
 
     def sync(self) -> None:
         if self._flags[SLOW]:
+            self._flags[MET + SLOW] = 1
             time.sleep(self._flags[SLOW] / 100)
         if self._flags[ERROR]:
-            self._flags[ERROR] = 0
+            self._flags[ERROR], self._flags[MET + ERROR] = 0, 1
             raise OSError(errno.EIO, os.strerror(errno.EIO))
         begun = self._notes.begin_sync()
         super().sync()
@@ -65,7 +67,10 @@ def replace_disk(patch: Patch, directory: Path) -> None:
         return FaultyFile(self._resolve(path), create, notes, flags)
 
     def free(self: OsFileSystem) -> int:
-        return 0 if flags[FULL] else free_bytes(self)
+        if not flags[FULL]:
+            return free_bytes(self)
+        flags[MET + FULL] = 1
+        return 0
 
     patch.setattr(OsFileSystem, "open", open_)
     patch.setattr(OsFileSystem, "free_bytes", free)

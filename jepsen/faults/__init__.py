@@ -2,7 +2,8 @@
 
 `schedule` draws faults from the seed. `processes` has faults of nodes, `network` those of links;
 `disks`, `clocks`, `transfers`, `reassignments` and `replacements` are named after their faults.
-`targets` selects the affected nodes. `end` and `System.heal` end a fault.
+`targets` selects the affected nodes. `end` and `System.heal` end a fault. Each fault checks its
+effect, and returns it as `evidence`.
 """
 
 from __future__ import annotations

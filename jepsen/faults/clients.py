@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any, Final
 
 from jepsen.clients.subprocess_client import SubprocessClient
+from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
+from jepsen.systems.process_tree import is_stopped
 from jepsen.systems.system import System
 
 CLIENT_FAULTS: Final = frozenset(["kill-clients", "pause-clients"])
@@ -26,6 +28,7 @@ class ClientKill(Fault):
         chosen = self.random.sample(
             clients, self.random.randint(min(1, len(clients)), len(clients))
         )
+        self._chosen = chosen
         for client in chosen:
             self.hit(client)
         return sorted(client.pid for client in chosen)
@@ -33,6 +36,10 @@ class ClientKill(Fault):
     def hit(self, client: SubprocessClient) -> None:
         """Affect one client."""
         client.kill()
+
+    def observe(self, system: System) -> None:
+        count = sum(not client.is_running for client in self._chosen)
+        self._evidence = Evidence(count > 0, f"clients that ended: {count}")
 
 
 class ClientPause(ClientKill):
@@ -45,6 +52,10 @@ class ClientPause(ClientKill):
     def hit(self, client: SubprocessClient) -> None:
         client.pause()
         self._paused.append(client)
+
+    def observe(self, system: System) -> None:
+        count = sum(is_stopped(client.pid) for client in self._chosen)
+        self._evidence = Evidence(count > 0, f"clients that were stopped: {count}")
 
     def end(self, system: System) -> None:
         paused, self._paused = self._paused, []

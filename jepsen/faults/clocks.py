@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from jepsen.faults.evidence import on_nodes
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import GROUPS, shuffled
 from jepsen.systems.system import System
@@ -42,6 +43,10 @@ class Clock(Fault):
         for node, step in self._steps.items():
             self._wrong[node] += step
             system.clocks.set(node, self._wrong[node])
+
+    def observe(self, system: System) -> None:
+        hit = [node for node in sorted(self._steps) if system.clocks.was_wrong(node)]
+        self._evidence = on_nodes(hit, "{} had a wrong time", "no node read its wrong clock")
 
     def end(self, system: System) -> None:
         for node in system.nodes:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from typing import Any, Final
+from collections.abc import Collection
+from typing import Any, ClassVar, Final
 
-from jepsen.disks.disk import Disk
+from jepsen.disks.disk import NO_FILES, Disk
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW
-from jepsen.faults.processes import Kill
+from jepsen.faults.evidence import Evidence, on_nodes
+from jepsen.faults.processes import NodeFault, kill
 from jepsen.faults.schedule import Fault
 from jepsen.systems.system import System
 
@@ -18,18 +19,26 @@ STALL_S: Final = 0.3
 """Shorter than the longest sync."""
 
 
-class DiskFull(Kill):
+class DiskFull(NodeFault):
     """The disk is full: files can be overwritten, but cannot grow."""
+
+    flag: ClassVar[int] = FULL
+    met: ClassVar[str] = "a full disk"
 
     @classmethod
     def prepare(cls, system: System) -> str:
         return system.disks.prepare()
 
-    def action(self, system: System) -> Callable[[int], None]:
-        return lambda node: self.disturb(system.disks[node])
+    def inject(self, system: System, nodes: list[int]) -> None:
+        for node in nodes:
+            system.disks[node].set(self.flag, self.strength())
 
-    def disturb(self, disk: Disk) -> None:
-        disk.set(FULL, 1)
+    def strength(self) -> int:
+        return 1
+
+    def observe(self, system: System) -> None:
+        hit = [node for node in self._nodes if system.disks[node].was_met(self.flag)]
+        self._evidence = on_nodes(hit, f"{{}} met {self.met}", f"no node met {self.met}")
 
     def end(self, system: System) -> None:
         system.disks.heal()
@@ -38,15 +47,16 @@ class DiskFull(Kill):
 class DiskError(DiskFull):
     """The next sync fails. The node must stop, because its data on disk is unknown."""
 
-    def disturb(self, disk: Disk) -> None:
-        disk.set(ERROR, 1)
+    flag, met = ERROR, "a failed sync"
 
 
 class DiskSlow(DiskFull):
     """Each sync takes up to half a second longer."""
 
-    def disturb(self, disk: Disk) -> None:
-        disk.set(SLOW, self.random.randint(1, SLOW_MAX))
+    flag, met = SLOW, "a slow sync"
+
+    def strength(self) -> int:
+        return self.random.randint(1, SLOW_MAX)
 
 
 class Power(DiskFull):
@@ -56,18 +66,28 @@ class Power(DiskFull):
     unsynced data.
     """
 
-    def begin(self, system: System) -> list[int]:
-        nodes = [node for node in self.choose(system) if node != system.disks.rotten]
+    def choose(self, system: System) -> list[int]:
+        return [node for node in super().choose(system) if node != system.disks.rotten]
+
+    def inject(self, system: System, nodes: list[int]) -> None:
         for hundredths in (1, 100):  # quorate moves slow syncs to a thread
             for node in nodes:
                 system.disks[node].set(SLOW, hundredths)
             time.sleep(STALL_S)
-        for node in nodes:
-            system.kill(node)
+        self._evidence = kill(system, nodes)
         everything = self.random.random() < 0.5
-        for node in nodes:
-            system.disks[node].lose_power(self.random, everything=everything)
-        return nodes
+        disks = [system.disks[node] for node in nodes]
+        pages = sum(disk.lose_power(self.random, everything=everything) for disk in disks)
+        if not nodes:
+            self._evidence = Evidence(False, "the node whose files may be damaged keeps its power")
+        elif pages:
+            self._evidence = Evidence(True, f"unsynced pages at the power loss: {pages}")
+
+    def observe(self, system: System) -> None:
+        """The effect was immediate."""
+
+    def halted(self) -> Collection[int]:
+        return self._nodes
 
 
 class Rot(Fault):
@@ -84,7 +104,11 @@ class Rot(Fault):
         node = system.disks.rotten
         assert node is not None
         system.kill(node)
-        return [node, self.damage(system.disks[node])]
+        place = self.damage(system.disks[node])
+        self._evidence = on_nodes(
+            [node] * (place != NO_FILES), "a file of {} has changed", f"node {node} has no files"
+        )
+        return [node, place]
 
     def damage(self, disk: Disk) -> str:
         return disk.rot(self.random)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from itertools import cycle
 from random import Random
 from typing import Any, ClassVar, Final
 
+from jepsen.faults.evidence import UNCHECKED, Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import GROUPS, shuffled
 from jepsen.links.links import CLIENT, Effect, Link
@@ -63,6 +65,31 @@ SHAPES: Final[dict[str, Callable[[Sequence[int]], list[Link]]]] = {
 """The affected links, given the nodes in random order; the first one may have a special role."""
 
 
+HITS: Final[dict[Effect, str]] = {
+    "cut": "stopped",
+    "slow": "delayed",
+    "loss": "dropped",
+    "reorder": "overtaken",
+}
+
+
+class Traffic:
+    """What an effect does to the traffic on some links from now on."""
+
+    def __init__(self, system: System, effect: Effect, links: Sequence[Link]) -> None:
+        self._hits = partial(system.links.hits, effect, links)
+        self._word = HITS[effect]
+        self._before = self._hits()
+
+    def evidence(self) -> Evidence:
+        now = self._hits()
+        if now is None or self._before is None:
+            return UNCHECKED
+        if now == self._before:
+            return Evidence(False, f"no packet was {self._word} on these links")
+        return Evidence(True, f"packets {self._word}: {now - self._before}")
+
+
 class Partition(Fault):
     """Some links are cut."""
 
@@ -78,7 +105,9 @@ class Partition(Fault):
     def begin(self, system: System) -> Any:
         shape = self.variant or self.random.choice(list(SHAPES))
         nodes = shuffled(system, self.random, leader_first=bool(self.variant))
-        self._steps = cycle(self.steps(SHAPES[shape](nodes), self.random))
+        links = SHAPES[shape](nodes)
+        self._traffic = Traffic(system, self.effect, links)
+        self._steps = cycle(self.steps(links, self.random))
         self.change(system)
         return [shape, *nodes]
 
@@ -91,6 +120,9 @@ class Partition(Fault):
 
     def end(self, system: System) -> None:
         system.links.disturb(self.effect, (), cause=self)
+
+    def evidence(self, system: System) -> Evidence:
+        return self._traffic.evidence()
 
 
 class Flapping(Partition):
@@ -135,8 +167,13 @@ class Reorder(Fault):
         return system.links.lacks().get("reorder", "") or system.prepare_frames()
 
     def begin(self, system: System) -> list[int]:
-        system.links.disturb("reorder", one_way([CLIENT], system.nodes), cause=self)
+        links = one_way([CLIENT], system.nodes)
+        self._traffic = Traffic(system, "reorder", links)
+        system.links.disturb("reorder", links, cause=self)
         return list(system.nodes)
 
     def end(self, system: System) -> None:
         system.links.disturb("reorder", (), cause=self)
+
+    def evidence(self, system: System) -> Evidence:
+        return self._traffic.evidence()

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from random import Random
 from typing import ClassVar, Final
 
-from jepsen.faults.network import Partition, between
+from jepsen.faults.evidence import Evidence, of_both, of_kill, of_pause, states
+from jepsen.faults.network import Partition, Traffic, between
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import GROUPS, shuffled
 from jepsen.links.links import Effect
@@ -17,16 +18,15 @@ ALONE_S: Final = 0.3
 """Shorter than the time in which a node notices that the others do not answer."""
 
 
-class Kill(Fault):
-    """`kill -9` of some nodes."""
+class NodeFault(Fault):
+    """A fault of some nodes."""
 
     variants = GROUPS
 
     def begin(self, system: System) -> list[int]:
-        nodes = self.choose(system)
-        for node in nodes:
-            self.action(system)(node)
-        return nodes
+        self._nodes = self.choose(system)
+        self.inject(system, self._nodes)
+        return self._nodes
 
     def choose(self, system: System) -> list[int]:
         """Select the nodes to affect."""
@@ -34,16 +34,39 @@ class Kill(Fault):
         nodes = shuffled(system, self.random, leader_first=bool(self.variant))
         return sorted(nodes[: GROUPS[group](len(nodes))])
 
-    def action(self, system: System) -> Callable[[int], None]:
-        """The action for each selected node."""
-        return system.kill
+    def inject(self, system: System, nodes: list[int]) -> None:
+        """Start the fault on the selected nodes."""
+        raise NotImplementedError
+
+
+def kill(system: System, nodes: list[int], how: Callable[[int], None] | None = None) -> Evidence:
+    """End these nodes, by default with `System.kill`."""
+    before = states(system, nodes)
+    for node in nodes:
+        (how or system.kill)(node)
+    return of_kill(before, states(system, nodes))
+
+
+class Kill(NodeFault):
+    """`kill -9` of some nodes."""
+
+    def inject(self, system: System, nodes: list[int]) -> None:
+        self._evidence = kill(system, nodes)
+
+    def halted(self) -> Collection[int]:
+        return self._nodes
 
 
 class Pause(Kill):
     """SIGSTOP of some nodes: their connections stay open, but nothing is answered."""
 
-    def action(self, system: System) -> Callable[[int], None]:
-        return system.pause
+    def inject(self, system: System, nodes: list[int]) -> None:
+        self._before = states(system, nodes)
+        for node in nodes:
+            system.pause(node)
+
+    def observe(self, system: System) -> None:
+        self._evidence = of_pause(self._before, states(system, self._nodes))
 
 
 class PauseKill(Pause):
@@ -53,17 +76,17 @@ class PauseKill(Pause):
         super().__init__(random, variant)
         self._paused: list[int] = []
 
-    def begin(self, system: System) -> list[int]:
-        self._paused = super().begin(system)
-        return self._paused
+    def inject(self, system: System, nodes: list[int]) -> None:
+        super().inject(system, nodes)
+        self._paused = nodes
 
     def end(self, system: System) -> None:
-        for node in self._paused:
-            system.kill(node)
+        if self._paused:
+            self._evidence = of_both(self._evidence, kill(system, self._paused))
         self._paused = []
 
 
-class Isolation(Kill):
+class Isolation(NodeFault):
     """Nodes are cut off from the others. Subclasses define their end."""
 
     effect: ClassVar[Effect] = "cut"
@@ -76,11 +99,11 @@ class Isolation(Kill):
         super().__init__(random, variant)
         self._isolated: list[int] = []
 
-    def begin(self, system: System) -> list[int]:
-        self._isolated = super().begin(system)
-        others = [node for node in system.nodes if node not in self._isolated]
-        system.links.disturb("cut", between(self._isolated, others), cause=self)
-        return self._isolated
+    def inject(self, system: System, nodes: list[int]) -> None:
+        self._isolated = nodes
+        links = between(nodes, [node for node in system.nodes if node not in nodes])
+        self._traffic = Traffic(system, "cut", links) if links else None
+        system.links.disturb("cut", links, cause=self)
 
     def end(self, system: System) -> None:
         if self._isolated:
@@ -92,26 +115,29 @@ class Isolation(Kill):
         """Called while the nodes are still cut off."""
         raise NotImplementedError
 
+    def evidence(self, system: System) -> Evidence:
+        """If all nodes are affected, there are no others to cut them off from."""
+        if self._traffic is None:
+            return self._evidence
+        return of_both(self._evidence, self._traffic.evidence())
+
 
 class PartitionKill(Isolation):
     """Nodes are cut off, and killed before they reach the others again."""
 
-    def action(self, system: System) -> Callable[[int], None]:
-        return lambda node: None
-
     def before_heal(self, system: System, nodes: list[int]) -> None:
-        for node in nodes:
-            system.kill(node)
+        self._evidence = kill(system, nodes)
 
 
-class Freeze(Isolation):
+class Freeze(Isolation, Pause):
     """Nodes are paused, and at first resume without contact to the others, like a migrated VM.
 
     They do not know yet that others have been elected, and continue to answer clients.
     """
 
-    def action(self, system: System) -> Callable[[int], None]:
-        return system.pause
+    def inject(self, system: System, nodes: list[int]) -> None:
+        Pause.inject(self, system, nodes)
+        Isolation.inject(self, system, nodes)
 
     def before_heal(self, system: System, nodes: list[int]) -> None:
         for node in nodes:
@@ -129,5 +155,5 @@ class Restart(Fault):
     def begin(self, system: System) -> int:
         node = system.nodes[self._turn % len(system.nodes)]
         self._turn += 1
-        system.terminate(node)
+        self._evidence = kill(system, [node], system.terminate)
         return node

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
+from jepsen.faults.evidence import UNCHECKED, Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import shuffled
 from jepsen.systems.system import System
@@ -24,8 +25,15 @@ class Replace(Fault):
         node = system.disks.rotten  # the others must keep their data
         if node is None:
             node = shuffled(system, self.random, leader_first=False)[0]
+        self._node, self._erased, self._evidence = node, system.disks.erased[node], UNCHECKED
         try:
             system.replace(node)
         except (Failed, Unknown) as error:  # other nodes may be partitioned or down
+            self._evidence = Evidence(False, f"the request failed: {error}")
             return [node, str(error)]
         return [node]
+
+    def evidence(self, system: System) -> Evidence:
+        if system.disks.erased[self._node] > self._erased:
+            return Evidence(True, f"node {self._node} was started again without its files")
+        return self._evidence

@@ -7,6 +7,7 @@ from math import inf
 from random import Random
 from typing import Any, ClassVar, Final, NamedTuple
 
+from jepsen.faults.evidence import UNCHECKED, Evidence
 from jepsen.links.links import Effect
 from jepsen.systems.system import System
 
@@ -33,6 +34,7 @@ class Fault:
     def __init__(self, random: Random, variant: str = "") -> None:
         self.random = random
         self.variant = variant
+        self._evidence = UNCHECKED
 
     @classmethod
     def prepare(cls, system: System) -> str:
@@ -46,8 +48,19 @@ class Fault:
     def change(self, system: System) -> None:
         """Continue a fault that has several steps."""
 
+    def observe(self, system: System) -> None:
+        """Look at the effect, just before this fault and simultaneous ones end."""
+
     def end(self, system: System) -> None:
         """End the parts that `heal` does not end."""
+
+    def evidence(self, system: System) -> Evidence:
+        """The effect since `begin`. Called after the heal."""
+        return self._evidence
+
+    def halted(self) -> Collection[int]:
+        """The nodes that do nothing from `begin` until `observe`."""
+        return ()
 
 
 class FaultSet(NamedTuple):

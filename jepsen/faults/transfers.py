@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
+from jepsen.faults.evidence import UNCHECKED, Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import shuffled
 from jepsen.systems.system import System
@@ -21,11 +24,31 @@ class Transfer(Fault):
 
     def begin(self, system: System) -> Any:
         """Returns the first node, and the reason if the transfer failed."""
-        node = shuffled(system, self.random, leader_first=True)[0]
-        return [node, *self._ask(system, node)]
+        self._evidence = UNCHECKED
+        self._asked: dict[Hashable, int] = {}
+        """The former leaders of what should have moved."""
+        return self._transfer(system)
 
     def change(self, system: System) -> None:
-        self.begin(system)
+        self.observe(system)
+        self._transfer(system)
+
+    def _transfer(self, system: System) -> list[Any]:
+        node = shuffled(system, self.random, leader_first=True)[0]
+        before = {} if self._evidence.had_effect else _leaders(system)
+        refused = self._ask(system, node)
+        if refused and self._evidence.had_effect is None:
+            self._evidence = Evidence(False, f"the request failed: {refused[0]}")
+        elif not refused and any(before.values()):
+            self._evidence = Evidence(False, "no leadership was seen to move")
+            self._asked |= {key: node for key, leader in before.items() if leader == node}
+        return [node, *refused]
+
+    def observe(self, system: System) -> None:
+        if self._asked and not self._evidence.had_effect:
+            now = _leaders(system)
+            if moved := sum(now.get(key) not in (None, node) for key, node in self._asked.items()):
+                self._evidence = Evidence(True, f"leaderships that moved: at least {moved}")
 
     def end(self, system: System) -> None:
         self._ask(system, None)
@@ -36,3 +59,10 @@ class Transfer(Fault):
         except (Failed, Unknown) as error:  # other nodes may be partitioned or down
             return [str(error)]
         return []
+
+
+def _leaders(system: System) -> Mapping[Hashable, int | None]:
+    with suppress(Failed, Unknown):
+        if hasattr(system, "current_leaders"):
+            return system.current_leaders()
+    return {None: system.leader()}

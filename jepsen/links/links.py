@@ -73,6 +73,10 @@ class Links:
                 self._disturbed[effect, cause] = affected
                 self._apply()
 
+    def hits(self, effect: Effect, links: Iterable[Link]) -> int | None:
+        """How many packets the effect has hit on these links so far; None if that is unknown."""
+        return None
+
     def _all(self, effect: Effect) -> frozenset[Link]:
         met = [links for (each, _), links in self._disturbed.items() if each == effect]
         return frozenset().union(*met)

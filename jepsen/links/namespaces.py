@@ -7,10 +7,11 @@ without an error for either side. ARP passes, as if a router answered it.
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
@@ -18,8 +19,12 @@ from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
 
 TOOLS = ("ip", "nft", "unshare", "nsenter")
 COMMAND_S = 30.0
-LOST: Final[dict[Effect, str]] = {"cut": "drop", "loss": "numgen random mod 10 < 3 drop"}
-"""The verdicts for packets on the bridge."""
+ACTIONS: Final[dict[Effect, str]] = {
+    "cut": "{count} drop",
+    "loss": "numgen random mod 10 < 3 {count} drop",
+    "slow": "{count}",
+}
+"""What happens to packets on the bridge. Its ports delay them."""
 NETEM_DELAY = "{0:g}ms {0:g}ms".format(sum(SLOW_S) / 2 * 1000)
 """Average and variation."""
 _SUBNETS = 256
@@ -42,7 +47,7 @@ def missing() -> str | None:
         return f"not installed: {', '.join(absent)} (Debian: iproute2, nftables)"
     tried = subprocess.run(
         ["unshare", "--net", "nft", "-f", "-"],
-        input=_rules({"drop": ["198.18.0.1 . 198.18.0.2"]}),
+        input=_TABLE + _rule("cut", (1, 2), "198.18.0.1", "198.18.0.2"),
         capture_output=True,
         text=True,
         timeout=COMMAND_S,
@@ -97,12 +102,19 @@ class Switch(Links):
     def enter(self, node: int) -> list[str]:
         return _enter(self._namespaces[node])
 
+    def hits(self, effect: Effect, links: Iterable[Link]) -> int:
+        names = {_counter(effect, link) for link in links}
+        listed = json.loads(_run([*_enter(self._inside), "nft", "-j", "list", "counters"], ""))
+        counters = [each["counter"] for each in listed["nftables"] if "counter" in each]
+        return sum(each["packets"] for each in counters if each["name"] in names)
+
     def _apply(self) -> None:
-        lost = {
-            verdict: [f"{self.address(one)} . {self.address(to)}" for one, to in self._all(effect)]
-            for effect, verdict in LOST.items()
-        }
-        _run([*_enter(self._inside), "nft", "-f", "-"], _rules(lost))
+        rules = [
+            _rule(effect, link, *map(self.address, link))
+            for effect in ACTIONS
+            for link in self._all(effect)
+        ]
+        _run([*_enter(self._inside), "nft", "-f", "-"], "".join([_TABLE, *rules]))
         slow = self._all("slow")
         if slow != self._slow:
             lines = [line for host in [*self.hosts, CLIENT] for line in self._delays(host, slow)]
@@ -150,14 +162,18 @@ def _namespace() -> Iterator[int]:
         yield holder.pid
 
 
-def _rules(lost: Mapping[str, Sequence[str]]) -> str:
-    """nftables rules for pairs of source and destination by verdict; all other packets pass."""
-    rules = [
-        f"add rule bridge faults forward ip saddr . ip daddr {{ {', '.join(pairs)} }} {verdict}\n"
-        for verdict, pairs in lost.items()
-        if pairs
-    ]
-    return "".join([_TABLE, *rules])
+def _counter(effect: Effect, link: Link) -> str:
+    return f"{effect}_{link[0]}_{link[1]}"
+
+
+def _rule(effect: Effect, link: Link, source: str, destination: str) -> str:
+    """Commands for nftables. The counter outlasts the rule."""
+    name = _counter(effect, link)
+    action = ACTIONS[effect].format(count=f"counter name {name}")
+    return (
+        f"add counter bridge faults {name}\n"
+        f"add rule bridge faults forward ip saddr {source} ip daddr {destination} {action}\n"
+    )
 
 
 def _enter(pid: int) -> list[str]:

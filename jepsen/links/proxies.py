@@ -8,7 +8,7 @@ listen on ::1, and proxies on 127.0.0.1.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import product
@@ -73,6 +73,10 @@ class Proxies(Links):
 
     def started(self, node: int, pid: int) -> None:
         self._pids[node] = pid
+
+    def hits(self, effect: Effect, links: Iterable[Link]) -> int:
+        """A packet is what a proxy has read at once, or a new connection."""
+        return sum(self._directions[link].hits[effect] for link in links)
 
     def _apply(self) -> None:
         cut, slow, reorder = self._all("cut"), self._all("slow"), self._all("reorder")

@@ -25,7 +25,7 @@ import trio
 from jepsen.clients.blocking import ask
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import kind_of, new_fault
-from jepsen.faults.processes import Kill
+from jepsen.faults.processes import NodeFault
 from jepsen.faults.schedule import Fault, fault_sets
 from jepsen.histories.operation import HEAL
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
@@ -152,7 +152,7 @@ class FaultInjector:
         fault.end(self._brokers)
         faults = self._faults.values()
         self._brokers.heal(
-            {node for each, whom in faults if isinstance(each, Kill) for node in whom}
+            {node for each, whom in faults if isinstance(each, NodeFault) for node in whom}
         )
         if not self._faults:
             self._brokers.wait_until(self._brokers.knows_all)

@@ -4,14 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from random import Random
-from typing import Any
+from typing import Any, Protocol
 
 import trio
 
 from jepsen.faults import new_fault
+from jepsen.faults.evidence import Evidence, despite_writes
 from jepsen.faults.schedule import Fault, FaultSet
 from jepsen.histories.operation import HEAL
 from jepsen.systems.system import System
+
+
+class Witness(Protocol):
+    """The clients of a run, as far as they show the effects of faults."""
+
+    def now_ns(self) -> int:
+        """The time of the history."""
+
+    def count_writes(self) -> Callable[[], int]:
+        """Returns a function that tells how many writes have begun and succeeded from now on."""
+
+    def saw(self, fault: str, whom: Any, began_ns: int, evidence: Evidence, /) -> None:
+        """Called for each fault after its heal."""
 
 
 class Nemesis:
@@ -24,18 +38,24 @@ class Nemesis:
         random: Random,
         note: Callable[[str, Any, Any], None],
         recovered: Callable[[], Awaitable[object]] = trio.lowlevel.checkpoint,
+        witness: Witness | None = None,
     ) -> None:
         """`note` is called for each fault and each heal, once before and once after it.
 
         `recovered` waits after a heal, as further faults would show little of a system that is
         down. Before the heal and after this wait, `note` also gets the nodes that stopped by
-        themselves.
+        themselves. Effects are only checked for a `witness`.
         """
         self.in_force: list[str] = []
         self._system = system
         self._faults = {name: new_fault(name, random) for name in faults}
         self._note = note
         self._recovered = recovered
+        self._witness = witness
+        self._begun: dict[str, tuple[Any, int]] = {}
+        """The targets and the times of the current faults."""
+        self._writes: Callable[[], int] = int
+        """Counts the writes since all nodes have been halted."""
 
     async def run(self, fault_sets: Iterable[FaultSet]) -> None:
         """Run the schedule, until it ends or until cancelled."""
@@ -60,11 +80,21 @@ class Nemesis:
                 whom = await trio.to_thread.run_sync(self._faults[name].begin, self._system)
                 self._note(kind, whom, None)
                 self.in_force[-1] = f"{kind} {whom}"
+                if self._witness is not None:
+                    self._begun[name] = whom, self._witness.now_ns()
+        if self._witness is not None and self._halts_all():
+            self._writes = self._witness.count_writes()
         with trio.move_on_after(fault_set.lasts_s):
             async with trio.open_nursery() as nursery:
                 for name in fault_set.faults:
                     nursery.start_soon(self._go_on, self._faults[name])
                 await trio.sleep_forever()
+
+    def _halts_all(self) -> bool:
+        """`restart` resumes paused nodes, and `replace` starts one."""
+        halted = {node for name in self._begun for node in self._faults[name].halted()}
+        starts = not self._begun.keys().isdisjoint(("restart", "replace"))
+        return halted >= set(self._system.nodes) and not starts
 
     async def _go_on(self, fault: Fault) -> None:
         while True:
@@ -75,12 +105,22 @@ class Nemesis:
         if not self.in_force:
             return
         with trio.CancelScope(shield=True):
+            writes, self._writes = self._writes(), int
+            begun, self._begun = self._begun, {}
+            for name in begun:
+                await trio.to_thread.run_sync(self._faults[name].observe, self._system)
             self._note(HEAL, None, await self._ended())
             for fault in self._faults.values():
                 await trio.to_thread.run_sync(fault.end, self._system)
             await trio.to_thread.run_sync(self._system.heal)
             self.in_force.clear()
             self._note(HEAL, "done", None)
+            for name, (whom, began_ns) in begun.items():
+                assert self._witness is not None
+                fault = self._faults[name]
+                evidence = await trio.to_thread.run_sync(fault.evidence, self._system)
+                evidence = despite_writes(evidence, writes if fault.halted() else 0)
+                self._witness.saw(name.partition(":")[0], whom, began_ns, evidence)
 
     async def _ended(self) -> list[tuple[int, str]] | None:
         return await trio.to_thread.run_sync(self._system.ended) or None

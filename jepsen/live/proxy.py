@@ -15,6 +15,7 @@ import random
 import socket
 import struct
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
@@ -51,6 +52,8 @@ class Direction:
         self.delay_s: Delay = NO_DELAY
         self.reorders = False
         """Only possible if the relay separates the data into frames."""
+        self.hits = Counter[str]()
+        """How often data was `cut` off, `slow`, or overtaken (`reorder`)."""
         self._healed = trio.Event()
         self._healed.set()
 
@@ -68,6 +71,7 @@ class Direction:
 
     async def until_healed(self) -> None:
         while self.is_cut:
+            self.hits["cut"] += 1
             await self._healed.wait()
 
 
@@ -100,6 +104,10 @@ class DeliveryQueue:
     async def put(self, data: bytes, after_s: float = 0.0) -> None:
         """Queue data; an empty value ends the queue."""
         due = trio.current_time() + after_s + random.uniform(*self._direction.delay_s)
+        if self._direction.delay_s != NO_DELAY:
+            self._direction.hits["slow"] += 1
+        if self._direction.is_cut:
+            self._direction.hits["cut"] += 1
         self._due = max(self._due, due)
         await self._put.send((self._due, data))
 
@@ -113,6 +121,7 @@ class DeliveryQueue:
                 return
             following = await self._next() if self._direction.reorders else None
             if following:
+                self._direction.hits["reorder"] += 1
                 await self._stream.send_all(following)
             await self._stream.send_all(data)
             if following == b"":

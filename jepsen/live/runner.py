@@ -17,6 +17,7 @@ import trio
 
 from jepsen.checkers.availability import written
 from jepsen.clients.client import AsyncClient, Client, Unknown
+from jepsen.faults import evidence
 from jepsen.faults.schedule import at_pace, fault_sets, in_turn
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.nemesis import Nemesis
@@ -84,6 +85,11 @@ class Run(RunContext):
         self.progress = Progress()
         self.stuck = False
         """A client could not write after the heal."""
+        self.effects: list[dict[str, Any]] = []
+        """See `evidence.EFFECTS`."""
+        self._recent: set[int | str] = set()
+        """The processes that have invoked an operation since `count_writes`."""
+        self._writes = 0
         self._plan = plan
         self._system = system
         self._random = Random(plan.seed)
@@ -177,10 +183,13 @@ class Run(RunContext):
 
     def record(self, kind: str, process: int | str, wanted: Invocation, error: Any = None) -> None:
         super().record(kind, process, wanted, error)
-        if kind != INVOKE and process != NEMESIS:
+        if kind == INVOKE:
+            self._recent.add(process)
+        elif process != NEMESIS:
             self.progress.ended[kind] += 1
             if kind == OK and written(*wanted):
                 self._wrote.set()
+                self._writes += process in self._recent
 
     # --- faults
 
@@ -190,10 +199,19 @@ class Run(RunContext):
         each_s = plan.each_s
         drawn = fault_sets(plan.faults, random) if each_s is None else in_turn(plan.faults, each_s)
         nemesis = Nemesis(
-            self._system, plan.faults, random, self._done_to_nodes, self._takes_writes
+            self._system, plan.faults, random, self._done_to_nodes, self._takes_writes, self
         )
         self.progress.faults = nemesis.in_force
         await nemesis.run(at_pace(drawn, plan.pace))
+
+    def count_writes(self) -> Callable[[], int]:
+        """See `Witness`."""
+        self._recent, self._writes = set(), 0
+        return lambda: self._writes
+
+    def saw(self, fault: str, whom: Any, began_ns: int, found: evidence.Evidence, /) -> None:
+        """See `Witness`."""
+        self.effects.append(evidence.row(fault, whom, began_ns, found))
 
     async def _takes_writes(self) -> None:
         self._wrote = trio.Event()

@@ -10,13 +10,15 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
-from jepsen.reports import anomalies, moments, offsets, timeline
+from jepsen.reports import anomalies, effects, moments, offsets, timeline
 from jepsen.reports.fault_windows import windows
 from jepsen.reports.markup import brief, element, page, table
 from jepsen.reports.moments import Line, Moment
 from jepsen.reports.outcomes import COLOURS, availability, badge, legend
 from jepsen.reports.performance import LINE, Performance
 
+TABLES: Final = ("availability", "effects", "no effect")
+"""Figures that have sections of their own."""
 _KEY: Final = re.compile(r"key (.*?): ")
 """The beginning of an explanation about one key."""
 
@@ -33,6 +35,7 @@ def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
         *_head(results),
         *anomalies.section(found, counts, lines),
         *_availability(results),
+        *effects.section(verdict["figures"].get("effects", ())),
         *(_performance(history) if results.get("has_times", True) else ()),
         *(_offsets(history) if results["workload"] in ("queue", "subscribe") else ()),
         *_timeline(history, found, lines),
@@ -74,7 +77,7 @@ def _head(results: Mapping[str, Any]) -> Iterator[Element]:
         *([("file", results["file"])] if "file" in results else run),
         *([] if results.get("has_times", True) else [("times", "none: each line counts as 1 µs")]),
         *([("reason", results["reason"])] if results.get("reason") else []),
-        *((name, _figure(value)) for name, value in figures.items() if name != "availability"),
+        *((name, _figure(value)) for name, value in figures.items() if name not in TABLES),
     ]
     yield element(
         "table",

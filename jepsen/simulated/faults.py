@@ -5,18 +5,18 @@ Faults of processes, links and wall clocks are those of live runs.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from random import Random
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from jepsen import faults
-from jepsen.faults.processes import Kill
+from jepsen.faults import processes
+from jepsen.faults.evidence import Evidence, of_kill, on_nodes, states
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import Brokers
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import Violation
-from raftlog.testing.reactor import steady_disk
+from raftlog.testing.reactor import VirtualProcess, steady_disk
 
 SYNCS_MAX: Final = 20
 RATE_PPM: Final = 4_000
@@ -33,20 +33,55 @@ LIVE_ONLY: Final = (
 )
 
 
-class BrokerFault(Kill):
+class Pause(processes.Pause):
+    """A virtual pause ends by itself, so its effect is seen at its beginning."""
+
+    def inject(self, system: Any, nodes: list[int]) -> None:
+        super().inject(system, nodes)
+        super().observe(system)
+
+    def observe(self, system: Any) -> None:
+        """See above."""
+
+
+class PauseKill(Pause, processes.PauseKill):
+    """The same, with a kill at the end."""
+
+
+class Restart(processes.Restart):
+    """A virtual shutdown takes its time after `begin`."""
+
+    def begin(self, system: Any) -> int:
+        self._node = super().begin(system)
+        self._before = states(system, [self._node])
+        self._process = system.cluster.brokers[self._node].process
+        return self._node
+
+    def evidence(self, system: Any) -> Evidence:
+        is_alive = self._process is not None and self._process.alive
+        return of_kill(self._before, {self._node: "running" if is_alive else "down"})
+
+
+class BrokerFault(processes.NodeFault):
     """A fault of single brokers, with an action for its end."""
 
-    def begin(self, system: Any) -> list[int]:
-        self._affected: list[tuple[SimBroker, int]] = []
-        return super().begin(system)
+    met: ClassVar[str]
+    """What an affected broker did, after its name."""
 
-    def action(self, system: Any) -> Callable[[int], None]:
-        def hit(node: int) -> None:
-            broker = system.cluster.brokers[node]
-            self._affected.append((broker, broker.starts))
+    def inject(self, system: Any, nodes: list[int]) -> None:
+        self._met: set[int] = set()
+        brokers = [system.cluster.brokers[node] for node in nodes]
+        self._affected = [(broker, broker.starts) for broker in brokers]
+        for broker in brokers:
             self.hit(system, broker)
 
-        return hit
+    def observe(self, system: Any) -> None:
+        self._met.update(broker.node for broker, _ in self._affected if self.has_met(broker))
+        self._evidence = on_nodes(sorted(self._met), f"{{}} {self.met}", f"no node {self.met}")
+
+    def has_met(self, broker: SimBroker) -> bool:
+        """Whether the broker's state shows the effect now. Faults may also add to `_met`."""
+        return False
 
     def end(self, system: Any) -> None:
         for broker, starts in self._affected:
@@ -63,12 +98,22 @@ class BrokerFault(Kill):
 class Power(BrokerFault):
     """Brokers lose power, and some of their unsynced data."""
 
+    met = "lost power while running"
+
     def hit(self, system: Brokers, broker: SimBroker) -> None:
+        incarnation = broker.disk.incarnation
         system.cut_power(broker.node)
+        if broker.disk.incarnation > incarnation and not broker.running:
+            self._met.add(broker.node)
 
 
 class DiskError(BrokerFault):
     """A sync fails and loses its data. The broker must stop."""
+
+    met = "met a failed sync"
+
+    def has_met(self, broker: SimBroker) -> bool:
+        return not broker.disk.faults.pending.get("sync")
 
     def hit(self, system: Brokers, broker: SimBroker) -> None:
         system.hold(broker.node).disk.fail_sync(self.random.randint(1, SYNCS_MAX))
@@ -84,6 +129,13 @@ class DiskError(BrokerFault):
 class DiskFull(BrokerFault):
     """The disk is almost full, and soon completely."""
 
+    met = "met a full disk"
+
+    def has_met(self, broker: SimBroker) -> bool:
+        return not broker.disk.free_bytes() or (
+            broker.running and broker.broker.manager.disk_nearly_full
+        )
+
     def hit(self, system: Brokers, broker: SimBroker) -> None:
         disk = system.hold(broker.node).disk
         disk.capacity_bytes = disk.root.used_bytes() + self.random.randrange(ROOM_BYTES_MAX)
@@ -95,8 +147,14 @@ class DiskFull(BrokerFault):
 class DiskSlow(BrokerFault):
     """Each sync takes 20 to 200 ms."""
 
+    met = "met a slow sync"
+
     def hit(self, system: Brokers, broker: SimBroker) -> None:
-        broker.slow(lambda random, background: 20_000 + int(random.random() * 180_000))
+        def latency(random: Random, background: bool) -> int:
+            self._met.add(broker.node)
+            return 20_000 + int(random.random() * 180_000)
+
+        broker.slow(latency)
 
     def release(self, broker: SimBroker, starts: int) -> None:
         broker.slow(steady_disk)
@@ -105,8 +163,23 @@ class DiskSlow(BrokerFault):
 class ClockRate(BrokerFault):
     """Monotonic clocks run fast or slow, within the drift that brokers tolerate."""
 
+    met = "had a clock that drifted"
+
+    def inject(self, system: Any, nodes: list[int]) -> None:
+        self._reactor = system.cluster.reactor
+        self._ahead_us: dict[int, tuple[VirtualProcess, int]] = {}
+        super().inject(system, nodes)
+
     def hit(self, system: Brokers, broker: SimBroker) -> None:
         _set_rate(broker, self.random.choice((-RATE_PPM, RATE_PPM)))
+        if (process := broker.process) is not None:
+            self._ahead_us[broker.node] = process, process.now_us() - self._reactor.now_us()
+
+    def has_met(self, broker: SimBroker) -> bool:
+        if broker.node not in self._ahead_us:
+            return False
+        process, ahead_us = self._ahead_us[broker.node]
+        return bool(process.now_us() - self._reactor.now_us() != ahead_us)
 
     def release(self, broker: SimBroker, starts: int) -> None:
         _set_rate(broker, 0)
@@ -120,9 +193,26 @@ def _set_rate(broker: SimBroker, ppm: int) -> None:
 class Transfer(BrokerFault):
     """Brokers transfer their leaderships, and lead nothing until the end of the fault."""
 
+    met = "transferred a leadership"
+
+    def inject(self, system: Any, nodes: list[int]) -> None:
+        self._cluster = system.cluster
+        self._before = self._leaders()
+        super().inject(system, nodes)
+
+    def _leaders(self) -> list[SimBroker | None]:
+        leaders = [self._cluster.leader(TOPIC, partition) for partition in range(PARTITIONS)]
+        return [*leaders, self._cluster.controller()]
+
     def hit(self, system: Brokers, broker: SimBroker) -> None:
         if broker.running:
             broker.broker.draining.want(True)
+
+    def has_met(self, broker: SimBroker) -> bool:
+        pairs = zip(self._before, self._leaders(), strict=True)
+        return broker.running and any(
+            old is broker and new not in (None, old) for old, new in pairs
+        )
 
     def release(self, broker: SimBroker, starts: int) -> None:
         if broker.running:
@@ -142,13 +232,17 @@ class Rot(Fault):
         if leader is None or random.random() < 0.3:
             leader = cluster.brokers[system.nodes[0]]
         node = {copy[2]: copy[0] for copy in cluster.damaged}.get(partition, leader.node)
-        for _ in range(random.choice((1, 1, 3))):
-            cluster.damage(node, TOPIC, partition, random)
+        tries = range(random.choice((1, 1, 3)))
+        flipped = sum(cluster.damage(node, TOPIC, partition, random) for _ in tries)
+        self._evidence = Evidence(flipped > 0, f"bits that flipped: {flipped}")
         return [node, f"{TOPIC}-{partition}"]
 
 
 FAULTS: Final[dict[str, type[Fault]]] = {
     **{name: fault for name, fault in faults.FAULTS.items() if name not in LIVE_ONLY},
+    "pause": Pause,
+    "pause-kill": PauseKill,
+    "restart": Restart,
     "transfer": Transfer,
     "power": Power,
     "disk-error": DiskError,

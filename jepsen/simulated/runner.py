@@ -15,6 +15,7 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.checkers.verdict import Verdict, merged
+from jepsen.faults import evidence
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
@@ -72,6 +73,7 @@ def simulate(plan: Plan) -> Outcome:
             found = traceback.format_exc()
             inside = Verdict(valid=False, anomalies={type(error).__name__: [str(error)]})
     cluster, history = run.cluster, run.context.history
+    inside.figures |= evidence.figures(sorted(run.effects, key=lambda row: row["at_s"]))
     trace = "".join(line + "\n" for line in cluster.trace.lines())
     return Outcome(
         plan,
@@ -98,6 +100,8 @@ class Run:
         """The number of clients for the last reads."""
         if isinstance(workload, Queue):
             self._readers = 1  # one is enough, as it needs thousands of round trips
+        self.effects: list[dict[str, Any]] = []
+        """See `evidence.EFFECTS`."""
         self._plan = plan
         self._scenario = plan.scenario
         self._parameters = Parameters.draw(plan.random("conditions"))
@@ -178,10 +182,13 @@ class Run:
         brokers = Brokers(self._system, whom, random, until_us)
         system: Any = brokers  # it has the members of `System` that faults use
         fault = new_fault(name, random)
-        context.begin_fault(number, name.partition(":")[0], fault.begin(system))
+        kind, began_ns, targets = name.partition(":")[0], context.now_ns(), fault.begin(system)
+        context.begin_fault(number, kind, targets)
         while (left_s := (until_us - context.now_us()) / US) > 0:
             await context.pause(min(fault.changes_s, left_s))
             fault.change(system)
+        fault.observe(system)
         fault.end(system)
         await brokers.heal()
         context.end_fault(number)
+        self.effects.append(evidence.row(kind, targets, began_ns, fault.evidence(system)))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from random import Random
 from typing import Final
@@ -18,6 +18,7 @@ from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC, QueueClient
 from jepsen.simulated.member import MemberClient
 from jepsen.simulated.network import US, SimNetwork, addresses
 from jepsen.simulated.transactions import TransactionClient
+from jepsen.systems.process_tree import State
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.testing.broker import SETTINGS, SimBroker
 from partitions.testing.cluster import SimCluster
@@ -50,15 +51,19 @@ class SimLinks(Links):
 
     def _apply(self) -> None:
         self._network.heal()
-        for one, other in self._pairs("loss"):
+        for one, other in self._pairs(self._all("loss")):
             self._network.degrade(one, other, loss=LOSS)
-        for one, other in self._pairs("slow"):
+        for one, other in self._pairs(self._all("slow")):
             self._network.degrade(one, other, delay_max_us=int(SLOW_S[1] * US))
-        for one, other in self._pairs("cut"):
+        for one, other in self._pairs(self._all("cut")):
             self._network.cut(one, other)
 
-    def _pairs(self, effect: Effect) -> Iterator[Link]:
-        for one, other in self._all(effect):
+    def hits(self, effect: Effect, links: Iterable[Link]) -> int:
+        counter = {"cut": "held", "loss": "lost", "slow": "sent"}[effect]
+        return sum(getattr(self._network.link(*pair), counter) for pair in self._pairs(links))
+
+    def _pairs(self, links: Iterable[Link]) -> Iterator[Link]:
+        for one, other in links:
             for source in self._clients if one == CLIENT else [one]:
                 for target in self._clients if other == CLIENT else [other]:
                     yield source, target
@@ -69,11 +74,18 @@ class SimClocks:
 
     def __init__(self, cluster: SimCluster) -> None:
         self._brokers = cluster.brokers
+        self._reactor = cluster.reactor
+        self._was_wrong: dict[int, bool] = {}
 
     def set(self, node: int, wrong_s: float) -> None:
         process = self._brokers[node].process
         if process is not None:
             process.wall_skew_ms = int(wrong_s * 1000)
+        is_wrong = process is not None and process.wall_ms() != self._reactor.wall_ms()
+        self._was_wrong[node] = bool(wrong_s) and (is_wrong or self.was_wrong(node))
+
+    def was_wrong(self, node: int) -> bool:
+        return self._was_wrong.get(node, False)
 
 
 class SimSystem:
@@ -136,6 +148,10 @@ class Brokers:
 
     def leader(self) -> int | None:
         return self._first
+
+    def process_state(self, node: int) -> State:
+        process = self.cluster.brokers[node].process
+        return "down" if process is None else "paused" if process.paused else "running"
 
     def kill(self, node: int) -> None:
         broker = self.hold(node)

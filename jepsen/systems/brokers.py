@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import secrets
 import socket
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Hashable, Mapping
 from functools import cached_property, partial
 from random import Random
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from jepsen.clients import kafka, reassignments
 from jepsen.clients.blocking import Blocking, Sockets, ask_any
@@ -67,6 +67,18 @@ class Brokers(Processes):
     def addresses(self, first: int) -> list[tuple[str, int]]:
         nodes = sorted(self.nodes, key=lambda node: node != first)
         return [(self.links.address(node), self.clients[node]) for node in nodes]
+
+    def current_leaders(self) -> Mapping[Hashable, int | None]:
+        parts = self._partitions().items()
+        return {place: part.leader_id for place, part in parts if part.leader_id >= 0}
+
+    def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
+        return {place: part.replica_nodes for place, part in self._partitions().items()}
+
+    def _partitions(self) -> dict[Hashable, Any]:
+        running = [(self.links.address(node), self.clients[node]) for node in self.running()]
+        topics = ask_any(running, reassignments.topics)
+        return {(it.name, part.partition_index): part for it in topics for part in it.partitions}
 
     def reassign(self, random: Random) -> None:
         self._scattered = True

@@ -1,4 +1,5 @@
-/* Loaded into a node (LD_PRELOAD) to set its wall clock wrong. A file has the offset in nanoseconds.
+/* Loaded into a node (LD_PRELOAD) to set its wall clock wrong. A file has the offset in nanoseconds,
+   and after it the last offset that the node has read.
    The monotonic clock is not changed, as on a machine whose clock is set. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -10,14 +11,14 @@
 #include <time.h>
 
 static int (*real)(clockid_t, struct timespec *);
-static const volatile int64_t *wrong_ns;
+static volatile int64_t *wrong_ns;
 
 __attribute__((constructor)) static void begin(void) {
     real = dlsym(RTLD_NEXT, "clock_gettime");
     const char *path = getenv("WRONG_CLOCK_FILE");
-    int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    int file = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
     if (file >= 0) {
-        void *found = mmap(0, sizeof *wrong_ns, PROT_READ, MAP_SHARED, file, 0);
+        void *found = mmap(0, 2 * sizeof *wrong_ns, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
         wrong_ns = found == MAP_FAILED ? 0 : found;
     }
 }
@@ -26,7 +27,9 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
     if (!real) begin();
     int failed = real(clock, now);
     if (!failed && wrong_ns && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) {
-        int64_t ns = now->tv_sec * INT64_C(1000000000) + now->tv_nsec + *wrong_ns;
+        int64_t wrong = wrong_ns[0];
+        if (wrong_ns[1] != wrong) wrong_ns[1] = wrong;
+        int64_t ns = now->tv_sec * INT64_C(1000000000) + now->tv_nsec + wrong;
         now->tv_sec = ns / 1000000000;
         now->tv_nsec = ns % 1000000000;
     }

@@ -13,6 +13,7 @@ from raftlog import system
 
 SOURCE: Final = Path(__file__).with_name("clock.c")
 _WRONG_NS: Final = struct.Struct("=q")
+"""A node's file has two: the error of its clock, and the last error that it has read."""
 
 
 class Clocks:
@@ -51,14 +52,24 @@ class Clocks:
         """The environment in which to start a node. It starts with the right time."""
         if not self._ready:
             return {}
-        self.set(node, 0)
+        self._write(node, 0)
         return {"LD_PRELOAD": str(self._library), "WRONG_CLOCK_FILE": str(self._file(node))}
 
     def set(self, node: int, wrong_s: float) -> None:
-        """Set a clock ahead, or behind if negative."""
-        wrong = _WRONG_NS.pack(int(wrong_s * 1e9))
-        with self._file(node).open("r+b" if self._file(node).exists() else "wb") as file:
-            file.write(wrong)  # in place, because the node has mapped the file
+        """Set a clock ahead, or behind if negative. 0 ends a fault: see `was_wrong`."""
+        self._write(node, *([int(wrong_s * 1e9)] if wrong_s else [0, 0]))
+
+    def was_wrong(self, node: int) -> bool:
+        """Whether the node has read a wrong time during this fault."""
+        return any(self._file(node).read_bytes()[_WRONG_NS.size :])
+
+    def _write(self, node: int, *values: int) -> None:
+        path = self._file(node)
+        if not path.exists():
+            path.write_bytes(bytes(2 * _WRONG_NS.size))
+            path.chmod(0o666)  # the node may change its user
+        with path.open("r+b") as file:  # in place, because the node has mapped the file
+            file.write(b"".join(map(_WRONG_NS.pack, values)))
 
     def _file(self, node: int) -> Path:
         return self._library.with_name(f"{node}.clock")

@@ -65,6 +65,10 @@ class Link:
 
     quality: LinkQuality
     cut: bool = False
+    sent: int = 0
+    lost: int = 0
+    held: int = 0
+    """Packets of `raftlog.testing.streams`: all, those lost at random, and attempts during cuts."""
 
 
 class VirtualNetwork(Generic[Item]):

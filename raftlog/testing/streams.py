@@ -76,9 +76,12 @@ class Stream(Generic[Item]):
             end._end(StreamReset("connection reset"))
 
     def _push(self, item: object) -> None:
-        quality = self.link.quality
+        link = self.link
+        link.sent += 1
+        quality = link.quality
         delay = self._network.network.delay_us(quality)
         if quality.loss and self._network.random.random() < quality.loss:
+            link.lost += 1
             delay += RETRANSMIT_US
         ready = self._network.reactor.now_us() + delay
         if self._queue:
@@ -98,6 +101,7 @@ class Stream(Generic[Item]):
         if not self._queue:
             return
         if self.link.cut:
+            self.link.held += 1
             self._stall(now)
         elif not peer.process.alive:
             self._queue.clear()
@@ -187,7 +191,10 @@ class StreamNetwork(Generic[Item]):
 
         def arrive() -> None:
             now = self.reactor.now_us()
-            cut = self.network.is_cut(source, target) or self.network.is_cut(target, source)
+            links = self.network.link(source, target), self.network.link(target, source)
+            for link in links:
+                link.held += link.cut
+            cut = any(link.cut for link in links)
             if cut and now - started <= self.give_up_us:
                 self.reactor.post_at(now + max(CONNECT_AGAIN_US, now - started), arrive)
                 return

@@ -6,14 +6,18 @@ import json
 import signal
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
+import trio
 
 from cli.commands.jepsen.run import run as run_command
 from jepsen import workers
+from jepsen.adapter import Option
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.faults.schedule import FaultSet
 from jepsen.live import periodic_check, runner
+from jepsen.live.nemesis import Nemesis
 from jepsen.presets import PRESETS, Preset
 from jepsen.systems import SYSTEMS
 from jepsen.systems.system import System
@@ -108,6 +112,8 @@ def test_a_run_in_the_background_ends_when_it_is_told_to(run: Run) -> None:
         ["--time-limit", "inf"],
         ["--pace", "nan"],
         ["--x"],
+        ["-O", "NAME"],
+        ["--junit", "/dev/null/junit.xml"],
     ],
 )
 def test_bad_arguments(run: Run, arguments: list[str]) -> None:
@@ -168,13 +174,89 @@ def test_the_table_shows_when_writes_were_taken(run: Run) -> None:
     assert row.startswith("kill   [")
 
 
+class UnstoppableSystem(MemorySystem):
+    """Says that its nodes are paused, but goes on serving."""
+
+    def __init__(self, *arguments) -> None:
+        super().__init__(*arguments)
+        self.paused = set()
+        self.pause = self.paused.add
+
+    def process_state(self, node: int) -> str:
+        return "paused" if node in self.paused else "running"
+
+
+def test_a_fault_without_an_effect_is_reported_everywhere(
+    run: Run, quorate: Runner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def until_a_write(self, fault_set) -> None:
+        await make(self, fault_set)
+        while not self._writes():  # noqa: ASYNC110
+            await trio.sleep(0.01)
+
+    make = Nemesis._make
+    monkeypatch.setattr(Nemesis, "_make", until_a_write)
+    result = run(UnstoppableSystem, "--nemesis", "pause:all", "--junit", "ci/run.xml")
+    assert (result.code, "no fault had an effect" in result.out) == (2, True)
+    assert "no effect: pause [1, 2, 3] at " in result.err
+    again = quorate("jepsen", "analyze", "store/latest", "-o", "json", "--junit", "ci/again.xml")
+    (row,) = json.loads(again.out)["effects"]
+    assert (again.code, row["had_effect"]) == (2, False)
+    for path in "store/latest/report.html", "ci/run.xml", "ci/again.xml":
+        assert "writes while no node should run" in Path(path).read_text(encoding="utf-8")
+
+
+class TunedSystem(MemorySystem):
+    kinds = frozenset(["append", "bank"])
+    level = Option("serializable")
+    token = Option("", secret=True)
+
+    @classmethod
+    def promised_model(cls, kind: str) -> str:
+        return cls.level
+
+    def start(self) -> None:
+        if self.token != "sesame":
+            raise Unsuitable("the token is wrong")
+
+
+def test_options_reach_the_system_and_are_recorded(run: Run, quorate: Runner) -> None:
+    given = ["-O", "level=read-committed", "--system-option", "token=sesame", "--junit", "ci.xml"]
+    refused = run(TunedSystem, "--workload", "bank", *given)
+    assert (refused.code, "bank checks more than read-committed" in refused.err) == (254, True)
+    unknown = run(TunedSystem, "--workload", "append", "-O", "colour=red")
+    assert (unknown.code, "level=serializable" in unknown.err) == (254, True)
+    assert run(TunedSystem, "--workload", "append", *given).code == 0
+    results = json.loads(Path("store/latest/results.json").read_bytes())
+    assert results["system_options"] == {"level": "read-committed", "token": "(secret)"}
+    assert results["consistency_model"] == "read-committed"
+    for path in "store/latest/report.html", "ci.xml":
+        text = Path(path).read_text(encoding="utf-8")
+        assert ("level" in text, "sesame" in text) == (True, False)
+
+
+def test_junit_has_the_runs_of_test_all_up_to_one_that_breaks_off(
+    run: Run, quorate: Runner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(SYSTEMS, "tuned", TunedSystem)
+    monkeypatch.setitem(SYSTEMS, "missing", MissingSystem)
+    words = "--system tuned --system missing -O token=sesame -O level=read-committed --junit ci.xml"
+    result = quorate("jepsen", "test-all", *words.split())
+    assert (result.code, "left out: bank checks more" in result.err) == (255, True)
+    suites = ElementTree.parse("ci.xml").getroot()
+    assert [(each.get("name"), each.get("errors")) for each in suites] == [
+        ("tuned append", "0"),
+        ("missing register", "1"),
+    ]
+
+
 def test_a_run_that_fails_fast_ends_before_its_time(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runner, "fault_sets", lambda names, _: iter([FaultSet(0, names, 1000)]))
     monkeypatch.setattr(periodic_check, "PAUSE_S", 0.1)
     monkeypatch.setattr(runner, "WATCH_S", 0.1)
-    result = run(LosingSystem, "--time-limit", "1000", "--fail-fast")
+    result = run(LosingSystem, "--nemesis", "kill:one", "--time-limit", "1000", "--fail-fast")
     assert (result.code, "nonlinearizable SO FAR" in result.err) == (1, True)
 
 
@@ -198,7 +280,7 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     alone = quorate("jepsen", "analyze", "history.edn")
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
-    del made["directory"]
+    del made["directory"], made["faults"], made["effects"]  # no history shows these
     said = json.loads(again.out)
     assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")
     assert said == made | {"file": "history.edn"}

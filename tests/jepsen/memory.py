@@ -214,8 +214,23 @@ class RefusingClient:
         """Nothing to close."""
 
 
+class ServedClient:
+    """Works while any node of the system is up."""
+
+    def __init__(self, client: Client, system: MemorySystem) -> None:
+        self._client, self._system = client, system
+
+    def invoke(self, f: str, value: Any) -> Any:
+        if self._system.down >= set(self._system.nodes):
+            raise Failed("all nodes are down")
+        return self._client.invoke(f, value)
+
+    def close(self) -> None:
+        self._client.close()
+
+
 class MemorySystem:
-    """A `System` whose nodes do not affect its clients."""
+    """A `System` that needs only one of its nodes."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(CLIENTS)
     separate_clients: ClassVar[frozenset[str]] = frozenset()
@@ -252,7 +267,7 @@ class MemorySystem:
         self.running = False
 
     def client(self, kind: str, node: int) -> Client:
-        return self.open(kind)
+        return ServedClient(self.open(kind), self)
 
     def leader(self) -> int | None:
         return LEADER

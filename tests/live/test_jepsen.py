@@ -70,8 +70,26 @@ def test_redis_keeps_its_entries_as_long_as_nothing_happens(tmp_path: Path) -> N
 
 def test_brokers_that_die_stand_still_and_restart_cost_no_record(tmp_path: Path) -> None:
     faults = ["--nemesis=kill:all,pause:one,restart", "--each=4"]
-    rows = run(tmp_path, *faults)["availability"]
-    assert [row["fault"] for row in rows] == ["kill", "pause", "restart"]
+    verdict = run(tmp_path, *faults)
+    assert [row["fault"] for row in verdict["availability"]] == ["kill", "pause", "restart"]
+    assert verdict["faults"] == "3 of 3 had an effect"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("links", "faults"),
+    [
+        ("namespaces", "partition:one,loss:all,flapping:one,freeze:one,partition-kill:one"),
+        ("proxies", "swizzle:all,slow:all,reorder,transfer,reassign,clock,pause-kill:one,replace"),
+        ("proxies", "disk-slow:all,disk-full:one,disk-error:all,power:all,rot"),
+    ],
+)
+def test_each_fault_is_seen_to_have_an_effect(links: str, faults: str, tmp_path: Path) -> None:
+    if why := KINDS[links].missing():
+        pytest.skip(why)
+    verdict = run(tmp_path, f"--links={links}", f"--nemesis={faults}", "--each=8", "--pace=2")
+    assert len(verdict["effects"]) == len(faults.split(","))
+    assert [row for row in verdict["effects"] if not row["had_effect"]] == []
 
 
 @pytest.mark.soak

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from cli.commands.jepsen.junit import JUnitFile, junit_option
 from cli.commands.jepsen.suite import (
     CODES,
     check_model,
@@ -18,13 +19,15 @@ from cli.commands.jepsen.suite import (
     model_option,
     mutant_option,
     store_option,
+    tell_no_effect,
 )
 from cli.input.values import Seconds
 from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from jepsen.live.runner import Plan, Progress
+    from jepsen.checkers.verdict import Verdict
+    from jepsen.live.runner import Plan, Progress, Watch
     from jepsen.runs import RunOptions
 
 WEEK_S: Final = 604_800
@@ -129,6 +132,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 )
 @click.option("--fail-fast", is_flag=True, help="Stop at the first anomaly.")
 @mutant_option
+@junit_option
 @store_option
 @output_option
 def run(
@@ -147,6 +151,7 @@ def run(
     rate: float,
     fail_fast: bool,
     mutants: Sequence[str],
+    junit: Path | None,
     store: Path,
     output: str,
 ) -> None:
@@ -166,13 +171,31 @@ def run(
     check_model(workload, model)
     model = model or options.consistency_model
     options = options._replace(links=links, mutants=mutants, consistency_model=model)
+    results = JUnitFile(junit)
     try:
         directory = runs.new_directory(store, options)
     except Unsuitable as error:
         raise click.UsageError(str(error)) from error
     note(f"{system}, {workload}, seed {seed}: {directory}")
-    verdict = runs.make(options, directory, _show)
-    emit_verdict(output, directory, verdict)
+    emit_verdict(output, directory, _make(options, directory, _show, results))
+
+
+def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile) -> Verdict:
+    from jepsen import runs
+    from jepsen.options import recorded
+    from jepsen.systems import SYSTEMS
+
+    values = recorded(SYSTEMS[options.system], options.system_options)
+    properties = {
+        "seed": options.plan.seed,
+        "nemesis": ",".join(options.plan.faults) or "none",
+        "consistency_model": options.consistency_model,
+        **{f"option.{name}": value for name, value in values.items()},
+        "directory": directory,
+    }
+    with results.case(options.system, options.workload, properties) as case:
+        case.outcome = verdict = runs.make(options, directory, watch)
+    return verdict
 
 
 def _options(
@@ -239,6 +262,7 @@ def _named(anomalies: Mapping[str, int]) -> str:
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
 )
+@junit_option
 @store_option
 @output_option
 def test_all(
@@ -246,6 +270,7 @@ def test_all(
     system_options: Mapping[str, str],
     time_limit: float,
     seed: int | None,
+    junit: Path | None,
     store: Path,
     output: str,
 ) -> None:
@@ -255,15 +280,18 @@ def test_all(
     from jepsen.reports.outcomes import WORDS
 
     seed = random.getrandbits(32) if seed is None else seed
-    rows, verdicts = [], []
+    rows, verdicts, results = [], [], JUnitFile(junit)
     for options in _all_runs(systems, system_options, time_limit, seed):
         directory = runs.new_directory(store, options)
-        verdict = runs.make(options, directory, lambda progress: None)
+        verdict = _make(options, directory, lambda progress: None, results)
         row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}
         note(f"{row['system']}, {row['workload']}, seed {row['seed']}: {WORDS[verdict.valid]}")
+        tell_no_effect(verdict)
         verdicts.append(verdict)
-        rows.append(row | {"verdict": WORDS[verdict.valid], "run": str(directory)})
-    emit_rows(output, rows, {name: name.upper() for name in rows[0]})
+        effects = [each["had_effect"] for each in verdict.figures.get("effects", ())]
+        counts = {"injected": len(effects), "no_effect": effects.count(False)}
+        rows.append(row | {"verdict": WORDS[verdict.valid], **counts, "run": str(directory)})
+    emit_rows(output, rows, {name: name.upper().replace("_", " ") for name in rows[0]})
     click.get_current_context().exit(CODES[worst(verdicts)])
 
 

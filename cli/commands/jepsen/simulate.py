@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option
+from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option, tell_no_effect
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
@@ -29,6 +29,8 @@ COLUMNS: Final = {
     "unknown": "UNKNOWN",
     "operations": "OPERATIONS",
     "simulated_s": "SIMULATED (S)",
+    "injected": "INJECTED",
+    "no_effect": "NO EFFECT",
 }
 
 
@@ -133,6 +135,8 @@ def _watched(outcomes: Iterable[Outcome], count: int, store: Path) -> Iterator[O
     for number, outcome in enumerate(outcomes, start=1):
         if outcome.history and failed < KEPT_MAX:
             _keep(outcome, store)
+        if count == 1:
+            tell_no_effect(outcome.verdict)
         if not outcome.verdict.valid:
             failed += 1
             _explain(outcome, shrink_it=failed == 1)
@@ -176,6 +180,7 @@ def _rows(found: Sequence[Outcome]) -> list[dict[str, Any]]:
 
 def _row(workload: str, faults: str, outcomes: Sequence[Outcome]) -> dict[str, Any]:
     valid = [outcome.verdict.valid for outcome in outcomes]
+    effects = [row for each in outcomes for row in each.verdict.figures.get("effects", ())]
     return {
         "workload": workload,
         "faults": faults,
@@ -185,4 +190,6 @@ def _row(workload: str, faults: str, outcomes: Sequence[Outcome]) -> dict[str, A
         "failed": sorted(outcome.plan.seed for outcome in outcomes if not outcome.verdict.valid),
         "operations": sum(outcome.operations for outcome in outcomes),
         "simulated_s": round(sum(outcome.simulated_us for outcome in outcomes) / 1e6),
+        "injected": len(effects),
+        "no_effect": sum(row["had_effect"] is False for row in effects),
     }

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from cli.commands.jepsen.junit import JUnitFile, junit_option
 from cli.commands.jepsen.suite import check_model, choice, emit_verdict, model_option, store_option
 from cli.input.paths import UserPath
 from cli.shared_options import output_option
@@ -16,6 +17,8 @@ from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
     from jepsen.analysis import Options
+    from jepsen.checkers.verdict import Verdict
+    from jepsen.histories.foreign import Completed
 
 MODEL: Final = "consistency_model"
 
@@ -50,6 +53,7 @@ def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
     type=UserPath(dir_okay=False),
     help="Also write the history to this file, for Jepsen's checkers.",
 )
+@junit_option
 @store_option
 @output_option
 def analyze(
@@ -58,6 +62,7 @@ def analyze(
     model: str | None,
     initial: Any,
     edn: Path | None,
+    junit: Path | None,
     store: Path,
     output: str,
 ) -> None:
@@ -67,13 +72,34 @@ def analyze(
     of a file, or of a run under another consistency model, is stored like that of a run.
     """
     from jepsen import analysis
+
+    if junit is not None and junit.exists() and junit.samefile(path):
+        raise click.BadParameter("that is the history", param_hint="'--junit'")
+    results = JUnitFile(junit)
+    stored = _stored(path, workload) if path.is_dir() else {}
+    options = _options(stored.get("workload", workload), model or stored.get(MODEL), initial)
+    properties = {"path": path, MODEL: options.model}
+    with results.case(stored.get("system", analysis.SYSTEM), options.workload, properties) as case:
+        found, verdict = _judge(path, stored, options, edn)
+        case.outcome = verdict
+    report = None
+    if not stored or options.model != stored.get(MODEL):
+        try:
+            report = analysis.save(store, path, found, options, verdict)
+        except (OSError, TypeError, LookupError, OverflowError, ValueError) as error:
+            note(f"the report was not written: {error}")
+    emit_verdict(output, path, verdict, report)
+
+
+def _judge(
+    path: Path, stored: dict[str, Any], options: Options, edn: Path | None
+) -> tuple[Completed, Verdict]:
+    from jepsen import analysis
     from jepsen.clients.client import Unsuitable
     from jepsen.histories import files
     from jepsen.histories.edn import write
     from jepsen.histories.foreign import Completed, completed
 
-    stored = _stored(path, workload) if path.is_dir() else {}
-    options = _options(stored.get("workload", workload), model or stored.get(MODEL), initial)
     if stored:
         from jepsen import runs  # takes a second, which a file does not wait for
     try:
@@ -92,13 +118,7 @@ def analyze(
     if getattr(history, "truncated", False):
         verdict.doubt("the last line of the history is incomplete")
         note("the last line of the history is incomplete, and was ignored")
-    report = None
-    if not stored or options.model != stored.get(MODEL):
-        try:
-            report = analysis.save(store, path, found, options, verdict)
-        except (OSError, TypeError, LookupError, OverflowError, ValueError) as error:
-            note(f"the report was not written: {error}")
-    emit_verdict(output, path, verdict, report)
+    return found, verdict
 
 
 def _stored(directory: Path, workload: str | None) -> dict[str, Any]:

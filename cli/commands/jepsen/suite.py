@@ -121,6 +121,12 @@ def check_model(workload: str, model: str | None) -> None:
         raise click.BadParameter(str(error), param_hint="'--consistency-model'") from error
 
 
+def tell_no_effect(verdict: Verdict) -> None:
+    """Name the faults that had no effect."""
+    for sentence in verdict.figures.get("no effect", ()):
+        note(f"no effect: {sentence}")
+
+
 def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None = None) -> None:
     from jepsen.reports.anomalies import told
     from jepsen.reports.outcomes import WORDS, availability
@@ -128,6 +134,9 @@ def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None 
     figures = dict(verdict.figures)
     if output != "json" and (rows := figures.pop("availability", None)):
         emit_rows(output, [availability(row) for row in rows], AVAILABILITY)
+    if output != "json":
+        tell_no_effect(verdict)
+        figures = {name: it for name, it in figures.items() if name not in ("effects", "no effect")}
     record = {
         "verdict": WORDS[verdict.valid],
         **figures,

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from jepsen.disks.disks import Disks
-from jepsen.disks.fault_flags import COUNT, ERROR, FULL, SLOW, map_flags
+from jepsen.disks.fault_flags import COUNT, ERROR, FULL, MET, SLOW, map_flags
 from jepsen.faults import disks, new_fault
 from tests.jepsen.memory import MemorySystem
 
@@ -33,6 +33,11 @@ def test_disks_are_well_again_after_the_fault(
     set_ = {node: map_flags(tmp_path / f"{node}.disk" / "flags") for node in system.nodes}
     nodes = fault.begin(system)
     assert nodes == [node for node in system.nodes if set_[node][switch]] != []
+    fault.observe(system)
+    assert fault.evidence(system).had_effect is False
+    set_[nodes[0]][MET + switch] = 1
+    fault.observe(system)
+    assert fault.evidence(system).had_effect is True
     fault.end(system)
     assert {each[:] for each in set_.values()} == {bytes(COUNT)}
 

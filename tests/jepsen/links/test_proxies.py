@@ -13,6 +13,7 @@ from jepsen.faults.network import between, one_way
 from jepsen.links.links import CLIENT
 from jepsen.links.proxies import Proxies, missing, open_proxies
 from raftlog import free_ports
+from tests.live.waiting import wait_for
 
 PATIENCE_S = 10.0
 NODE = """
@@ -80,3 +81,14 @@ def test_links_of_nodes_and_of_clients_are_cut_apart(
             accepted.settimeout(PATIENCE_S)
             links.disturb("cut", [])
             assert accepted.recv(1) == b"c"
+
+
+@pytest.mark.parametrize("effect", ["cut", "slow"])
+def test_links_count_the_traffic_that_a_fault_hits(links, node, effect) -> None:
+    links.disturb(effect, between([1], [2]))
+    assert links.hits(effect, between([1], [2])) == 0
+    node.sendall(b"a")
+    wait_for(lambda: links.hits(effect, [(2, 1)]), PATIENCE_S, "the data")
+    assert links.hits(effect, between([2], [CLIENT])) == 0
+    links.disturb(effect, [])
+    assert node.recv(1) == b"a"

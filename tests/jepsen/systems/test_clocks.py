@@ -30,8 +30,12 @@ def test_a_clock_is_wrong_while_its_node_runs(tmp_path: Path) -> None:
         assert node.stdout is not None
         before = float(node.stdout.readline())
         clocks.set(1, -HOUR_S)
+        assert not clocks.was_wrong(1)
         node.stdin.write("\n")
         node.stdin.flush()
         after, monotonic = map(float, node.stdout.readline().split())
     assert after < before < after + 2 * HOUR_S
     assert monotonic < before
+    assert clocks.was_wrong(1)
+    clocks.set(1, 0)
+    assert not clocks.was_wrong(1)

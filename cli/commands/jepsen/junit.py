@@ -1,0 +1,59 @@
+"""`--junit FILE` of `run`, `test-all` and `analyze`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.input.paths import UserPath
+
+if TYPE_CHECKING:
+    from jepsen.reports.junit import Result
+
+junit_option = click.option(
+    "--junit",
+    type=UserPath(dir_okay=False),
+    help="Also write the result to this file as JUnit XML, for CI.",
+)
+
+
+class JUnitFile:
+    """The file is whole after each result, also after a run that broke off."""
+
+    def __init__(self, path: Path | None) -> None:
+        """Without a path, nothing is written. An earlier file is replaced at once."""
+        self._path = path
+        self._results: list[Result] = []
+        try:
+            self._write()
+        except OSError as error:
+            cause = f"cannot write {path}: {error.strerror}"
+            raise click.BadParameter(cause, param_hint="'--junit'") from error
+
+    @contextmanager
+    def case(self, system: str, workload: str, properties: Mapping[str, Any]) -> Iterator[Result]:
+        """Add a result after the block, which sets its `outcome` or raises an exception."""
+        from jepsen.reports.junit import Result
+
+        result, began = Result(system, workload, properties, 0, "interrupted"), time.monotonic()
+        try:
+            yield result
+        except Exception as error:
+            result.outcome = str(error) or type(error).__name__
+            raise
+        finally:
+            result.seconds = time.monotonic() - began
+            self._results.append(result)
+            self._write()
+
+    def _write(self) -> None:
+        from jepsen.reports.junit import document
+
+        if self._path is not None:
+            self._path.parent.mkdir(parents=True, exist_ok=True)
+            self._path.write_bytes(document(self._results))

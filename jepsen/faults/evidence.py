@@ -1,0 +1,101 @@
+"""What shows that a fault had an effect, and how a verdict reports it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from jepsen.systems.process_tree import State
+from jepsen.systems.system import System
+
+EFFECTS: Final = "effects"
+"""The figure with a row for each fault."""
+NO_EFFECT: Final = "no effect"
+"""The figure with a sentence for each fault that had none."""
+SUMMARY: Final = "faults"
+
+States = Mapping[int, State | None]
+
+
+class Evidence(NamedTuple):
+    """Whether a fault had an effect, and what was seen. None: the system does not tell."""
+
+    had_effect: bool | None
+    seen: str
+
+
+UNCHECKED: Final = Evidence(None, "the system does not tell")
+
+
+def row(fault: str, targets: Any, began_ns: int, evidence: Evidence) -> dict[str, Any]:
+    """An item of `EFFECTS`."""
+    at_s = round(began_ns / 1e9, 3)
+    return {"fault": fault, "targets": targets, "at_s": at_s, **evidence._asdict()}
+
+
+def figures(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """The figures of a verdict about these faults."""
+    if not rows:
+        return {}
+    found = [each["had_effect"] for each in rows]
+    summary = f"{found.count(True)} of {len(found)} had an effect"
+    if None in found:
+        summary += f", {found.count(None)} could not be checked"
+    missed = [
+        f"{each['fault']} {each['targets']} at {each['at_s']:g} s: {each['seen']}"
+        for each in rows
+        if each["had_effect"] is False
+    ]
+    return {SUMMARY: summary, EFFECTS: list(rows), **({NO_EFFECT: missed} if missed else {})}
+
+
+def named(nodes: Iterable[int]) -> str:
+    """`node 1`, `nodes 1, 2`."""
+    numbers = list(map(str, nodes))
+    return f"node{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if numbers else "no node"
+
+
+def on_nodes(hit: Sequence[int], seen: str, otherwise: str) -> Evidence:
+    """An effect on any node counts. `seen` has `{}` for the nodes."""
+    return Evidence(True, seen.format(named(hit))) if hit else Evidence(False, otherwise)
+
+
+def states(system: System, nodes: Iterable[int]) -> States:
+    """See `System.process_state`."""
+    state = getattr(system, "process_state", lambda node: None)
+    return {node: state(node) for node in nodes}
+
+
+def of_kill(before: States, after: States) -> Evidence:
+    """Some nodes were up, and no process of any is left."""
+    if None in (*before.values(), *after.values()):
+        return UNCHECKED
+    if left := [node for node, state in after.items() if state != "down"]:
+        return Evidence(False, f"processes of {named(left)} were still there")
+    hit = [node for node, state in before.items() if state != "down"]
+    return on_nodes(hit, "all processes of {} ended", f"{named(before)}: down already")
+
+
+def of_pause(before: States, after: States) -> Evidence:
+    """Some nodes were up, and no process of any is running."""
+    if None in (*before.values(), *after.values()):
+        return UNCHECKED
+    if left := [node for node, state in after.items() if state == "running"]:
+        return Evidence(False, f"processes of {named(left)} were running during the pause")
+    hit = [node for node, state in before.items() if state != "down"]
+    return on_nodes(hit, "all processes of {} stopped", f"{named(before)}: down already")
+
+
+def of_both(one: Evidence, other: Evidence) -> Evidence:
+    """A fault with two parts needs both."""
+    for wanted in (False, None):
+        if found := [each for each in (one, other) if each.had_effect is wanted]:
+            return found[0]
+    return Evidence(True, f"{one.seen}; {other.seen}")
+
+
+def despite_writes(evidence: Evidence, writes: int) -> Evidence:
+    """Clients know better than the operating system: a node may be more than its processes."""
+    if not writes:
+        return evidence
+    return Evidence(False, f"clients began and completed {writes} writes while no node should run")
