@@ -21,11 +21,10 @@ BOOLEAN, STRING, INT, SHORT = (
 LONG, DOUBLE, LIST = ConfigType.LONG, ConfigType.DOUBLE, ConfigType.LIST
 
 NO_EFFECT: Mapping[str, tuple[Row, ...]] = {
-    "One event loop serves all connections: there are no thread pools.": (
+    "One event loop serves all connections: only reads from the disk have a thread pool.": (
         Row("background.threads", INT, "10", 1, dynamic=True),
         Row("group.coordinator.background.threads", INT, "2", 1),
         Row("group.coordinator.threads", INT, "4", 1),
-        Row("num.io.threads", INT, "8", 1, dynamic=True),
         Row("num.network.threads", INT, "3", 1, dynamic=True),
         Row("num.recovery.threads.per.data.dir", INT, "2", 1, dynamic=True),
         Row("num.replica.alter.log.dirs.threads", INT, None),

@@ -10,6 +10,7 @@ from partitions.replicas.catch_up import CatchUpSettings
 from partitions.replicas.compaction import CompactionSettings
 from partitions.replicas.manager import ReplicaSettings
 from partitions.security.quotas import QuotaWindows
+from partitions.storage.readers.pool import THREADS_MAX, ReadLimits
 from raftlog.core import Timing
 from raftlog.disk.properties import Properties
 
@@ -53,6 +54,11 @@ def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSet
             live.integer("leader.replication.throttled.rate"),
             live.integer("follower.replication.throttled.rate"),
             live.integer("follower.catch.up.partitions.max"),
+        ),
+        reads=ReadLimits(
+            min(live.integer("num.io.threads"), THREADS_MAX),
+            live.integer("log.read.buffer.bytes"),
+            live.integer("log.read.timeout.ms") * 1000,
         ),
     )
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from metadata.settings import BrokerSettings
 from partitions.storage.files import OPEN_FILES_MAX
+from partitions.storage.readers.pool import THREADS_MAX
 from raftlog.errors import Misconfigured
 
 RESERVE = 24
@@ -60,6 +61,7 @@ def divide(limit: int, settings: BrokerSettings, peers: int, compactions: int) -
     limit below `needed`, each use gets its minimum."""
     store_ports = (settings.store_listener is not None) + (settings.store_etcd_listener is not None)
     own = RESERVE + PROCESS + STORAGE + LOGINS + PER_LISTENER * len(settings.listeners)
+    own += min(settings.integer("num.io.threads"), THREADS_MAX)
     own += PER_PEER * peers + PER_COMPACTION * compactions
     own += STORE * bool(store_ports) + ADMIN * (settings.admin_listener is not None)
     needed = own + HANDSHAKES_MIN + CLIENTS_MIN + OPEN_FILES_MAX

@@ -173,6 +173,7 @@ class BrokerServices:
         self.audit = AuditLog(reactor)
         self.logins = Logins(reactor, self.timeouts, listeners)
         self.quotas = ClientQuotas()
+        self.readers = manager.readers
         self.response_budget = ByteBudget(RESPONSE_BUDGET_BYTES)
         self.poll_budget = ByteBudget(POLL_BUDGET_BYTES)
         self._app = app

@@ -8,7 +8,7 @@ from heapq import nlargest
 
 from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS
 from partitions.errors import ErrorCode
-from partitions.ops import compaction, groups, share_groups
+from partitions.ops import compaction, disk_reads, groups, share_groups
 from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
 from partitions.ops.sources import ReplicaStatistics, Sources, Survey, survey
@@ -45,6 +45,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _copies(seen)
     yield from _led(sources, seen)
     yield from compaction.rows(sources.compactions)
+    yield from disk_reads.rows(sources.manager.readers)
     yield from groups.rows(seen_groups)
     yield from share_groups.rows(shares, sources.share_groups.traffic)
     yield from _transactions(sources)

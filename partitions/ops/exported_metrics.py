@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from types import MappingProxyType
 
+from partitions.ops.disk_reads import DISK_READS
 from partitions.ops.group_metrics import GROUPS, SHARE_GROUPS
 from raftlog.metrics.metric import PARTITION as _PARTITION
 from raftlog.metrics.metric import Kind, Metric, Section
@@ -575,6 +576,7 @@ SECTIONS = (
     TRAFFIC,
     PARTITIONS,
     COMPACTION,
+    DISK_READS,
     GROUPS,
     SHARE_GROUPS,
     TRANSACTIONS,

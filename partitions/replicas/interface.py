@@ -8,12 +8,14 @@ ones are the outcome's `error`.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
 from metadata.settings import TopicConfig
 from partitions.errors import ErrorCode
 from partitions.records import BatchHeader
 from partitions.storage import AbortedTransaction, TransactionEnd
+from partitions.storage.reading import TimeSearch
 from raftlog.types import Buffer
 
 NO_OFFSET = -1
@@ -201,6 +203,10 @@ class Replica(Protocol):
     def active_producers(self) -> list[ActiveProducer]:
         """The idempotent producers that the replica remembers, unordered."""
 
+    def nowait(self) -> AbstractContextManager[None]:
+        """In this block, reads and look-ups raise `raftlog.errors.WouldBlock` instead of waiting
+        for the disk. The event loop reads only there."""
+
     def read(
         self, offset: int, max_bytes: int, end_offset: int | None = None, *, at_least_one: bool
     ) -> Buffer:
@@ -220,10 +226,13 @@ class Replica(Protocol):
         Returns a function that cancels the callback; no effect after it ran.
         """
 
-    def offset_for_timestamp(self, timestamp_ms: int) -> TimestampedOffset | None:
-        """The first visible record at or after `timestamp_ms`."""
+    def offset_for_timestamp(
+        self, timestamp_ms: int, search: TimeSearch | None = None
+    ) -> TimestampedOffset | None:
+        """The first visible record at or after `timestamp_ms`. Under `nowait`, every attempt needs
+        the same `search`."""
 
-    def max_timestamp(self) -> TimestampedOffset | None:
+    def max_timestamp(self, search: TimeSearch | None = None) -> TimestampedOffset | None:
         """The visible record with the largest timestamp (KIP-734)."""
 
     def end_of_epoch(self, epoch: int) -> EpochEnd | None:

@@ -37,7 +37,7 @@ from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
-from partitions.storage.readers.pool import ReadPool
+from partitions.storage.readers.pool import ReadLimits, ReadPool
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
@@ -65,6 +65,7 @@ class ReplicaSettings(NamedTuple):
     rebalance_interval_us: int = 0
     """Interval of transfers to preferred replicas; 0 to disable them."""
     catch_up: CatchUpSettings = CatchUpSettings()
+    reads: ReadLimits = ReadLimits()
 
 
 class ReplicaManager:
@@ -91,7 +92,8 @@ class ReplicaManager:
         self._fs = fs
         self._reactor = reactor
         self._me = me
-        self.readers = ReadPool(fs, reactor)
+        self.readers = ReadPool(fs, reactor, file_limits.bound(settings.reads))
+        self._file_limits = file_limits
         self._files = FileCache(fs, file_limits, self.readers)
         self._segment_bytes_max = file_limits.segment_bytes
         self._insync = InsyncGate(reactor, engine.reachability.serves)
@@ -300,6 +302,7 @@ class ReplicaManager:
         self._guard.set_minimum(settings.free_bytes_min)
         self._preferred.set_interval(settings.rebalance_interval_us)
         self.catch_up.configure(settings.catch_up)
+        self.readers.limits = self._file_limits.bound(settings.reads)
         for topic in image.topics.values():
             self._configure(image, topic.name)
 

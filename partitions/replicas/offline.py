@@ -11,6 +11,7 @@ from typing import NamedTuple
 import structlog
 
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.errors import ReadFailed
 
 log = structlog.get_logger()
 
@@ -50,3 +51,8 @@ def storage_error(topic: str, partition: int) -> KafkaError:
         ErrorCode.KAFKA_STORAGE_ERROR,
         f"the replica of {topic}-{partition} on this broker is offline; refresh the metadata",
     )
+
+
+def read_error(error: ReadFailed) -> KafkaError:
+    """The error for a read that was too slow, or failed for now: clients retry it."""
+    return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{error}; try again")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 
 from metadata.settings import TopicConfig
@@ -43,6 +43,7 @@ from partitions.replicas.watchers import Watchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
+from partitions.storage.reading import TimeSearch
 from partitions.storage.states.controls import encode_clock, encode_trim
 from raftlog.core import ProgressState
 from raftlog.engine import Group, Outcome
@@ -434,6 +435,9 @@ class PartitionReplica:
         except GroupOffline:
             self._reactor.call_soon(partial(on_done, False))
 
+    def nowait(self) -> AbstractContextManager[None]:
+        return self.log.files.nowait()
+
     def read(
         self, offset: int, max_bytes: int, end_offset: int | None = None, *, at_least_one: bool
     ) -> Buffer:
@@ -458,24 +462,32 @@ class PartitionReplica:
     def watch(self, callback: Callable[[], None]) -> Callable[[], None]:
         return self._watchers.add(callback)
 
-    def offset_for_timestamp(self, timestamp_ms: int) -> TimestampedOffset | None:
+    def offset_for_timestamp(
+        self, timestamp_ms: int, search: TimeSearch | None = None
+    ) -> TimestampedOffset | None:
         try:
-            found = self.log.offset_for_timestamp(timestamp_ms)
+            found = self.log.offset_for_timestamp(timestamp_ms, search)
         except CorruptLog as error:
             raise self._distrusted(error) from error
+        finally:
+            if search is not None:  # later batches may be replaced
+                search.passed = min(search.passed, self.high_watermark)
         if found is None or found[1] >= self.high_watermark:
             return None
         return TimestampedOffset(*found)
 
-    def max_timestamp(self) -> TimestampedOffset | None:
+    def max_timestamp(self, search: TimeSearch | None = None) -> TimestampedOffset | None:
         try:
-            found = self.log.max_timestamp(self.high_watermark)
+            found = self.log.max_timestamp(self.high_watermark, search)
         except CorruptLog as error:
             raise self._distrusted(error) from error
         return None if found is None else TimestampedOffset(*found)
 
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
-        return self.log.aborted_transactions(offset, batches)
+        try:
+            return self.log.aborted_transactions(offset, batches)
+        except CorruptLog as error:
+            raise self._distrusted(error) from error
 
     def epoch_at(self, offset: int) -> int:
         epochs = self.log.epoch_cache

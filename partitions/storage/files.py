@@ -22,8 +22,9 @@ from dataclasses import dataclass
 from typing import TypeVar, cast
 
 from partitions.storage.closed_writes import ClosedWrites
-from partitions.storage.readers.pool import TRANSIENT, ReadPool
-from raftlog.errors import CorruptLog
+from partitions.storage.readers.pool import TRANSIENT, ReadLimits, ReadPool
+from partitions.storage.readers.turns import TURN_BYTES
+from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.seams import File, FileSystem
 
 T = TypeVar("T")
@@ -183,6 +184,14 @@ class FileLimits:
     """Further files that stay open until they are synced."""
     segment_bytes: int = sys.maxsize
     """The size at which a segment is rolled, whatever its topic allows."""
+    buffer_bytes: int = sys.maxsize
+    """Memory for finished reads, whatever the settings allow."""
+    chunk_bytes: int = ReadLimits().chunk_bytes
+
+    def bound(self, reads: ReadLimits) -> ReadLimits:
+        """The settings of the readers on this machine."""
+        most = min(reads.buffer_bytes, self.buffer_bytes)
+        return reads._replace(buffer_bytes=most, chunk_bytes=self.chunk_bytes)
 
 
 class _Pin:
@@ -295,6 +304,14 @@ class FileCache:
             self.read(path, 1, 0)
             self._know(path)
         return (self._get_nowait(path) or self.get(path)).size()
+
+    def pause(self) -> None:
+        """Under `nowait`, let other work come first: for operations that continue where they
+        were."""
+        if self._nowait.depth and self.pool is not None:
+            turns = self.pool.turns
+            turns.spend(TURN_BYTES)
+            raise WouldBlock(lambda callback, urgent: turns.later(lambda: callback(None)))
 
     def _get_nowait(self, path: str) -> File | None:
         """The open file; None if the system may have to read its name or its inode first."""

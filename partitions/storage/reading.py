@@ -10,9 +10,9 @@ from struct import Struct
 
 from crc32c import crc32c
 
-from partitions.records import find_record, iter_records
+from partitions.records import BatchHeader, find_record, iter_records
 from partitions.records.header import ATTRIBUTES_AT, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC
-from partitions.storage.segment import BatchFile, Place, Segment
+from partitions.storage.segment import CHUNK_BYTES, BatchFile, Place, Segment
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.types import Buffer
 
@@ -24,6 +24,8 @@ MISLEADING_MAX = 2
 """Batches that are decoded for nothing, in one search by time."""
 RECORDS_MAX = 100_000
 """Batches with more records are found by time, but not the records in them."""
+_SEARCH_BYTES = 256 * 1024
+"""What a search by time reads in one turn."""
 _FOREVER = 1 << 63
 _FIELDS = Struct(">qiibIxxi").unpack_from
 """Fields of a batch's header: base offset, length, leader epoch, magic, CRC, last offset delta."""
@@ -171,61 +173,127 @@ def aborted_transactions(
     return found
 
 
-def find_time(segments: Sequence[BatchFile], timestamp_ms: int, low: int) -> tuple[int, int] | None:
+class TimeSearch:
+    """How far a look-up by time has come, when it is done again after WouldBlock.
+
+    One may have to pass a whole segment, if the index only knows a later time that is deleted.
+    These are offsets, so they stay valid if the files are replaced.
+    """
+
+    __slots__ = ("high", "latest", "low", "misleading", "passed", "scanned", "_bytes")
+
+    def __init__(self) -> None:
+        self.begin(-1, -1)
+
+    def begin(self, low: int, high: int) -> None:
+        """Forget everything; the largest timestamp is wanted at offsets `low` to `high` - 1."""
+        self.low, self.high = low, high
+        self.scanned, self.latest = low, -1
+        """The largest timestamp before offset `scanned`."""
+        self.passed = 0
+        """The record is not before this offset."""
+        self.misleading = self._bytes = 0
+
+    def count(self, segment: BatchFile, header: BatchHeader) -> None:
+        """A batch is done. After many, other work comes first."""
+        self._bytes += min(header.size, CHUNK_BYTES)
+        if self._bytes >= _SEARCH_BYTES:
+            self._bytes = 0
+            segment.files.pause()
+
+
+def find_time(
+    segments: Sequence[BatchFile], timestamp_ms: int, low: int, search: TimeSearch
+) -> tuple[int, int] | None:
     """(timestamp, offset) of the first record from offset `low` on at or after `timestamp_ms`.
 
     Only batches whose header has a large enough timestamp are decoded, usually one. If clients have
     written headers with later times than those of the records, it is the start of a batch.
     """
-    misleading = 0
+    low = max(low, search.passed)
     for segment in segments:
         if segment.max_timestamp < timestamp_ms or segment.end_offset <= low:
             continue
         point = segment.points.block_of_time(timestamp_ms)
-        begin = segment.base + point.offset
-        for position, header in segment.headers(point.position, segment.size, begin):
+        place = Place(point.position, segment.base + point.offset)
+        if low > place.offset:
+            place = max(place, segment.place_before(low))
+        for position, header in segment.headers(place.position, segment.size, place.offset):
             if header.next_offset <= low:
                 continue
             latest = segment.latest_of(position, header)
-            if latest < timestamp_ms:
-                continue
-            batch = segment.check_batch(position, header)
-            start = latest, max(low, header.base_offset)
-            if misleading == MISLEADING_MAX or header.records_count > RECORDS_MAX:
-                return start
-            found = find_record(batch, header, timestamp_ms, low)
-            if found is not None:
-                return found
-            misleading += header.base_offset >= low
+            if latest >= timestamp_ms:
+                batch = segment.check_batch(position, header)
+                if search.misleading == MISLEADING_MAX or header.records_count > RECORDS_MAX:
+                    return latest, max(low, header.base_offset)
+                found = find_record(batch, header, timestamp_ms, low)
+                if found is not None:
+                    return found
+                search.misleading += header.base_offset >= low
+            search.passed = header.next_offset
+            search.count(segment, header)
     return None
 
 
-def latest_time(segments: Sequence[BatchFile], low: int, high: int) -> tuple[int, int] | None:
+def latest_time(
+    segments: Sequence[BatchFile], low: int, high: int, search: TimeSearch
+) -> tuple[int, int] | None:
     """(timestamp, offset) of the first record with the largest timestamp at offsets `low` to `high`
     - 1.
 
     `high` is the start of a batch, or the end. Reads headers of at most two segments.
     """
-    latest = max([_latest_in(segment, low, high) for segment in segments], default=-1)
-    return find_time(segments, latest, low) if latest >= 0 else None
+    is_new = search.low != low
+    if is_new:
+        search.begin(low, high)
+    for segment in segments:
+        end = min(segment.end_offset, search.high)
+        if max(segment.base, search.scanned) >= end:
+            continue
+        if segment.base >= search.scanned and end == segment.end_offset:
+            search.latest = max(search.latest, segment.max_timestamp)
+        else:
+            _scan_part(segment, search)
+        search.scanned = end
+    found = find_time(segments, search.latest, low, search) if search.latest >= 0 else None
+    if found is None and not is_new:  # a compaction may have removed the record meanwhile
+        search.low = -1
+        return latest_time(segments, low, high, search)
+    return found
 
 
-def _latest_in(segment: BatchFile, low: int, high: int) -> int:
-    """The largest timestamp at offsets `low` to `high` - 1; -1 if there is none."""
-    if segment.base >= high or segment.end_offset <= low:
-        return -1
-    if segment.base >= low and segment.end_offset <= high:
-        return segment.max_timestamp
-    start, latest = segment.place_before(low).position, -1
-    if segment.base >= low:
+def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
+    """Find the largest timestamp in a segment that has other offsets too.
+
+    The index has the largest one before each point. It is that of a wanted record, unless a record
+    before those is as late.
+    """
+    low, high = search.scanned, search.high
+    far, far_latest = segment.size, segment.max_timestamp
+    if high < segment.end_offset:
         point = segment.points.floor_offset(high - segment.base)
-        start, latest = point.position, point.max_before
-    for position, header in segment.headers(start, segment.size):
+        far, far_latest = point.position, point.max_before
+    point = segment.points.floor_offset(max(0, low - segment.base))
+    seen = point.max_before
+    for position, header in segment.headers(point.position, far):
+        if header.base_offset >= low and not search.latest < far_latest <= seen:
+            search.latest = max(search.latest, far_latest)
+            break
+        seen = max(seen, _scan_batch(segment, position, header, search))
+    for position, header in segment.headers(far, segment.size):
         if header.next_offset > high:
             break
-        if header.base_offset >= low or header.records_count > RECORDS_MAX:
-            latest = max(latest, segment.latest_of(position, header))
-        elif header.next_offset > low:
-            batch = segment.check_batch(position, header)
-            latest = max([latest, *(r.timestamp for r in iter_records(batch) if r.offset >= low)])
+        _scan_batch(segment, position, header, search)
+
+
+def _scan_batch(segment: BatchFile, position: int, header: BatchHeader, search: TimeSearch) -> int:
+    """Returns the batch's largest timestamp, whether its records are wanted or not."""
+    low = search.scanned
+    latest = wanted = segment.latest_of(position, header)
+    if header.next_offset > low:
+        if header.base_offset < low and header.records_count <= RECORDS_MAX:
+            records = iter_records(segment.check_batch(position, header))
+            wanted = max([each.timestamp for each in records if each.offset >= low], default=-1)
+        search.scanned, search.latest = header.next_offset, max(search.latest, wanted)
+        search.count(segment, header)
     return latest

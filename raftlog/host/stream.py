@@ -6,7 +6,8 @@ socket is then read directly. That buffer grows with the received data: the leng
 which an attacker may forge, allocates nothing. These buffers come from a small pool, because
 touching fresh memory costs as much as receiving into it.
 
-Writing: `write` sends at once what the socket takes; a task waits only when it is full.
+Writing: `write` sends at once what the socket takes; a task waits only when it is full, or
+for its next turn with megabytes.
 
 TLS is below the stream, in the socket: see `tls`.
 """
@@ -29,6 +30,8 @@ from raftlog.system import VECTORS_MAX
 from raftlog.types import Buffer
 
 RECEIVE_BYTES = 256 * 1024
+SEND_BYTES = 1024 * 1024
+"""After so much, other tasks run first, even if the socket would take more."""
 GROWTH = 8
 """A frame's buffer is at most this many times as large as the data received (and at least
 `_Pool.STEP_BYTES`). That means one or two copies for frames of a megabyte, and bounds the memory
@@ -103,6 +106,15 @@ def _room(needed: int, have: int) -> int:
     return max(have + 1, min(needed, max(_Pool.STEP_BYTES, GROWTH * have)))
 
 
+def _first(buffers: list[Buffer], size: int) -> list[Buffer]:
+    """Their first `size` bytes."""
+    for count, buffer in enumerate(buffers):
+        if size <= len(buffer):
+            return [*buffers[:count], memoryview(buffer)[:size]]
+        size -= len(buffer)
+    return buffers
+
+
 class Stream:
     """A connection that owns `sock`. `run` it in a nursery; it returns when the connection ends."""
 
@@ -160,9 +172,13 @@ class Stream:
         return True
 
     def _send(self) -> None:
-        out = self._out
+        out, left = self._out, SEND_BYTES
         while out:
+            if left <= 0:
+                raise BlockingIOError
             batch = out if len(out) <= VECTORS_MAX else list(islice(out, VECTORS_MAX))
+            if sum(map(len, batch)) > 2 * SEND_BYTES:
+                batch = _first(batch, SEND_BYTES)
             try:
                 sent = self._sock.sendmsg(batch)
             except BlockingIOError:
@@ -170,6 +186,7 @@ class Stream:
             except OSError:
                 self.close()
                 return
+            left -= sent
             self._drop(sent)
             if self._on_sent is not None:
                 self._on_sent(sent)

@@ -2,7 +2,8 @@
 
 A long poll keeps the targets, not the records: when a watched high watermark moves, it reads again,
 at most once per pass of the loop. Targets need tens of times the memory of their request, so polls
-have a budget: beyond it, a Fetch is answered at once with the available records.
+have a budget: beyond it, a Fetch is answered at once with the available records. Large
+responses, and records that are not in memory, take several passes (`fetch_reading`).
 
 Clients whose `replica_id` is a broker's are refused: replication has its own path.
 """
@@ -14,6 +15,7 @@ from typing import Any
 from partitions import wire
 from partitions.api.data import fetch_sessions
 from partitions.api.data.fetch_plan import READ_COMMITTED, FetchPlan
+from partitions.api.data.fetch_reading import Reading
 from partitions.api.data.fetch_wait import FetchWait
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
@@ -38,13 +40,18 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         and plan.quota_bytes() != 0
     )
     unsure = bool(plan.doubtful(context.received_us))
+    found = None
     if not (may_wait and plan.idle) and not unsure:
-        answers, total, failed = plan.read()
-        if failed or total >= request.min_bytes or not may_wait:
-            return plan.body(answers)
+        found = plan.read()
+        if not isinstance(found, Reading):
+            answers, total, failed = found
+            if failed or total >= request.min_bytes or not may_wait:
+                return plan.body(answers)
     until_us = context.received_us + (request.max_wait * 1000 if may_wait else 0)
     wait = FetchWait(services, plan, max(1, request.min_bytes), until_us, address)
-    if unsure and not plan.idle:
+    if isinstance(found, Reading):
+        wait.follow(found)
+    elif unsure and not plan.idle:
         wait.check()
     return wait
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from metadata.cluster.image import MetadataImage, Topic
 from partitions import wire
+from partitions.api.data.fetch_reading import Reading, Result
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Body, RequestContext
 from partitions.api.framework.leader_confirmation import not_confirmed
@@ -35,6 +36,7 @@ from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.security import Operation, topic_resource
+from raftlog.errors import WouldBlock
 
 if TYPE_CHECKING:
     from partitions.api.data.fetch_sessions import FetchSession
@@ -46,8 +48,13 @@ READ_COMMITTED = 1
 NO_NODE = -1
 RACK_CHARACTERS_MAX = 255
 """Limit of `broker.rack`: no replica is in a rack with a longer name."""
+READ_BYTES_MAX = 4 * 1024 * 1024
+"""Of one partition in one response, unless `min_bytes` is more: they are read in one turn."""
+FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
+"""A consumer that lacks no more does not wait for its turn."""
 
 _NO_BYTES = b""
+_NO_END = 1 << 63
 _M = wire.messages(wire.ApiKey.FETCH)
 _Part, _Topic, _FetchResponse = _M.PartitionData, _M.FetchableTopicResponse, _M.FetchResponse
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
@@ -62,6 +69,10 @@ _NOT_READ = (
 def readable_end(replica: Replica, isolation: int) -> int:
     """The offset up to which a consumer may read."""
     return replica.last_stable_offset if isolation == READ_COMMITTED else replica.high_watermark
+
+
+class _NoTurn(Exception):
+    """Other work comes first."""
 
 
 class Target:
@@ -127,6 +138,7 @@ class FetchPlan:
     __slots__ = (
         "_context",
         "_rack",
+        "_read_bytes_max",
         "_rotates",
         "_services",
         "_session",
@@ -149,6 +161,7 @@ class FetchPlan:
         self._rack = request.rack_id if len(request.rack_id) <= RACK_CHARACTERS_MAX else ""
         self.isolation = request.isolation_level
         self.max_bytes = max(0, min(request.max_bytes, services.settings.fetch_max_bytes))
+        self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
         self.targets: list[Target] = []
         self._shape: list[tuple[str, bytes, int]] = []
         """(name, topic id, number of targets) per topic of the response, in request order."""
@@ -260,9 +273,8 @@ class FetchPlan:
                 return False
         return True
 
-    def read(self) -> tuple[list[Any], int, bool]:
-        """Read once: (answer per target, bytes of records, is there an error). Without news for a
-        session, there are no answers."""
+    def read(self) -> Result | Reading:
+        """Read once, or begin to. Without news for a session, there are no answers."""
         if self._session is not None and all(
             target.is_quiet(self.isolation) for target in self.targets
         ):
@@ -270,24 +282,60 @@ class FetchPlan:
         targets = self.targets
         count = len(targets)
         answers: list[Any] = [None] * count
-        available = self._services.response_budget.available
-        allowed = self.quota_bytes()
-        if allowed is not None:
-            available = min(available, allowed)
+        available = self._available(0)
         room = min(self.max_bytes, available)
         start = self._context.sequence if self._rotates or room < self.max_bytes else 0
         total, failed = 0, False
+        postponed: list[tuple[int, WouldBlock | None]] = []
         for step in range(count):
             at = (start + step) % count
-            answer = answers[at] = self._read_target(
-                targets[at], room - total, not total and available > 0
-            )
-            moved = answer.diverging_epoch is not None or targets[at].elsewhere is not None
+            target = targets[at]
+            try:
+                answer = self._read_target(target, room - total, not total and available > 0)
+            except (WouldBlock, _NoTurn) as error:
+                error.__traceback__ = None
+                postponed.append((at, error if isinstance(error, WouldBlock) else None))
+                assert target.replica is not None
+                answer = self._found(target, target.replica, _NO_BYTES)
+            answers[at] = answer
+            moved = answer.diverging_epoch is not None or target.elsewhere is not None
             if answer.error_code or moved:
                 failed = True
             else:
                 total += len(answer.records)
-        return answers, total, failed
+        if not postponed:
+            return answers, total, failed
+        reading = Reading(self._services, self, (answers, total, failed))
+        reading.postpone(postponed)
+        return reading
+
+    def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> Any:
+        """The answer of a target after a wait, up to offset `end`. The response has `total` bytes,
+        of which the budget has counted `held`. Raises WouldBlock."""
+        target = self.targets[at]
+        if target.error is None:
+            self._authorize(target)
+        if target.error is None:
+            self._find_replica(target)
+        available = self._available(held)
+        room = min(self.max_bytes, available) - total
+        return self._read_target(target, room, not total and available > 0, end)
+
+    def is_urgent(self, at: int, answer: Any) -> bool:
+        """Does the answer end a poll, since the client has to act?"""
+        moved = answer.diverging_epoch is not None or self.targets[at].elsewhere is not None
+        return bool(answer.error_code) or moved
+
+    def end_of(self, at: int) -> int:
+        """The offset up to which a target can be read now."""
+        replica = self.targets[at].replica
+        return _NO_END if replica is None else readable_end(replica, self.isolation)
+
+    def _available(self, held: int) -> int:
+        """The bytes that the budget and the quota allow in the response."""
+        available = self._services.response_budget.available + held
+        allowed = self.quota_bytes()
+        return available if allowed is None else min(available, allowed)
 
     def quota_bytes(self) -> int | None:
         """The bytes that the client's quota allows in one response; 0 while it is over it, None
@@ -298,10 +346,11 @@ class FetchPlan:
         now_us = services.reactor.now_us()
         return services.quotas.fetch_bytes(context.principal.name, context.client_id, now_us)
 
-    def _read_target(self, target: Target, room: int, first: bool) -> Any:
+    def _read_target(self, target: Target, room: int, first: bool, until: int | None = None) -> Any:
+        """Without `until` it is the first attempt, which may raise _NoTurn."""
         replica = target.replica
         if target.error is not None:
-            return self._failed(target, target.error)
+            return self.failed(target, target.error)
         try:
             assert replica is not None
             if not replica.is_leader and target.offset > replica.high_watermark:
@@ -310,9 +359,9 @@ class FetchPlan:
                 diverged = self._diverged(target, replica)
                 if diverged is not None:
                     return diverged
-            return self._records(target, replica, room, first)
+            return self._records(target, replica, room, first, until)
         except KafkaError as error:
-            return self._failed(target, error)
+            return self.failed(target, error)
 
     def _ahead(self, target: Target, replica: Replica) -> Any:
         """The answer if the consumer's offset is above this follower's high watermark."""
@@ -323,14 +372,26 @@ class FetchPlan:
             f"this follower's log ends at {replica.end_offset}; read from the leader",
         )
 
-    def _records(self, target: Target, replica: Replica, room: int, first: bool) -> Any:
-        records: Any = _NO_BYTES
-        limit = min(target.max_bytes, room)
+    def _records(
+        self, target: Target, replica: Replica, room: int, first: bool, until: int | None
+    ) -> Any:
+        limit = min(target.max_bytes, room, self._read_bytes_max)
         end = readable_end(replica, self.isolation)
         beyond = end <= target.offset <= replica.end_offset
-        if not (beyond or target.elsewhere is not None) and (limit > 0 or first):
+        if beyond or target.elsewhere is not None or not (limit > 0 or first):
+            return self._found(target, replica, _NO_BYTES)
+        hurries = until is None and self._services.readers.turns.is_over
+        if hurries:
+            if end - target.offset > FEW_RECORDS:
+                raise _NoTurn
+            limit, first = min(limit, FEW_BYTES), False
+        elif until is not None:
+            end = min(end, until)
+        with replica.nowait():
             records = replica.read(target.offset, max(0, limit), end, at_least_one=first)
-        return self._found(target, replica, records)
+            if hurries and not len(records):
+                raise _NoTurn
+            return self._found(target, replica, records)
 
     def _found(self, target: Target, replica: Replica, records: Any) -> Any:
         return _Part(
@@ -368,7 +429,8 @@ class FetchPlan:
         answer.diverging_epoch = _M.EpochEndOffset(epoch=end.epoch, end_offset=end.end_offset)
         return answer
 
-    def _failed(self, target: Target, error: KafkaError) -> Any:
+    def failed(self, target: Target, error: KafkaError) -> Any:
+        """The answer with an error."""
         answer = _Part(
             partition_index=target.index,
             error_code=error.code.value,

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sized
 from typing import Any, Protocol
 
+from partitions.api.data.fetch_reading import Reading, Result
 from partitions.api.framework.context import Body, CancellablePending, Failed
 from partitions.api.framework.leader_confirmation import confirm
 from partitions.api.framework.services import Services
@@ -34,8 +35,8 @@ class Plan(Protocol):
     def refuse(self, groups: set[int]) -> None:
         """They do not lead any more."""
 
-    def read(self) -> tuple[list[Any], int, bool]:
-        """(answers, bytes of records, is there an error)."""
+    def read(self) -> Result | Reading:
+        """Read once, or begin to."""
 
     def body(self, answers: list[Any]) -> Body:
         """The response."""
@@ -50,9 +51,12 @@ class FetchWait(CancellablePending):
 
     __slots__ = (
         "_address",
+        "_expired",
         "_held",
+        "_is_outdated",
         "_min_bytes",
         "_plan",
+        "_reading",
         "_scheduled",
         "_services",
         "_timer",
@@ -70,7 +74,10 @@ class FetchWait(CancellablePending):
         self._services = services
         self._plan = plan
         self._min_bytes = min_bytes
-        self._scheduled = False
+        self._scheduled = self._expired = False
+        self._reading: Reading | None = None
+        self._is_outdated = False
+        """Has a partition changed since `_reading` began?"""
         self._watches: list[Callable[[], None]] = []
         self._timer = services.reactor.call_at(until_us, self._expire)
         self._watch()
@@ -101,7 +108,7 @@ class FetchWait(CancellablePending):
     def _read_again(self) -> None:
         self._scheduled = False
         if not self.done:
-            self._when_sure(self._answer_if_enough)
+            self._when_sure(self._read)
 
     def _when_sure(self, go_on: Callable[[], None]) -> None:
         """Run `go_on` when all doubtful leaders are confirmed or refused; at once if there are
@@ -118,31 +125,56 @@ class FetchWait(CancellablePending):
         else:
             go_on()
 
-    def _answer_if_enough(self) -> None:
+    def _read(self) -> None:
+        if self._reading is not None:
+            self._is_outdated = True
+            self._watch_again()
+            self._reading.look_again()
+            return
+        found: Result | Reading | Exception
         try:
             self._plan.refresh()
-            answers, total, failed = self._plan.read()
+            found = self._plan.read()
         except Exception as error:
+            found = error
+        if isinstance(found, Reading):
+            self._watch_again()
+            self.follow(found)
+        else:
+            self._answer_if_enough(found)
+
+    def follow(self, reading: Reading) -> None:
+        """The plan's read has begun, and takes longer."""
+        self._reading = reading
+        reading.start(
+            1 if self._expired else self._min_bytes, self._address, self._answer_if_enough
+        )
+
+    def _answer_if_enough(self, found: Result | Exception) -> None:
+        self._reading = None
+        if isinstance(found, Exception):
             self._release()
-            self.resolve(Failed(error))
+            self.resolve(Failed(found))
             return
-        if failed or total >= self._min_bytes:
+        answers, total, failed = found
+        if failed or total >= self._min_bytes or self._expired:
             self._finish(answers)
             return
+        self._watch_again()
+        if self._is_outdated:
+            self._is_outdated = False
+            self.check()
+
+    def _watch_again(self) -> None:
         self._unwatch()
         self._watch()
 
     def _expire(self) -> None:
-        if not self.done:
-            self._when_sure(self._answer)
-
-    def _answer(self) -> None:
-        self._release()
-        self.resolve_with(self._last)
-
-    def _last(self) -> Body:
-        self._plan.refresh()
-        return self._plan.body(self._plan.read()[0])
+        self._expired = True
+        if self._reading is not None:
+            self._reading.hurry()
+        elif not self.done:
+            self._when_sure(self._read)
 
     def _finish(self, answers: list[Any]) -> None:
         self._release()
@@ -151,5 +183,8 @@ class FetchWait(CancellablePending):
     def _release(self) -> None:
         self._unwatch()
         self._timer.cancel()
+        reading, self._reading = self._reading, None
+        if reading is not None:
+            reading.cancel()
         held, self._held = self._held, 0
         self._services.poll_budget.release(held, self._address)

@@ -6,13 +6,14 @@ Every client gets a consumer's answer, up to the high watermark.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterator
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
 from partitions import wire
 from partitions.api.framework.authorization import require
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from partitions.api.framework.context import Answer, Body, Failed, RequestContext
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_confirmation import confirm, not_confirmed
 from partitions.api.framework.leadership import leading_replica
@@ -26,7 +27,11 @@ from partitions.replicas.interface import (
     TimestampedOffset,
     TrimOutcome,
 )
+from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
+from partitions.storage.readers.turns import TURN_BYTES
+from partitions.storage.reading import TimeSearch
+from raftlog.errors import ReadFailed, WouldBlock
 
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -3, -4, -5
 EARLIEST_PENDING_UPLOAD = -6
@@ -41,9 +46,12 @@ _SINCE = {
 }
 HIGH_WATERMARK = -1
 """DeleteRecords: all committed records."""
-SEARCH_US = 200_000
-"""Time for the searches of one request: they read and decode batches on the event loop. Clients ask
-again for the rest."""
+SEARCH_US = 20_000_000
+"""Time for the searches of one request. Clients ask again for the rest."""
+TURN_US = 2_000
+"""They decode batches on the event loop: after this time, other work comes first."""
+WAITING_MAX = 4
+"""Searches of one request that wait for the disk at the same time."""
 _READ_COMMITTED = 1
 
 _L = wire.messages(wire.ApiKey.LIST_OFFSETS)
@@ -62,33 +70,19 @@ def _check(
     return None
 
 
-class _Wait(CancellablePending):
-    """Waits for leaders to be confirmed."""
-
-    __slots__ = ()
-
-    def cancel(self) -> None:
-        """The client has left; the answers are ignored."""
-        self.done = True
-
-
 def list_offsets(services: Services, context: RequestContext, request: Any) -> Answer:
     """The offset at a timestamp, or at one end of the log, per partition."""
     if not 0 <= request.isolation_level <= _READ_COMMITTED:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "isolation_level is neither 0 nor 1")
+    listing = _Listing(services, context, request)
     groups = (replica.group for replica in _led(services, request.topics))
     unheard = services.partitions.unheard(groups, context.received_us)
-    if not unheard:
-        return _listed(services, context, request, set())
-    led = {replica.group: replica for replica in _led(services, request.topics)}
-    wait = _Wait()
-
-    def confirmed(lost: set[int]) -> None:
-        if not wait.done:
-            wait.resolve_with(lambda: _listed(services, context, request, lost))
-
-    confirm([led[group] for group in unheard], confirmed)
-    return wait
+    if unheard:
+        led = {replica.group: replica for replica in _led(services, request.topics)}
+        confirm([led[group] for group in unheard], listing.confirmed)
+    else:
+        listing.go_on()
+    return listing.answer()
 
 
 def _led(services: Services, topics: Any) -> Iterator[Replica]:
@@ -103,43 +97,104 @@ def _led(services: Services, topics: Any) -> Iterator[Replica]:
                 yield replica
 
 
-def _listed(services: Services, context: RequestContext, request: Any, lost: set[int]) -> Body:
-    """`lost`: groups whose leadership here was not confirmed."""
-    topics = []
-    times = _times(request.topics)
-    late_us = services.reactor.now_us() + SEARCH_US
-    for wanted in request.topics:
-        denied = _check(services, context, Operation.DESCRIBE, wanted.name)
-        topic = services.image().topic(wanted.name)
-        answers = []
-        for part in wanted.partitions:
-            answer = _L.ListOffsetsPartitionResponse(
-                partition_index=part.partition_index, error_code=0
-            )
-            answers.append(answer)
-            try:
-                _once(times[wanted.name, part.partition_index])
-                if denied is not None:
-                    raise denied
-                replica = leading_replica(
-                    services, topic, part.partition_index, part.current_leader_epoch
+class _Part(NamedTuple):
+    """One partition of a ListOffsets."""
+
+    topic: str
+    wanted: Any
+    answer: Any
+    search: TimeSearch
+
+
+class _Listing(Gather):
+    """Looks up the partitions in turns, while a few wait for the disk."""
+
+    __slots__ = ("_context", "_isolation", "_left", "_lost", "_response", "_services", "_waiting")
+
+    def __init__(self, services: Services, context: RequestContext, request: Any) -> None:
+        super().__init__()
+        self._services = services
+        self._context = context
+        self._isolation = request.isolation_level
+        self._lost: set[int] = set()
+        """Groups whose leadership here was not confirmed."""
+        self._left: deque[_Part] = deque()
+        self._waiting = 0
+        late = KafkaError(ErrorCode.OFFSET_NOT_AVAILABLE, "the search is long: ask again")
+        self._response = refuse_list_offsets(context, request, late)
+        times = _times(request.topics)
+        for wanted, topic in zip(request.topics, self._response.topics, strict=True):
+            denied = _check(services, context, Operation.DESCRIBE, wanted.name)
+            for part, answer in zip(wanted.partitions, topic.partitions, strict=True):
+                if times[wanted.name, part.partition_index] > 1:
+                    answer.error_code = ErrorCode.INVALID_REQUEST.value
+                elif denied is not None:
+                    answer.error_code = denied.code.value
+                else:
+                    self._left.append(_Part(wanted.name, part, answer, TimeSearch()))
+                    self.expect()
+
+    def answer(self) -> Answer:
+        """The response, or this if it has to wait."""
+        until_us = self._context.received_us + SEARCH_US
+        return self.start(self._response, self._services.timeouts, until_us)
+
+    def confirmed(self, lost: set[int]) -> None:
+        """All leaders are confirmed, except those of `lost`."""
+        self._lost = lost
+        self._later(None, None)
+
+    def go_on(self) -> None:
+        """Look up as many as the turn allows; those that read nothing need none."""
+        turns, now_us = self._services.readers.turns, self._services.reactor.now_us
+        until_us = now_us() + TURN_US
+        while self._left and self._waiting < WAITING_MAX:
+            timestamp = self._left[0].wanted.timestamp
+            reads = timestamp >= 0 or timestamp == MAX_TIMESTAMP
+            if reads and (turns.is_over or now_us() > until_us):
+                turns.spend(TURN_BYTES)
+                turns.later(partial(self._later, None, None))
+                return
+            self._look_up(self._left.popleft())
+
+    def _later(self, part: _Part | None, failure: ReadFailed | None) -> None:
+        """A wait has ended: for the disk if there is a `part`, else for leaders or a turn."""
+        if self.done:
+            return
+        try:
+            if part is not None:
+                self._waiting -= 1
+                self._look_up(part, failure)
+            self.go_on()
+        except Exception as error:
+            self.resolve(Failed(error))
+            self.cancel()
+
+    def _look_up(self, part: _Part, failure: ReadFailed | None = None) -> None:
+        services, (name, wanted, answer, search) = self._services, part
+        try:
+            topic, number = services.image().topic(name), wanted.partition_index
+            replica = leading_replica(services, topic, number, wanted.current_leader_epoch)
+            if replica.group in self._lost:
+                raise not_confirmed()
+            if failure is not None:
+                raise read_error(failure)
+            with replica.nowait():
+                found = _offset_at(
+                    self._context, replica, wanted.timestamp, self._isolation, search
                 )
-                if replica.group in lost:
-                    raise not_confirmed()
-                if part.timestamp >= 0 and services.reactor.now_us() > late_us:
-                    text = "the search by time is long: ask again for this partition"
-                    raise KafkaError(ErrorCode.OFFSET_NOT_AVAILABLE, text)
-                found = _offset_at(context, replica, part.timestamp, request.isolation_level)
-                answer.timestamp, answer.offset = found
                 if found.offset != NO_OFFSET:
-                    end = part.timestamp == LATEST
-                    answer.leader_epoch = (
-                        replica.leader_epoch if end else replica.epoch_at(found.offset)
-                    )
-            except KafkaError as error:
-                answer.error_code = error.code.value
-        topics.append(_L.ListOffsetsTopicResponse(name=wanted.name, partitions=answers))
-    return _L.ListOffsetsResponse(topics=topics)
+                    end = wanted.timestamp == LATEST
+                    epoch = replica.leader_epoch if end else replica.epoch_at(found.offset)
+                    answer.leader_epoch = epoch
+            answer.error_code, (answer.timestamp, answer.offset) = 0, found
+        except WouldBlock as blocked:
+            self._waiting += 1
+            blocked.wait(partial(self._later, part))
+            return
+        except KafkaError as error:
+            answer.error_code = error.code.value
+        self.arrived()
 
 
 def _times(topics: Any) -> Counter[tuple[str, int]]:
@@ -156,7 +211,7 @@ def _once(times: int) -> None:
 
 
 def _offset_at(
-    context: RequestContext, replica: Replica, timestamp: int, isolation: int
+    context: RequestContext, replica: Replica, timestamp: int, isolation: int, search: TimeSearch
 ) -> TimestampedOffset:
     """NO_OFFSET when there is no such record."""
     nothing = TimestampedOffset(NO_TIMESTAMP, NO_OFFSET)
@@ -174,9 +229,9 @@ def _offset_at(
     if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
         return nothing  # there is no tiered storage
     if timestamp == MAX_TIMESTAMP:
-        found = replica.max_timestamp()
+        found = replica.max_timestamp(search)
     else:
-        found = replica.offset_for_timestamp(timestamp)
+        found = replica.offset_for_timestamp(timestamp, search)
     return found if found is not None and found.offset < end else nothing
 
 

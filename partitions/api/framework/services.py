@@ -26,6 +26,7 @@ from partitions.replicas.watchers import Watchers
 from partitions.security import AuditLog, Authorizer
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.logins import Logins
+from partitions.storage.readers.pool import ReadPool
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 from raftlog.types import ReplicaId
@@ -260,6 +261,10 @@ class Services(Protocol):
     @property
     def poll_budget(self) -> ByteBudget:
         """Memory of waiting Fetches."""
+
+    @property
+    def readers(self) -> ReadPool:
+        """Reads what is not in memory, and lets large reads take turns."""
 
     @property
     def response_budget(self) -> ByteBudget:

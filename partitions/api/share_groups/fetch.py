@@ -40,6 +40,8 @@ from raftlog.timeouts import Timeout, Timeouts
 RECORD_LIMIT = 1
 """Value of share_acquire_mode: `max_records` is strict."""
 WAIT_MS_MAX = 300_000
+RESPONSE_BYTES_MAX = 4 * 1024 * 1024
+"""Records are read and locked in one pass of the loop."""
 _M = wire.messages(wire.ApiKey.SHARE_FETCH)
 _Part = _M.PartitionData
 
@@ -237,7 +239,8 @@ class SharePlan:
         self._services = services
         self._context = context
         self._group_id, self._member_id = session.name
-        self._max_bytes = max(0, min(request.max_bytes, services.settings.fetch_max_bytes))
+        most = min(services.settings.fetch_max_bytes, RESPONSE_BYTES_MAX)
+        self._max_bytes = max(0, min(request.max_bytes, most))
         self._max_records = max(0, request.max_records)
         self._exactly = context.api_version >= 2 and request.share_acquire_mode == RECORD_LIMIT
         self._request = request

@@ -26,6 +26,7 @@ from partitions.records import (
     split_batches,
 )
 from partitions.replicas.interface import Replica
+from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.time_slices import slices
 
 SLICE_BYTES = 64 * 1024
@@ -126,6 +127,7 @@ class Loader:
         self._offset = replica.log_start_offset
         self._end = replica.high_watermark
         self._cancelled = False
+        self._latest = LatestValues(schema)
         self._slices = self._work()
 
     def start(self) -> None:
@@ -135,14 +137,19 @@ class Loader:
     def cancel(self) -> None:
         """Stop; no callback follows."""
         self._cancelled = True
+        self._latest = LatestValues(self._schema)
 
-    def _step(self) -> None:
+    def _step(self, error: ReadFailed | None = None) -> None:
+        """A read that has failed is repeated: clients are told meanwhile that this loads."""
         if self._cancelled:
             return
         try:
-            ended = next(self._slices, True)
-        except (KafkaError, BadRecord) as error:
-            self._failed(str(error))
+            ended = self._read() if self._offset < self._end else next(self._slices, True)
+        except WouldBlock as blocked:
+            blocked.wait(self._step, urgent=True)
+            return
+        except (KafkaError, BadRecord) as damage:
+            self._failed(str(damage))
             return
         if ended:
             self._done()
@@ -150,11 +157,8 @@ class Loader:
             self._later(self._step)
 
     def _work(self) -> Iterator[bool]:
-        """The whole load; yields False after every slice."""
-        latest = LatestValues(self._schema)
-        while self._offset < self._end:
-            self._read(latest)
-            yield False
+        """The load after all is read; yields False after every slice."""
+        latest, self._latest = self._latest, LatestValues(self._schema)
         for some in slices(latest.items(), SLICE_KEYS):
             for key, value in some:
                 if value is not None and (change := self._schema.decode(key, value)) is not None:
@@ -168,13 +172,15 @@ class Loader:
         for _ in self._then:
             yield False
 
-    def _read(self, latest: LatestValues) -> None:
-        data = self._replica.read(self._offset, SLICE_BYTES, at_least_one=True)
+    def _read(self) -> bool:
+        with self._replica.nowait():
+            data = self._replica.read(self._offset, SLICE_BYTES, at_least_one=True)
         batches = split_batches(data)
         if not batches:
             raise BadRecord(f"there is nothing to read at offset {self._offset}")
-        latest.put(batches, self._offset)
+        self._latest.put(batches, self._offset)
         self._offset = batches[-1][0].next_offset
+        return False
 
 
 def _is_special(batch: tuple[BatchHeader, memoryview]) -> bool:

@@ -24,6 +24,7 @@ from partitions.records import (
 from partitions.records.header import MAGIC
 from partitions.records.record import decode_record, read_varint, write_bytes, write_varint
 from partitions.replicas.interface import Replica
+from raftlog.errors import WouldBlock
 from raftlog.types import Buffer
 
 BATCH_BYTES = 64 * 1024
@@ -61,6 +62,11 @@ class _Source(NamedTuple):
     """Why the content is missing."""
 
 
+class _NotInMemory(NamedTuple):
+    offset: int
+    blocked: WouldBlock
+
+
 def build_letters(
     group_id: str,
     replica: Replica,
@@ -71,10 +77,16 @@ def build_letters(
     now_ms: int,
 ) -> Letters:
     """Letters for the first of these records, as many as fit. `bytes_max`: the largest batch that
-    the dead-letter topic accepts. Raises KafkaError if the log cannot be read."""
+    the dead-letter topic accepts. Raises KafkaError if the log cannot be read, and WouldBlock for
+    the first record."""
     encoder = _Encoder(group_id, replica, copies=copies)
     data, count, end, headers = bytearray(), 0, failed[-1].last + 1, 0
     for source in _sources(replica, failed):
+        if isinstance(source, _NotInMemory):
+            if not count:
+                raise source.blocked
+            end = source.offset
+            break
         letter = encoder.encode(count, source)
         size = HEADER_BYTES + len(data) + len(letter)
         headers += len(source.record.headers)
@@ -162,7 +174,7 @@ _NAMES = frozenset(
 # --- the records that failed
 
 
-def _sources(replica: Replica, failed: Iterable[Failed]) -> Iterator[_Source]:
+def _sources(replica: Replica, failed: Iterable[Failed]) -> Iterator[_Source | _NotInMemory]:
     """The failed records in order, without those that were deleted. Each batch is read once."""
     left, at = deque(failed), replica.log_start_offset
     while left:
@@ -170,7 +182,11 @@ def _sources(replica: Replica, failed: Iterable[Failed]) -> Iterator[_Source]:
         if at > left[0].last:
             left.popleft()
             continue
-        batches = split_batches(replica.read(at, 1, at_least_one=True))
+        try:
+            batches = split_batches(replica.read(at, 1, at_least_one=True))
+        except WouldBlock as blocked:
+            yield _NotInMemory(at, blocked)
+            return
         if not batches:  # compaction has removed the rest
             return
         header, batch = batches[0]

@@ -20,7 +20,9 @@ from partitions.coordinators.share_groups.leader import GroupRules, LedSharePart
 from partitions.coordinators.share_groups.share_partition import Failed
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
+from partitions.replicas.offline import read_error
 from raftlog.deadlines import Deadlines
+from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
 from raftlog.time_slices import TimeSlices
@@ -127,6 +129,9 @@ class DeadLetterWriter:
         self._goes_on = False
         led = next(iter(self._waiting))
         del self._waiting[led]
+        self._try(led)
+
+    def _try(self, led: LedSharePartition) -> None:
         failed, rules = led.failed, self._rules(led.key.group_id)
         if led.closed is not None or not failed:
             self._solved(led)
@@ -138,18 +143,30 @@ class DeadLetterWriter:
                 self._begin(led, failed, rules)
             except KafkaError as error:
                 self._failed(led, error)
+            except WouldBlock as blocked:
+                self._writing.add(led)
+                blocked.wait(partial(self._read_ended, led))
         self._go_on()
+
+    def _read_ended(self, led: LedSharePartition, failure: ReadFailed | None) -> None:
+        self._writing.discard(led)
+        if failure is None:
+            self._try(led)
+        else:
+            self._failed(led, read_error(failure))
+            self._go_on()
 
     def _begin(self, led: LedSharePartition, failed: list[Failed], rules: GroupRules) -> None:
         place = self._topics.find(rules.dead_letter_topic, led.replica)
-        letters = build_letters(
-            led.key.group_id,
-            led.replica,
-            failed,
-            copies=rules.copies_records,
-            bytes_max=place.bytes_max,
-            now_ms=self._reactor.wall_ms(),
-        )
+        with led.replica.nowait():
+            letters = build_letters(
+                led.key.group_id,
+                led.replica,
+                failed,
+                copies=rules.copies_records,
+                bytes_max=place.bytes_max,
+                now_ms=self._reactor.wall_ms(),
+            )
         self._writing.add(led)
         done = partial(self._written, led, failed, letters)
         if letters.records:

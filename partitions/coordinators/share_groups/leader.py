@@ -32,8 +32,11 @@ from partitions.coordinators.share_groups.state_coordinators import ShareStates
 from partitions.coordinators.share_groups.traffic import GroupTraffic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
+from partitions.replicas.offline import read_error
 from partitions.replicas.watchers import Watchers
+from partitions.storage.reading import TimeSearch
 from raftlog.deadlines import Deadlines
+from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 
 AGAIN_US = 200_000
@@ -108,6 +111,10 @@ class LedSharePartition:
         self.rests = False
         """Are there no members?"""
         self._reader = ShareReader(replica)
+        self._is_reading = False
+        """Does it wait for the disk? There is one such read at a time."""
+        self._read_failed: ReadFailed | None = None
+        """For the next member that would have to wait."""
         self._deciding: dict[object, Done | None] = {}
         """Ends of deliveries that wait for current settings."""
 
@@ -171,22 +178,38 @@ class LedSharePartition:
                     self.rest()
 
         if state.start == NO_OFFSET:
-            try:
-                state = DurableState(self._first_offset())
+
+            def found(offset: int) -> None:
+                nonlocal state
+                state = DurableState(offset)
                 self._save(begin, state)
-            except KafkaError as error:
-                self._leader.drop(self, error.code)
+
+            self._find_start(found)
         else:
             begin()
 
-    def _first_offset(self) -> int:
-        """Where a new group begins."""
+    def _find_start(self, found: Callable[[int], None]) -> None:
+        """Where a new group begins. A read that fails is repeated."""
         age_ms, replica = self._leader.rules(self.key.group_id).first_age_ms, self.replica
-        if age_ms == inf:
-            return replica.log_start_offset
-        since_ms = self._reactor.wall_ms() - int(age_ms)
-        found = replica.offset_for_timestamp(since_ms) if age_ms else None
-        return replica.high_watermark if found is None else found.offset
+        if age_ms in (0, inf):
+            found(replica.log_start_offset if age_ms else replica.high_watermark)
+            return
+        since_ms, search = self._reactor.wall_ms() - int(age_ms), TimeSearch()
+
+        def look(failure: ReadFailed | None = None) -> None:
+            if self.closed is not None:
+                return
+            try:
+                with replica.nowait():
+                    first = replica.offset_for_timestamp(since_ms, search)
+            except WouldBlock as blocked:
+                blocked.wait(look)
+            except KafkaError as error:
+                self._leader.drop(self, error.code)
+            else:
+                found(replica.high_watermark if first is None else first.offset)
+
+        look()
 
     def _save(self, done: Done | None, state: DurableState | None = None) -> None:
         """Write the state at the end of the pass, or after the write under way."""
@@ -277,9 +300,12 @@ class LedSharePartition:
         if partition is None or self._leader.ranges > RANGES_MAX:
             return NOTHING
         before = partition.start, partition.end, len(partition)
-        delivery = self._deliver(partition, member, wanted)
-        if not delivery.acquired and before != (partition.start, partition.end, len(partition)):
-            self._save(None)  # no acknowledgement follows, and the lag has changed
+        delivery = NOTHING
+        try:
+            delivery = self._deliver(partition, member, wanted)
+        finally:
+            if not delivery.acquired and before != (partition.start, partition.end, len(partition)):
+                self._save(None)  # no acknowledgement follows, and the lag has changed
         return delivery
 
     def _deliver(self, partition: SharePartition, member: str, wanted: Wanted) -> Delivery:
@@ -291,7 +317,12 @@ class LedSharePartition:
             offset = partition.next_offset()
             if offset is None or offset >= end:
                 return NOTHING
-            batches = self._reader.read(offset, end, wanted, rules.read_committed)
+            try:
+                batches = self._reader.read(offset, end, wanted, rules.read_committed)
+            except WouldBlock as blocked:
+                self._wait(blocked)
+                return NOTHING
+            self._read_failed = None
             if not batches:
                 return NOTHING
             read = self._reader.locate(offset, batches, wanted, rules.limits.record_locks)
@@ -303,6 +334,19 @@ class LedSharePartition:
                 return Delivery(with_records(batches, acquired), acquired)
         self._reactor.call_soon(self._watchers.wake)  # nothing but markers so far
         return NOTHING
+
+    def _wait(self, blocked: WouldBlock) -> None:
+        """Members ask again when the records are in memory. Raises KafkaError after a failure."""
+        failure, self._read_failed = self._read_failed, None
+        if failure is not None:
+            raise read_error(failure)
+        if not self._is_reading:
+            self._is_reading = True
+            blocked.wait(self._read_ended)
+
+    def _read_ended(self, failure: ReadFailed | None) -> None:
+        self._is_reading, self._read_failed = False, failure
+        self._watchers.wake()
 
     def acknowledge(
         self, member: str, acknowledgements: Iterable[Acknowledgement], done: Done

@@ -51,10 +51,12 @@ class ShareReader:
         self._decoded_bytes = 0
 
     def read(self, offset: int, end: int, wanted: Wanted, committed: bool) -> list[Batch]:
-        """About as much as the member wants: clients that want 500 records allow 50 MiB."""
+        """About as much as the member wants: clients that want 500 records allow 50 MiB. Raises
+        WouldBlock."""
         size = min(wanted.max_bytes, 2 * wanted.records * self._record_bytes)
-        data = self._replica.read(offset, size, end, at_least_one=wanted.at_least_one)
-        aborted = self._replica.aborted_transactions(offset, data) if committed else ()
+        with self._replica.nowait():
+            data = self._replica.read(offset, size, end, at_least_one=wanted.at_least_one)
+            aborted = self._replica.aborted_transactions(offset, data) if committed else ()
         starts = [(each.first_offset, each.producer_id) for each in aborted]
         batches = list(with_visibility(data, starts))
         if count := sum([head.records_count for head, _, _ in batches]):

@@ -106,6 +106,7 @@ class _Process:
         self._descriptors = descriptors
         self._files = files
         self._memory = memory_limit()
+        files.buffer_bytes = self._memory.budget_bytes
         self._settings = settings
         self._fs = fs
         self._properties = read_properties(fs)

@@ -44,17 +44,23 @@ class FetchedLog(LogContents):
             return ()
         return reading.aborted_transactions(self._segments, offset, end_of(batches))
 
-    def offset_for_timestamp(self, timestamp_ms: int) -> tuple[int, int] | None:
+    def offset_for_timestamp(
+        self, timestamp_ms: int, search: reading.TimeSearch | None = None
+    ) -> tuple[int, int] | None:
         """(timestamp, offset) of the first record at or after `timestamp_ms`.
 
         The only look-up that decodes records. Raises KafkaError if a batch cannot be decompressed.
         """
-        return reading.find_time(self.batch_files(), timestamp_ms, self.log_start_offset)
+        search = search or reading.TimeSearch()
+        return reading.find_time(self.batch_files(), timestamp_ms, self.log_start_offset, search)
 
-    def max_timestamp(self, end_offset: int | None = None) -> tuple[int, int] | None:
+    def max_timestamp(
+        self, end_offset: int | None = None, search: reading.TimeSearch | None = None
+    ) -> tuple[int, int] | None:
         """(timestamp, offset) of the first record with the largest timestamp (KIP-734).
 
         With `end_offset`, which must be the end of a batch, only records before it count.
         """
         end = self.end if end_offset is None else end_offset
-        return reading.latest_time(self.batch_files(), self.log_start_offset, end)
+        search = search or reading.TimeSearch()
+        return reading.latest_time(self.batch_files(), self.log_start_offset, end, search)

@@ -26,6 +26,7 @@ RUN_CHUNKS = 4
 """After so many chunks in a row, somebody reads on: there is read-ahead, and the page cache does
 not keep the data."""
 AHEAD_CHUNKS_MIN, AHEAD_CHUNKS_MAX = 8, 64
+THREADS_MAX = 64
 QUEUED_MAX = 20_000
 HELD_BYTES_MAX = 256 * 1024 * 1024
 """What one operation may hold: more than the largest batch."""

@@ -18,7 +18,7 @@ listeners=PLAINTEXT://:9092,\\
     CONTROLLER://localhost:9093
 controller.listener.names=CONTROLLER
 log.dirs=~/data
-num.io.threads=8
+num.network.threads=8
 log.retention.hours=48
 """
 
@@ -56,7 +56,7 @@ def test_kafkas_file_is_a_brokers_file(name, monkeypatch):
     assert settings.peer_listener.port == 9093
     assert [each.host for each in settings.advertised_listeners] == ["broker1"]
     assert settings.count_in_file == 7
-    assert "num.io.threads" in settings.warnings[0]
+    assert "num.network.threads" in settings.warnings[0]
 
 
 def test_kafkas_file_under_the_name_of_ours_is_explained():

@@ -132,12 +132,12 @@ def test_a_refused_password_is_not_repeated() -> None:
 
 
 def test_a_brokers_file_may_have_them_and_keeps_them() -> None:
-    text = FILE + 'num.io.threads = 16\nprocess.roles = ["broker", "controller"]\n'
+    text = FILE + 'num.network.threads = 16\nprocess.roles = ["broker", "controller"]\n'
     environment = {"QUORATE_LOG_FLUSH_INTERVAL_MS": "1000"}
     settings = load_settings(text, environment)
-    assert settings.static["num.io.threads"] == "16"
+    assert settings.static["num.network.threads"] == "16"
     assert settings.static["log.flush.interval.ms"] == "1000"
-    assert "num.io.threads" not in settings.values
+    assert "num.network.threads" not in settings.values
 
 
 def test_what_is_wrong_in_a_brokers_file_is_told_of_them_too() -> None:

@@ -112,7 +112,7 @@ def test_what_cannot_be_honoured_is_refused(name, text):
 
 def test_the_rest_is_named_in_one_warning():
     rest = {
-        "num.io.threads": "8",
+        "num.network.threads": "8",
         "zookeeper.connect": "zookeeper:2181",
         "zookeeper.ssl.client.enable": "true",
         "metric.reporters": "io.example.Reporter",

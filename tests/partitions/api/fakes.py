@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from heapq import heappop, heappush
 from random import Random
 from typing import Any
@@ -68,6 +69,7 @@ from partitions.security import (
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.logins import Logins
 from partitions.storage import AbortedTransaction, TransactionEnd
+from partitions.storage.readers.pool import ReadPool
 from raftlog.timeouts import Timeouts
 from raftlog.types import Buffer, ReplicaId
 
@@ -264,6 +266,9 @@ class FakeReplica:
         for callback in watchers.values():
             callback()
 
+    def nowait(self):
+        return nullcontext()
+
     def read(
         self, offset: int, max_bytes: int, end_offset: int | None = None, *, at_least_one: bool
     ) -> Buffer:
@@ -291,10 +296,10 @@ class FakeReplica:
 
         return forget
 
-    def offset_for_timestamp(self, timestamp_ms: int) -> TimestampedOffset | None:
+    def offset_for_timestamp(self, timestamp_ms: int, search) -> TimestampedOffset | None:
         return TimestampedOffset(timestamp_ms + 1, 7) if timestamp_ms < 5000 else None
 
-    def max_timestamp(self) -> TimestampedOffset | None:
+    def max_timestamp(self, search) -> TimestampedOffset | None:
         return TimestampedOffset(4999, 9)
 
     def end_of_epoch(self, epoch: int) -> EpochEnd | None:
@@ -342,6 +347,7 @@ class FakeServices:
         self.audit = AuditLog(self.reactor)
         self.logins = Logins(self.reactor, self.timeouts, {})
         self.quotas = ClientQuotas()
+        self.readers = ReadPool(None, self.reactor)
         self.response_budget = ByteBudget(1 << 30)
         self.poll_budget = ByteBudget(1 << 30)
         self.loggers = Loggers()
