@@ -11,7 +11,7 @@ ERROR: Final = 0
 FULL: Final = 1
 """1: files cannot grow."""
 SLOW: Final = 2
-"""The duration of each sync, in hundredths of a second."""
+"""The duration of each sync and of each read from the disk, in hundredths of a second."""
 MET: Final = 3
 """The node sets the byte this far after a flag when a call has met that fault."""
 COUNT: Final = 6

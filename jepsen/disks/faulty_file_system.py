@@ -19,14 +19,17 @@ from jepsen.mutants.table import Patch
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.types import Buffer
 
+CACHED_BYTES = 512
+
 
 class FaultyFile(OsFile):
-    __slots__ = ("_notes", "_flags")
+    __slots__ = ("_notes", "_flags", "_has_missed")
 
     def __init__(self, path: str, create: bool, notes: Path, flags: mmap) -> None:
         fresh = create and not Path(path).exists()
         super().__init__(path, create=create)
         self._flags = flags
+        self._has_missed = False
         self._notes = UndoLog(notes, self.fileno(), fresh=fresh)
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
@@ -40,6 +43,17 @@ class FaultyFile(OsFile):
     def truncate(self, size: int) -> None:
         self._notes.change(*sorted((size, self.size())))
         super().truncate(size)
+
+    def pread_nowait(self, length: int, offset: int) -> bytes | None:
+        """Of a slow disk, only the end of each file is in the page cache."""
+        self._has_missed = bool(self._flags[SLOW]) and offset < self.size() - CACHED_BYTES
+        return None if self._has_missed else super().pread_nowait(length, offset)
+
+    def pread(self, length: int, offset: int) -> bytes:
+        if self._has_missed:
+            self._has_missed = False
+            time.sleep(self._flags[SLOW] / 100)
+        return super().pread(length, offset)
 
     def sync(self) -> None:
         if self._flags[SLOW]:

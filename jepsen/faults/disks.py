@@ -51,7 +51,7 @@ class DiskError(DiskFull):
 
 
 class DiskSlow(DiskFull):
-    """Each sync takes up to half a second longer."""
+    """Each sync takes up to half a second longer, and so does each read of older records."""
 
     flag, met = SLOW, "a slow sync"
 

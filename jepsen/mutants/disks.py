@@ -9,6 +9,7 @@ from jepsen.mutants.table import Patch, mutant
 from partitions.broker.watchdog import Watchdog
 from partitions.replicas import manager
 from partitions.storage import reading, segment
+from partitions.storage.readers.pool import ReadPool
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.offline import OfflineGroups
 from raftlog.wal import scan
@@ -42,6 +43,12 @@ def trust_the_disk(patch: Patch) -> None:
 
     patch.setattr(reading, "crc32c", lambda data: Fits())
     patch.setattr(segment, "crc_matches", lambda batch, header: True)
+
+
+@mutant()
+def serve_reads_after_a_truncation(patch: Patch) -> None:
+    """What was read from a file, or is being read, is served after the file was truncated."""
+    patch.setattr(ReadPool, "drop", lambda self, path: None)
 
 
 @mutant()

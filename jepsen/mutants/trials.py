@@ -56,6 +56,7 @@ SIMULATED: Final = (
     Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
     Trial("recover-without-checksums", "simulated", "power", 2),
     Trial("trust-the-disk", "simulated", "rot", 3),
+    Trial("serve-reads-after-a-truncation", "simulated", "cold", 2),
     Trial("trim-leaders-only", "simulated", "behind"),
     Trial("vouch-for-what-a-follower-once-knew", "simulated", "idle"),
     Trial("forget-the-duplicate", "simulated", "cut", workload="subscribe"),

@@ -5,6 +5,7 @@ Faults of processes, links and wall clocks are those of live runs.
 
 from __future__ import annotations
 
+import errno
 from random import Random
 from typing import Any, ClassVar, Final
 
@@ -16,11 +17,12 @@ from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import Brokers
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import Violation
-from raftlog.testing.reactor import VirtualProcess, steady_disk
+from raftlog.testing.reactor import VirtualProcess, steady_disk, steady_reads
 
 SYNCS_MAX: Final = 20
 RATE_PPM: Final = 4_000
 """`Timing.clock_drift_ppm` allows more than twice this rate between two clocks."""
+HANG_US: Final = 3_000_000
 ROOM_BYTES_MAX: Final = 100_000
 LIVE_ONLY: Final = (
     "freeze",
@@ -160,6 +162,43 @@ class DiskSlow(BrokerFault):
         broker.slow(steady_disk)
 
 
+class DiskCold(BrokerFault):
+    """The partitions' files leave the page cache again and again. Their reads take up to 30 ms; a
+    few hang for longer than the time-out, or fail for lack of memory or of a descriptor.
+
+    On some disks, the newest records go through the pool of readers too.
+    """
+
+    changes_s = 0.05
+    met = "waited for a read"
+
+    def hit(self, system: Brokers, broker: SimBroker) -> None:
+        broker.disk.keeps_pages = self.random.random() < 0.5
+        broker.disk.tells_pages = self.random.random() < 0.5
+        most_us = self.random.choice((500, 5_000, 30_000))
+
+        def latency(random: Random) -> int:
+            self._met.add(broker.node)
+            return int((HANG_US if random.random() < 0.01 else most_us) * random.random())
+
+        broker.read_latency = latency
+        self._evict(broker)
+
+    def change(self, system: Any) -> None:
+        for broker, _ in self._affected:
+            self._evict(broker)
+            if self.random.random() < 0.1 and "read" not in broker.disk.faults.pending:
+                broker.disk.fail_read(code=self.random.choice((errno.ENOMEM, errno.EMFILE)))
+
+    def _evict(self, broker: SimBroker) -> None:
+        broker.disk.evict("partitions", self.random.choice((0.2, 1)))
+
+    def release(self, broker: SimBroker, starts: int) -> None:
+        broker.disk.keeps_pages = broker.disk.tells_pages = True
+        broker.read_latency = steady_reads
+        broker.disk.faults.pending.pop("read", None)
+
+
 class ClockRate(BrokerFault):
     """Monotonic clocks run fast or slow, within the drift that brokers tolerate."""
 
@@ -248,6 +287,7 @@ FAULTS: Final[dict[str, type[Fault]]] = {
     "disk-error": DiskError,
     "disk-full": DiskFull,
     "disk-slow": DiskSlow,
+    "disk-cold": DiskCold,
     "rot": Rot,
     "clock-rate": ClockRate,
 }

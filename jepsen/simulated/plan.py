@@ -42,8 +42,10 @@ class Plan(NamedTuple):
         return self.faults if isinstance(self.faults, str) else ",".join(self.faults) or "none"
 
     def steps(self) -> list[tuple[int, Step]]:
-        """The scheduled faults with their numbers, in order."""
+        """The scheduled faults with their numbers, in order; `Scenario.cold` comes last."""
         drawn = sorted(self.scenario.steps(self.random("schedule")), key=lambda step: step.at_s)
+        if self.scenario.cold and self.seed % 2:
+            drawn.append(Step(0, "disk-cold:all", max(s.at_s + s.lasts_s for s in drawn) + 1))
         return [each for each in enumerate(drawn) if self.only is None or each[0] in self.only]
 
     def random(self, what: str) -> Random:

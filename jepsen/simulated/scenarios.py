@@ -38,6 +38,8 @@ class Scenario(NamedTuple):
     """Is the topic compacted? Only with the workload `share`, whose records have keys then."""
     settings: Mapping[str, str] = MappingProxyType({})
     """Settings of the brokers."""
+    cold: bool = False
+    """Do odd seeds have `disk-cold` on all brokers, as long as there are other faults?"""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
@@ -98,9 +100,15 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         _turns(["partition:all"] * 2, (1, 20), (6, 6)), background_tasks.reach_healed, calm_s=6
     ),
     "slow-disk": Scenario(_turns(["disk-slow:one"] * 2, (2, 2))),
+    "cold": Scenario(
+        lambda random: [
+            Step(0, "disk-cold:all", 10),
+            *in_turn(["partition:one", "transfer:majority"] * 2, random, (1, 2), (0.2, 1)),
+        ]
+    ),
     "sync-error": Scenario(_turns(["disk-error:one"], (2, 4))),
     "pause": Scenario(_turns(["pause:one"] * 2, (1, 3))),
-    "behind": Scenario(_behind, background_tasks.trim),
+    "behind": Scenario(_behind, background_tasks.trim, cold=True),
     "idle": Scenario(
         lambda random: in_turn(_to_each(ENDS, random)[:1], random, (0.1, 3), (2, 3)),
         background_tasks.rest,
@@ -114,18 +122,21 @@ SCENARIOS: Final[dict[str, Scenario]] = {
             [f"{random.choice(DEPOSED)} coordinator" for _ in range(5)], random, (0.1, 3)
         ),
         workloads=["offsets", "subscribe", "copy"],
+        cold=True,
     ),
     "transactions": Scenario(
         lambda random: overlapping(
             [f"{random.choice(DEPOSED)} {random.choice(INVOLVED)}" for _ in range(6)], random
         ),
         workloads=["copy-once", "txn"],
+        cold=True,
     ),
     "share": Scenario(
         lambda random: overlapping(
             [f"{random.choice(SUPERSEDED)} {random.choice(SHARING)}" for _ in range(8)], random
         ),
         workloads=["share"],
+        cold=True,
     ),
     "share-compacted": Scenario(
         lambda random: overlapping(
@@ -133,6 +144,7 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         ),
         workloads=["share"],
         compacted=True,
+        cold=True,
     ),
     "rejoin": Scenario(
         lambda random: in_turn(
@@ -145,10 +157,12 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(6)], random),
         workloads=["table"],
         calm_s=1,
+        cold=True,
     ),
     "reassign": Scenario(
         lambda random: overlapping([_to_each(DEPOSED, random)[0] for _ in range(8)], random),
         background_tasks.reassign,
+        cold=True,
     ),
     "voters": Scenario(
         lambda random: overlapping([_to_each(DEPOSED, random)[0] for _ in range(8)], random),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import traceback
+from collections.abc import Callable
 from random import Random
 
 from metadata.cluster.records import Listener
@@ -21,7 +23,7 @@ from raftlog.disk.properties import Properties, Voter, read_properties, write_pr
 from raftlog.engine.network.handshake import hello_of
 from raftlog.ready import SoftState
 from raftlog.testing.disk import VirtualDisk
-from raftlog.testing.reactor import Latency, VirtualProcess, steady_disk
+from raftlog.testing.reactor import Latency, VirtualProcess, steady_disk, steady_reads
 from raftlog.testing.streams import Stream
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
 
@@ -36,6 +38,7 @@ SETTINGS = {
     "offsets.topic.segment.bytes": "4000",
     "transaction.state.log.segment.bytes": "4000",
     "log.cleaner.backoff.ms": "500",
+    "log.read.timeout.ms": "1000",
     "transaction.state.log.num.partitions": "3",
     "share.coordinator.state.topic.segment.bytes": "4000",
     "share.coordinator.state.topic.num.partitions": "3",
@@ -43,6 +46,8 @@ SETTINGS = {
     "group.min.session.timeout.ms": "1000",
 }
 """Short sessions, so that a dead broker is fenced after little virtual time."""
+CHUNK_BYTES = 1024
+"""Files are small: reads from the disk are too, so that an operation needs several."""
 DRAIN_LIMIT_US = 5_000_000
 _CLOCK_SPREAD_US = 3_600_000_000
 
@@ -57,6 +62,10 @@ class SimBroker:
         self.disk = VirtualDisk(Random(f"disk/{world.seed}/{node}"))
         self.latency: Latency = steady_disk
         """Latency of the disk, from the next start on; see also `slow`."""
+        self.read_latency: Callable[[Random], int] = steady_reads
+        """The same for the reads of cold pages."""
+        self.waits_for_disk: list[str] = []
+        """The places at which the event loop has read a cold page, after a start had ended."""
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
         """Type of the process at the next start."""
@@ -129,6 +138,7 @@ class SimBroker:
         )
         world.note(self.node, "start", self.starts)
         self.disk.wall_ms = world.reactor.wall_ms
+        process.read_latency = self._read_latency
         properties = read_properties(self.disk)
         mesh = self.mesh = SimMesh(
             world,
@@ -158,13 +168,22 @@ class SimBroker:
         mesh.set_peers(_nodes(broker))
         world.streams.listen(self.node, KAFKA_PORT, process, self._accept)
         broker.start()
+        self.disk.on_cold_read = self._read_cold
+
+    def _read_latency(self, random: Random) -> int:
+        return self.read_latency(random)
+
+    def _read_cold(self, path: str) -> None:
+        if self.process is not None and not self.process.in_job:
+            callers = [frame.name for frame in traceback.extract_stack(limit=16)[:-2]]
+            self.waits_for_disk.append(f"{path} in {' > '.join(callers)}")
 
     def _limit_descriptors(self, settings: BrokerSettings, peers: int) -> FileLimits:
         """The disk refuses more open files than the budget has for them; there is no reserve."""
         limit = divide(0, settings, peers, 1).needed + self.spare_descriptors
         budget = divide(limit, settings, peers, 1)
         self.disk.descriptors_max = STORAGE + budget.idle_files + budget.pinned_files
-        return FileLimits(budget.idle_files, budget.pinned_files)
+        return FileLimits(budget.idle_files, budget.pinned_files, chunk_bytes=CHUNK_BYTES)
 
     # --- ends of a process
 
@@ -190,6 +209,7 @@ class SimBroker:
         await drained
         if self.process is not stopping:
             return  # it was killed meanwhile
+        self.disk.on_cold_read = len
         self.broker.close()
         process = self._end("stopped")
         self.disk.kill()
@@ -208,6 +228,7 @@ class SimBroker:
         self.process = None
         self._world.note(self.node, how, self.starts)
         self.disk.wall_ms = int  # a copy of the disk must not take the world with it
+        self.disk.on_cold_read = len
         return process
 
     def _failed(self, reason: str, cause: Exception | None = None) -> None:

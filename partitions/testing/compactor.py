@@ -7,7 +7,8 @@ from functools import partial
 
 from partitions.storage.compaction.compact import attempt
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
-from raftlog.seams import FileSystem, Reactor
+from raftlog.seams import FileSystem
+from raftlog.testing.reactor import VirtualProcess
 
 BYTES_PER_SECOND = 50_000_000
 START_US = 20_000
@@ -16,7 +17,7 @@ START_US = 20_000
 class SimCompactor:
     """Implements `partitions.replicas.compaction.Compactor`."""
 
-    def __init__(self, fs: FileSystem, reactor: Reactor) -> None:
+    def __init__(self, fs: FileSystem, reactor: VirtualProcess) -> None:
         self._fs = fs
         self._reactor = reactor
 
@@ -27,4 +28,7 @@ class SimCompactor:
         self._reactor.call_at(when_us, partial(self._run, job, done))
 
     def _run(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
-        done(attempt(self._fs, job, lambda seconds: None))
+        self._reactor.in_job = True
+        result = attempt(self._fs, job, lambda seconds: None)
+        self._reactor.in_job = False
+        done(result)

@@ -100,6 +100,8 @@ def check_copies(cluster: SimCluster, topic: str, partitions: int) -> None:
     need not be readable to the end. Each replica compacts its own files, so that only what none of
     them has compacted is equal.
     """
+    for broker in cluster.brokers.values():
+        broker.disk.evict(share=0)
     for partition in range(partitions):
         replicas = cluster.replicas(topic, partition)
         damaged = {node for node in cluster.brokers if (node, topic, partition) in cluster.damaged}
@@ -111,6 +113,13 @@ def check_copies(cluster: SimCluster, topic: str, partitions: int) -> None:
         prints = {node: fingerprint(replica, first, offset) for node, replica in replicas.items()}
         if len(set(prints.values())) != 1:
             raise Violation(f"{topic}-{partition}: copies differ: {prints}")
+
+
+def check_loops(cluster: SimCluster) -> None:
+    """Check that no broker's event loop has waited for a read from the disk."""
+    for broker in cluster.brokers.values():
+        if broker.waits_for_disk:
+            raise Violation(f"n{broker.node} has waited for {broker.waits_for_disk[0]}")
 
 
 async def check_directories(cluster: SimCluster) -> None:

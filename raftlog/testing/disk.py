@@ -67,12 +67,12 @@ class Faults:
 class VirtualFile:
     """An open file of a VirtualDisk; implements `raftlog.seams.File`."""
 
-    __slots__ = ("_disk", "_incarnation", "_inode", "_open", "may_fail", "path")
+    __slots__ = ("_disk", "_incarnation", "_inode", "_missed", "_open", "path")
 
     def __init__(self, disk: VirtualDisk, inode: Inode, path: str = "") -> None:
         self.path = path
-        self.may_fail = False
-        """Was it opened by `try_open`?"""
+        self._missed = (0, 0)
+        """The last read that `pread_nowait` could not do."""
         self._disk = disk
         self._inode = inode
         self._incarnation = disk.incarnation
@@ -121,6 +121,9 @@ class VirtualFile:
         """Read from the page cache; None if a page is cold."""
         self._check()
         if self._inode.cold and self._is_cold(length, offset):
+            self._missed = length, offset
+            return None
+        if not self._disk.tells_pages and self._inode.pages(length, offset):
             return None
         return self._read(length, offset)
 
@@ -139,7 +142,7 @@ class VirtualFile:
             return False
         self._disk.cold_reads += 1
         self._disk.on_cold_read(self.path)
-        if self.may_fail:
+        if self._missed == (length, offset):
             self._disk.faults.check("read")
         return True
 
@@ -204,6 +207,8 @@ class VirtualDisk:
         """Open files at which calls that need a descriptor fail with EMFILE; None: unlimited."""
         self.keeps_pages = True
         """False: cold pages stay cold when they are read, as under pressure for memory."""
+        self.tells_pages = True
+        """False: `pread_nowait` finds no page, as on a file system with a cache of its own."""
         self.cold_reads = 0
         self.on_cold_read: Callable[[str], object] = len
         """Called with the path whenever a read waits for the disk."""
@@ -225,17 +230,20 @@ class VirtualDisk:
         self.faults.add("write", nth, code)
 
     def fail_read(self, nth: int = 1, code: int = errno.ENOMEM) -> None:
-        """The nth read of cold pages from now fails, among those of files from `try_open`."""
+        """The nth read of cold pages from now fails, among those that `pread_nowait` missed."""
         self.faults.add("read", nth, code)
 
     def evict(self, path: str = "", share: float = 1.0) -> None:
-        """Make this share of the pages cold, in a file or in all files below a directory."""
+        """Make this share of the pages cold, in a file or in all files below a directory. With 0,
+        none is cold any more."""
         parent, name = self._parent(path) if path else (None, "")
         nodes = [self.root if parent is None else parent.entries.get(name)]
         while nodes:
             node = nodes.pop()
             if isinstance(node, Directory):
                 nodes += node.entries.values()
+            elif node is not None and not share:
+                node.cold.clear()
             elif node is not None:
                 pages = node.pages(len(node.content), 0)
                 node.cold.update(p for p in pages if share >= 1 or self.random.random() < share)
@@ -298,10 +306,8 @@ class VirtualDisk:
         return VirtualFile(self, node, path)
 
     def try_open(self, path: str) -> VirtualFile:
-        """Open an existing file for reads that may fail."""
-        file = self.open(path)
-        file.may_fail = True
-        return file
+        """Open an existing file."""
+        return self.open(path)
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""
