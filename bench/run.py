@@ -240,15 +240,14 @@ PARTS: dict[str, Callable[[BenchCluster], None]] = {
 }
 BY_DEFAULT = ["start", "compaction", *(part for part in PARTS if part not in ("kafka", "queues"))]
 
+SIZED = {"histories": bench_histories, "cycles": bench_cycles}
 WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,
-    "cycles": bench_cycles,
     "meta": bench_meta,
     "store-memory": bench_store_memory,
     "syncobj": bench_syncobj,
-    "histories": bench_histories,
     "workers": bench_workers,
     "scale": bench_scale,
     "large": bench_large,
@@ -258,11 +257,19 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
 
 
 @click.command(help=__doc__)
-@click.argument("parts", nargs=-1, type=click.Choice([*WITHOUT_CLUSTER, *PARTS]))
-def main(parts: tuple[str, ...]) -> None:
+@click.argument("parts", nargs=-1, type=click.Choice([*WITHOUT_CLUSTER, *SIZED, *PARTS]))
+@click.option(
+    "--operations",
+    type=click.IntRange(1),
+    help="Of histories and cycles, run only the long history, with this size.",
+)
+def main(parts: tuple[str, ...], operations: int | None) -> None:
     """Each part gets a fresh quorum, which ends with this process."""
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
     for part in parts or BY_DEFAULT:
+        if part in SIZED:
+            SIZED[part](operations)
+            continue
         if part in WITHOUT_CLUSTER:
             WITHOUT_CLUSTER[part]()
             continue

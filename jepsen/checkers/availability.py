@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, HEAL, INVOKE, NEMESIS, OK, RUN, Op
+from jepsen.histories.operation import FAIL, HEAL, INVOKE, NEMESIS, OK, RUN, Op, named, unpaired
 
 SECOND: Final = 1_000_000_000
 STUCK_S: Final = 20
@@ -52,12 +52,9 @@ class Row(NamedTuple):
 
 def judge(history: Iterable[Op]) -> Verdict:
     """Check any workload. The figure `availability` has a `Row` for each set of faults."""
-    seen = _Seen()
-    for op in history:
-        seen.add(op)
-    stuck = list(seen.finish())
-    rows = [fault_set.row()._asdict() for fault_set in seen.fault_sets if fault_set.began]
-    return Verdict(not stuck, {"stuck": stuck} if stuck else {}, {"availability": rows})
+    recovery = Recovery()
+    recovery.read(history)
+    return recovery.verdict()
 
 
 def written(f: str, value: Any) -> list[Hashable]:
@@ -93,6 +90,8 @@ class _WritesSince:
         self._took_last: dict[Hashable, int] = {}
         self._failing: dict[Hashable, tuple[int, int]] = {}
         """The first and the last failed attempt since the last success."""
+        self.attempts: dict[Hashable, Op] = {}
+        """The invocation of the last one."""
         self._longest_gap = 0
         """The longest time between two successful writes of a key, if others failed in between."""
         self._failures: dict[Hashable, _Failures] = {}
@@ -100,24 +99,42 @@ class _WritesSince:
         self._longest_left = 0
         """The longest of the failures before a key's first success, after which clients left it."""
 
-    def add(self, invoke: Op, keys: list[Hashable], ended: int, *, succeeded: bool) -> None:
-        """Add a write that has completed, or is overdue."""
-        if succeeded and invoke.time < self._invoked_since:
+    def succeed(self, invoke: Op, keys: list[Hashable], ended: int) -> None:
+        """Add a successful write. Most follow another one, and only the gap matters."""
+        begun, took_last = invoke.time, self._took_last
+        if begun < self._invoked_since:
             return
+        if begun < self._moment:
+            begun = self._moment
+        for key in keys:
+            if key not in took_last or key in self._failing or begun < self._tried[key]:
+                self._recover(key, begun, ended)
+            elif ended - begun > self._longest_gap < ended - took_last[key]:
+                self._note_gap(key, begun, ended)
+            took_last[key] = ended
+
+    def _recover(self, key: Hashable, begun: int, ended: int) -> None:
+        if key in self._failures:
+            self._end_if_left(key, begun, is_last=True)
+        self._tried[key] = min(begun, self._tried.get(key, begun))
+        self._took.setdefault(key, ended)
+        self._failing.pop(key, None)
+        failures = self._failures.pop(key, None)
+        self._note_gap(key, min(failures.begun, begun) if failures else begun, ended)
+
+    def fail(self, invoke: Op, keys: list[Hashable], ended: int) -> None:
+        """Add a write that has completed without success, or is overdue."""
         begun = max(invoke.time, self._moment)
-        for key in dict.fromkeys((*keys, WHOLE)):
+        for key in dict.fromkeys(keys):
             if key in self._failures:
-                self._end_if_left(key, begun, is_last=succeeded)
+                self._end_if_left(key, begun, is_last=False)
             self._tried[key] = min(begun, self._tried.get(key, begun))
-            if succeeded:
-                self._took.setdefault(key, ended)
-                self._failing.pop(key, None)
-                failures = self._failures.pop(key, None)
-                self._note_gap(key, min(failures.begun, begun) if failures else begun, ended)
-                self._took_last[key] = ended
-            elif begun >= self._took_last.get(key, 0):
+            if begun >= self._took_last.get(key, 0):
                 first, last = self._failing.get(key, (begun, begun))
-                self._failing[key] = min(first, begun), max(last, begun)
+                self._failing[key], self.attempts[key] = (
+                    (min(first, begun), max(last, begun)),
+                    invoke,
+                )
                 first, _, attempts = self._failures.get(key, (begun, ended, 0))
                 self._failures[key] = _Failures(min(first, begun), ended, attempts + 1)
 
@@ -195,36 +212,49 @@ class _FaultSet:
         )
 
 
-class _Seen:
+class Recovery:
+    """The same for a history that comes in parts."""
+
     def __init__(self) -> None:
         self.fault_sets = [_FaultSet(healed=_WritesSince(0, 0))]
         """The first item has no faults: a system may also be stuck without them."""
         self._open: dict[int | str, tuple[Op, list[Hashable]]] = {}
-        """The invocation of each process, and the keys that it writes."""
+        """The invocation of each process, and the keys that it writes; `WHOLE` is the last."""
         self._written = 0
         """The time of the last invocation of a write."""
         self._now = 0
 
-    def add(self, op: Op) -> None:
-        if op.f == RUN and op.process == NEMESIS:
-            return
-        self._now = op.time
-        if op.process == NEMESIS:
-            self._disturb(op)
-        elif op.type == INVOKE:
-            keys = written(op.f, op.value)
-            self._open[op.process] = op, keys
-            if keys:
-                self._written = op.time
-        else:
-            invoke, keys = self._open.pop(op.process)
-            if keys and (op.type != FAIL or op.f not in CONDITIONAL):
-                self._note(invoke, keys, succeeded=op.type == OK)
+    def read(self, history: Iterable[Op]) -> None:
+        """Process the next lines."""
+        open_, current = self._open, self._current()
+        for op in history:
+            type_, process, f, value, time, _ = op
+            if process == NEMESIS:
+                if f != RUN:
+                    self._now = time
+                    self._disturb(op)
+                    current = self._current()
+                continue
+            self._now = time
+            if type_ == INVOKE:
+                keys = written(f, value)
+                open_[process] = op, keys
+                if keys:
+                    keys.append(WHOLE)
+                    self._written = time
+                continue
+            if process not in open_:
+                raise unpaired(op)
+            invoke, keys = open_.pop(process)
+            for since in current if keys else ():
+                if type_ == OK:
+                    since.succeed(invoke, keys, time)
+                elif type_ != FAIL or f not in CONDITIONAL:
+                    since.fail(invoke, keys, time)
 
-    def _note(self, invoke: Op, keys: list[Hashable], *, succeeded: bool) -> None:
-        for since in (self.fault_sets[-1].since, self.fault_sets[-1].healed):
-            if since is not None:
-                since.add(invoke, keys, self._now, succeeded=succeeded)
+    def _current(self) -> list[_WritesSince]:
+        last = self.fault_sets[-1]
+        return [since for since in (last.since, last.healed) if since is not None]
 
     def _disturb(self, op: Op) -> None:
         """Process a line of the nemesis: without a value, something begins, else it is complete."""
@@ -245,10 +275,16 @@ class _Seen:
     def _note_pending(self) -> None:
         for invoke, keys in self._open.values():
             if keys and self._now - invoke.time >= PENDING_S * SECOND:
-                self._note(invoke, keys, succeeded=False)
+                for since in self._current():
+                    since.fail(invoke, keys, self._now)
 
-    def finish(self) -> Iterator[str]:
-        """Process the end of the history, and describe what is stuck."""
+    def verdict(self) -> Verdict:
+        """Process the end of the history."""
+        stuck = list(self._stuck())
+        rows = [fault_set.row()._asdict() for fault_set in self.fault_sets if fault_set.began]
+        return Verdict(not stuck, {"stuck": stuck} if stuck else {}, {"availability": rows})
+
+    def _stuck(self) -> Iterator[str]:
         self._note_pending()
         self.fault_sets[-1].end(self._now)
         healed = self.fault_sets[-1].healed
@@ -257,7 +293,9 @@ class _Seen:
         stuck = {key: each for key, each in healed.failing().items() if each >= STUCK_S}
         for key in {WHOLE} & stuck.keys() or stuck:
             name = key if key == WHOLE else f"key {key}"
-            yield f"{name} accepted no writes in {stuck[key]:.0f} s of attempts"
+            last = f"the last was {named(healed.attempts[key])}"
+            yield f"{name} accepted no writes in {stuck[key]:.0f} s of attempts; {last}"
         reading = (self._now - self._written) / SECOND
         if self._open and reading >= LAST_READS_S:
-            yield f"the last reads did not complete within {reading:.0f} s"
+            one = named(next(iter(self._open.values()))[0])
+            yield f"the last reads did not complete within {reading:.0f} s, such as {one}"

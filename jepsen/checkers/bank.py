@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Set
 from typing import Any
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import INVOKE, OK, Op
+from jepsen.checkers.verdict import Verdict, collected
+from jepsen.histories.operation import INVOKE, OK, Op, named
 
 
 def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool = False) -> Verdict:
@@ -27,14 +27,13 @@ def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool =
         total = sum(opened.values())
     elif total is None and reads:
         ((total, _),) = Counter(_sum(read.value) for read in reads).most_common(1)
-    anomalies: dict[str, list[str]] = {}
-    for read in reads:
-        name = _fault(read.value, opened.keys(), total, overdrafts)
-        if name:
-            said = f"process {read.process} read {read.value} at {read.time / 1e9:.6f} s"
-            anomalies.setdefault(name, []).append(said)
+    anomalies, counts = collected(
+        (name, f"{named(read)} returned {read.value}; the total should be {total}")
+        for read in reads
+        if (name := _fault(read.value, opened.keys(), total, overdrafts))
+    )
     valid = not anomalies if reads else None
-    return Verdict(valid, {**anomalies}, {"reads": len(reads), "total": total})
+    return Verdict(valid, anomalies, {"reads": len(reads), "total": total, "anomalies": counts})
 
 
 def _sum(balances: Mapping[Any, Any]) -> int:

@@ -15,35 +15,26 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise
-from math import inf
 from typing import Any, Final
 
 from jepsen.checkers.logs import POLL, REBALANCE, SEND, polled
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, OK, Call, Op, ended
+from jepsen.checkers.verdict import Found, Verdict, collected
+from jepsen.histories.operation import FAIL, OK, Op, named, spans
 
 COPY: Final = "copy"
-EXAMPLES_MAX: Final = 10
-Found = tuple[str, str]
-"""The name of an anomaly, and a description."""
 
 
 def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
     """`shift` is the difference between the key of a log and that of its copy."""
     seen = _Seen(history)
     pairs = [_Pair(seen, key, shift, once) for key in sorted(seen.sent)]
-    count: Counter[str] = Counter()
-    anomalies: dict[str, list[Any]] = {}
-    for name, sentence in chain(seen.found, *pairs):
-        count[name] += 1
-        if count[name] <= EXAMPLES_MAX:
-            anomalies.setdefault(name, []).append(sentence)
+    anomalies, count = collected(chain(seen.found, *pairs))
     copied, left = sum(len(pair.copies) for pair in pairs), sum(pair.left for pair in pairs)
     figures = {
         "sent": sum(len(pair.place) for pair in pairs),
         "copied": copied,
         "copied again": sum(len(pair.target) for pair in pairs) - copied,
-        "anomalies": dict(count),
+        "anomalies": count,
     }
     done = bool(copied) and seen.complete() and not left
     verdict = Verdict(not anomalies, anomalies, figures)
@@ -56,15 +47,15 @@ class _Seen:
     """The history, by log."""
 
     def __init__(self, history: Iterable[Op]) -> None:
-        self.sent: defaultdict[int, dict[Any, int]] = defaultdict(dict)
-        """When values were sent to each key, including unknown outcomes."""
-        self.early: dict[tuple[int, Any], int] = {}
-        """When keys and values were first polled whose send had not completed."""
+        self.sent: defaultdict[int, dict[Any, Op]] = defaultdict(dict)
+        """The invocation that sent each value to a key, including unknown outcomes."""
+        self.early: dict[tuple[int, Any], Op] = {}
+        """The first completion with each key and value of which no send had completed."""
         self.told: defaultdict[int, dict[int, Any]] = defaultdict(dict)
         """The offsets of acknowledged values."""
         self.logs: defaultdict[int, dict[int, Any]] = defaultdict(dict)
         """The values polled at the end, by offset."""
-        self.copiers: Counter[tuple[int, Any]] = Counter()
+        self.copiers: dict[tuple[int, Any], int] = {}
         """How many copy operations contained each record."""
         self.unknown = 0
         """Copy operations with an unknown outcome, which may have contained any record."""
@@ -78,8 +69,8 @@ class _Seen:
         """Keys and offsets that sends were acknowledged with."""
         self._idle: dict[int | str, bool] = {}
         """Whether the last poll of a process was empty."""
-        for _, call in ended(history):
-            self._observe(call)
+        for _, _, _, invoke, end in spans(history):
+            self._observe(invoke, end)
 
     def complete(self) -> bool:
         """True if everything that is known to exist was polled."""
@@ -87,76 +78,68 @@ class _Seen:
         reached = all(max(self.logs[key], default=-1) >= end for key, end in ends.items())
         return reached or any(self._idle.values())
 
-    def _observe(self, call: Call) -> None:
-        invoke, end = call
-        value = end.value if end is not None and end.type == OK else None
-        if invoke.f == SEND and (end is None or end.type != FAIL):
+    def _observe(self, invoke: Op, end: Op | None) -> None:
+        f, has_failed = invoke.f, end is not None and end.type == FAIL
+        done = end if end is not None and end.type == OK and end.value is not None else None
+        if f == SEND and not has_failed:
             for _, key, sent in invoke.value:
                 if sent in self.sent[key]:
                     raise ValueError(f"{sent!r} was sent to log {key} twice")
-                self.sent[key][sent] = invoke.time
-        if end is not None and invoke.f in (POLL, COPY):
-            self._note_early(value or (), end.time)
-        if invoke.f == POLL:
-            self._idle[invoke.process] = value is not None and not list(polled(value))
-            for key, records in polled(value or ()):
-                self._poll(invoke, int(key), records)
-                self.logs[int(key)].update((offset, value) for offset, value in records)
-        elif invoke.f not in (SEND, COPY):
+                self.sent[key][sent] = invoke
+        if f == POLL:
+            self._idle[invoke.process] = done is not None
+            for key, records in polled(done.value) if done else ():
+                self._idle[invoke.process] = False
+                self._poll(invoke, done or invoke, int(key), records)
+                self.logs[int(key)].update(records)  # type: ignore[arg-type]
+        elif f not in (SEND, COPY):
             self._next.pop(invoke.process, None)
-        elif value is not None:
-            self._work(invoke, value)
-        elif invoke.f == COPY and (end is None or end.type != FAIL):
+        elif done is not None:
+            self._work(invoke, done)
+        elif f == COPY and not has_failed:
             self.unknown += 1
 
-    def _note_early(self, parts: Any, time: int) -> None:
-        for text, records in polled(parts):
-            key = int(text)
-            sent = self.sent.get(key, ())
-            for _, value in records:
-                if value not in sent:
-                    self.early.setdefault((key, value), time)
-
-    def _work(self, invoke: Op, value: Any) -> None:
+    def _work(self, invoke: Op, end: Op) -> None:
         """Process a successful send or copy."""
-        places = self._next[invoke.process]
-        for what, *rest in value:
-            if what == SEND:
-                offset, sent = rest[1]
-                self.told[rest[0]][sent] = offset
-                self._place(invoke, rest[0], offset, sent)
-                if (rest[0], offset) in self._taken and self.known[rest[0]][offset] == sent:
-                    said = f"got offset {offset} of log {rest[0]}, like another send"
-                    self.found.append(("inconsistent-offsets", f"{_named(invoke)} {said}"))
-                self._taken.add((rest[0], offset))
-            elif what == REBALANCE:
-                for key in rest[0]:
-                    places.pop(key, None)
+        for part in end.value:
+            if part[0] == SEND:
+                key, (offset, sent) = part[1], part[2]
+                self.told[key][sent] = offset
+                self._place(end, key, offset, sent)
+                if (key, offset) in self._taken and self.known[key][offset] == sent:
+                    said = f"got offset {offset} of log {key}, like another send"
+                    self.found.append(("inconsistent-offsets", f"{named(invoke)} {said}"))
+                self._taken.add((key, offset))
+            elif part[0] == REBALANCE:
+                for key in part[1]:
+                    self._next[invoke.process].pop(key, None)
             else:
-                for text, records in rest[0].items():
-                    key = int(text)
-                    self._poll(invoke, key, records)
-                    self.copiers.update((key, value) for _, value in records)
+                for text, records in part[1].items():
+                    key, copiers = int(text), self.copiers
+                    self._poll(invoke, end, key, records)
+                    for _, value in records:
+                        copiers[key, value] = copiers.get((key, value), 0) + 1
 
-    def _poll(self, invoke: Op, key: int, records: list[Any]) -> None:
-        places = self._next[invoke.process]
+    def _poll(self, invoke: Op, end: Op, key: int, records: list[Any]) -> None:
+        places, known = self._next[invoke.process], self.known[key]
+        place = places.get(key, 0)
         for offset, value in records:
-            if offset < places.get(key, 0):
+            if offset < place:
                 name = "repeated-copy" if invoke.f == COPY else "nonmonotonic-poll"
-                said = f"polled offset {offset} of log {key} after {places[key] - 1}"
-                self.found.append((name, f"{_named(invoke)} {said}"))
-            places[key] = offset + 1
-            self._place(invoke, key, offset, value)
+                said = f"polled offset {offset} of log {key} after {place - 1}"
+                self.found.append((name, f"{named(invoke)} {said}"))
+            place = offset + 1
+            if offset not in known or known[offset] != value:
+                self._place(end, key, offset, value)
+        places[key] = place
 
-    def _place(self, invoke: Op, key: int, offset: int, value: Any) -> None:
+    def _place(self, end: Op, key: int, offset: int, value: Any) -> None:
+        if value not in self.sent.get(key, ()):
+            self.early.setdefault((key, value), end)
         known = self.known[key].setdefault(offset, value)
         if known != value:
             said = f"has {value!r} at offset {offset} of log {key}, which had {known!r}"
-            self.found.append(("inconsistent-offsets", f"{_named(invoke)} {said}"))
-
-
-def _named(invoke: Op) -> str:
-    return f"process {invoke.process}'s {invoke.f} at {invoke.time / 1e9:.6f} s"
+            self.found.append(("inconsistent-offsets", f"{named(end)} {said}"))
 
 
 class _Pair:
@@ -181,10 +164,14 @@ class _Pair:
         self._shift = shift
 
     def __iter__(self) -> Iterator[Found]:
-        sent = self._seen.sent[self._key]
+        sent, early = self._seen.sent[self._key], self._seen.early
         for name, said, value in chain(self._source(), self._order(), self._target()):
-            when = f"; {value!r} was sent at {sent[value] / 1e9:.6f} s" if value in sent else ""
-            yield name, said + when
+            if value in sent:
+                said += f"; it is from {named(sent[value])}"
+            for key in self._key, self._key + self._shift:
+                if (key, value) in early:
+                    said += f"; {named(early[key, value])} first had it in log {key}"
+            yield name, said
 
     def _source(self) -> Iterator[tuple[str, str, Any]]:
         source, _ = self._names
@@ -196,9 +183,8 @@ class _Pair:
                     f"{source} has {value!r}, whose send failed or never began",
                     value,
                 )
-            elif (time := self._seen.early.get((self._key, value), inf)) < sent[value]:
-                said = f"was polled at {time / 1e9:.6f} s, before it was sent"
-                yield "future-read", f"{value!r} of {source} {said}", value
+            elif (end := self._seen.early.get((self._key, value))) and end.time < sent[value].time:
+                yield "future-read", f"{value!r} of {source} was polled before it was sent", value
             elif times > 1:
                 yield "duplicate", f"{value!r} is in {source} {times} times", value
             elif self._complete and value not in self.place:
@@ -238,7 +224,8 @@ class _Pair:
     def _target(self) -> Iterator[tuple[str, str, Any]]:
         source, target = self._names
         for value, times in Counter(self.target).items():
-            polls = self._seen.copiers[self._key, value] + self._seen.unknown
+            commits = self._seen.copiers.get((self._key, value), 0)
+            polls = commits + self._seen.unknown
             if value not in self._seen.sent[self._key]:
                 yield (
                     "unexpected",
@@ -249,7 +236,7 @@ class _Pair:
                 yield "G1a", f"{target} has {value!r}, but no copy of it can have succeeded", value
             if times > (1 if self._once else max(polls, 1)):
                 yield "duplicate-copy", f"{value!r} of {source} is in {target} {times} times", value
-            elif self._once and (commits := self._seen.copiers[self._key, value]) > 1:
+            elif self._once and commits > 1:
                 yield (
                     "duplicate-copy",
                     f"{commits} copies of {value!r} of {source} were committed",

@@ -27,7 +27,7 @@ CUT: Final = "the end of the run is missing"
 
 
 class Coverage:
-    """The counts of the operations that have passed through `count`."""
+    """The counts of the operations that `read` got."""
 
     def __init__(self) -> None:
         self.faults: list[Op] = []
@@ -42,8 +42,8 @@ class Coverage:
         self._was_read = False
         """One of them has read."""
 
-    def count(self, history: Iterable[Op]) -> Iterator[Op]:
-        """Pass the history on to another checker, so that it is read only once."""
+    def read(self, history: Iterable[Op]) -> None:
+        """Count the next lines."""
         succeeded, readers = self._succeeded, self._readers
         for op in history:
             if op.process == NEMESIS:
@@ -60,7 +60,6 @@ class Coverage:
                         self._was_read = False
                     elif roles & READ and op.process in readers:
                         self._was_read = True
-            yield op
 
     def _note(self, op: Op) -> None:
         if op.f == RUN:

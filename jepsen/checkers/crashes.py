@@ -29,7 +29,7 @@ def judge(history: Iterable[Op]) -> Verdict:
         for node, how in op.error or ():
             excused.add(node)  # it is recorded again until it is restarted
             if node not in spared:
-                found.append(f"node {node} {how}")
+                found.append(f"node {node} {how}, as was noticed at {op.time / 1e9:.6f} s")
         if op.value is not None and op.f in FOR_NOW:
             excused.update(op.value)
         elif op.value is not None and op.f in FOR_EVER:

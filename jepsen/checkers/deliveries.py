@@ -18,7 +18,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from typing import Any, Final
 
-from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
+from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Mention, Op, mentioned
 from partitions.coordinators.share_groups.share_partition import AcknowledgeType
 
 ACCEPT: Final = int(AcknowledgeType.ACCEPT)
@@ -74,8 +74,8 @@ class Record:
     def __init__(self) -> None:
         self.sent = self.accepted = self.has_letter = False
         """Was the send acknowledged? Was it accepted, perhaps? Is there a dead letter?"""
-        self.values: set[Any] = set()
-        """There should be one."""
+        self.values: dict[Any, int] = {}
+        """There should be one. With each, the first line that had it."""
         self.deliveries: list[Delivery] = []
 
 
@@ -89,8 +89,8 @@ class Log:
         """Begin and outcome of the send of each value."""
         self.letters: dict[int, int] = {}
         """When the dead letter of an offset was first read."""
-        self.unheld: list[tuple[int, int | str, int]] = []
-        """Offset, process and end of acknowledgements that succeeded without a delivery."""
+        self.unheld: list[tuple[int, int]] = []
+        """Offset and end of acknowledgements that succeeded without a delivery."""
         self.polls: list[list[Delivery]] = []
         """Those that returned records, by their begin."""
         self.unknown: list[tuple[int, int]] = []
@@ -116,9 +116,8 @@ class Deliveries:
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.logs: dict[int, Log] = {}
-        self.times: list[int] = []
-        """In nanoseconds, by index."""
-        self.acknowledged = Counter[int]()
+        self.lines: list[Mention] = []
+        self.acknowledged = defaultdict[int, int](int)
         """The number of records by type."""
         self.idle_reads = Counter[int | str]()
         """The number of reads without new dead letters, by process."""
@@ -129,14 +128,18 @@ class Deliveries:
     def _read(self, history: Iterable[Op]) -> None:
         running: dict[int | str, tuple[int, Op]] = {}
         for place, op in enumerate(history):
-            self.times.append(op.time)
+            self.lines.append((op.process, op.f, op.time))
             if op.type == INVOKE:
                 running[op.process] = place, op
             elif op.process != NEMESIS:
                 begun, invoke = running.pop(op.process)
                 self._end(begun, place, invoke, op)
         for begun, invoke in running.values():
-            self._end(begun, len(self.times), invoke, invoke._replace(type=INFO))
+            self._end(begun, len(self.lines), invoke, invoke._replace(type=INFO))
+
+    def named(self, place: int) -> str:
+        """The operation of a line."""
+        return mentioned(self.lines[place])
 
     def has_all_letters(self) -> bool:
         """Have all dead letters been read?"""
@@ -150,7 +153,7 @@ class Deliveries:
 
     def _end(self, begun: int, ended: int, invoke: Op, end: Op) -> None:
         if invoke.f == "send":
-            self._send(begun, invoke, end)
+            self._send(begun, ended, invoke, end)
         elif invoke.f in ("poll", "acknowledge"):
             log = self._log(invoke.value["key"])
             if invoke.value["done"] and end.type != FAIL:
@@ -165,7 +168,7 @@ class Deliveries:
                 self._log(key).records[offset].has_letter = True
                 self._log(key).letters.setdefault(offset, ended)
 
-    def _send(self, begun: int, invoke: Op, end: Op) -> None:
+    def _send(self, begun: int, ended: int, invoke: Op, end: Op) -> None:
         log = self._log(invoke.value[0][1])
         for _, _, sent in invoke.value:
             value = sent[1] if type(sent) is list else sent
@@ -177,23 +180,24 @@ class Deliveries:
             for _, _, (offset, value) in end.value:
                 record = log.records[offset]
                 record.sent = True
-                record.values.add(value)
+                record.values.setdefault(value, ended)
 
     def _acknowledge(self, log: Log, begun: int, ended: int, end: Op) -> None:
         if end.value.get("refused"):
             return
+        is_ok, process = end.type == OK, end.process
         for offset, kind in end.value["done"]:
             record = log.records[offset]
             if kind == ACCEPT:
                 record.accepted = True
-            if end.type == OK and kind != RENEW:
+            if is_ok and kind != RENEW:
                 self.acknowledged[kind] += 1
                 for delivery in reversed(record.deliveries):
-                    if delivery.process == end.process:
+                    if delivery.process == process:
                         delivery.kind, delivery.asked, delivery.answered = kind, begun, ended
                         break
                 else:
-                    log.unheld.append((offset, end.process, ended))
+                    log.unheld.append((offset, ended))
 
     def _poll(self, log: Log, begun: int, ended: int, end: Op) -> None:
         if end.type == INFO:
@@ -203,7 +207,7 @@ class Deliveries:
             node, found = end.value["node"], []
             for offset, value, count in end.value["records"]:
                 record = log.records[offset]
-                record.values.add(value)
+                record.values.setdefault(value, ended)
                 delivery = Delivery(end.process, node, offset, count, begun, ended)
                 record.deliveries.append(delivery)
                 found.append(delivery)

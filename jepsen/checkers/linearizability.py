@@ -6,14 +6,13 @@ The order of the lines in the history is the only clock. `linearization_search` 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Final
 
-from jepsen.checkers.linearization_search import Search, Task
+from jepsen.checkers.linearization_search import STEPS_EACH, Search, Task, tasks
 from jepsen.checkers.models import UNKNOWN, Model
-from jepsen.checkers.verdict import Verdict
+from jepsen.checkers.verdict import Verdict, collected
 from jepsen.histories.operation import Op
-from jepsen.histories.subhistories import by_key, indexed
 
 STEPS_MAX: Final = 5_000_000
 """At worst, this takes half a minute."""
@@ -26,60 +25,58 @@ def judge(
 ) -> Verdict:
     """Check a history. If `keyed`, values are `[key, value]`, and each key is an object.
 
-    Steps are calls of the model. Keys that need more than `steps_max` are `undecided`.
+    Steps are calls of the model. Keys that need more than `steps_max`, and `STEPS_EACH` for each
+    operation, are `undecided`.
     """
-    parts = by_key(history) if keyed else {None: list(history)}
-    found = {key: Search(indexed(part), model) for key, part in parts.items()}
+    found = {key: Search(some, model) for key, some in tasks(history, model, keyed=keyed).items()}
     quick = steps_max // 10  # enough for most keys; after an anomaly, skip the hard ones
     _decide(found.values(), quick)
     if all(search.valid is not False for search in found.values()):
         _decide(found.values(), steps_max - quick)
-    wrong = {
-        key: explain(search, parts[key]) for key, search in found.items() if search.valid is False
-    }
-    undecided = [key for key, search in found.items() if search.valid is None]
-    operations = sum(len(search.open) for search in found.values())
-    return Verdict(
-        False if wrong else None if undecided or not operations else True,
-        {"nonlinearizable": [f"key {key}: {why}" if keyed else why for key, why in wrong.items()]}
-        if wrong
-        else {},
-        {
-            "operations": operations,
-            "keys": len(found),
-            "steps": sum(search.steps for search in found.values()),
-            "undecided": undecided,
-        },
+    wrong, counts = collected(
+        ("nonlinearizable", f"key {key}: " * keyed + explain(search))
+        for key, search in found.items()
+        if search.valid is False
     )
+    undecided = [key for key, search in found.items() if search.valid is None]
+    operations = sum(len(search.ended) for search in found.values())
+    figures = {
+        "operations": operations,
+        "keys": len(found),
+        "steps": sum(search.steps for search in found.values()),
+        "undecided": undecided,
+        "anomalies": counts,
+    }
+    verdict = Verdict(False if wrong else bool(operations) or None, wrong, figures)
+    if undecided and not wrong:
+        verdict.doubt(f"the search for an order has ended at its limit of {steps_max:,} steps")
+    return verdict
 
 
 def _decide(searches: Iterable[Search], steps: int) -> None:
     """Search the undecided keys. Steps that the short ones leave are for the longer ones."""
     left = [search for search in searches if search.valid is None]
-    left.sort(key=lambda search: len(search.open))
+    left.sort(key=lambda search: len(search.ended))
     for number, search in enumerate(left):
-        before = search.steps
-        search.run(steps // (len(left) - number))
-        steps -= search.steps - before
+        before, share = search.steps, steps // (len(left) - number)
+        search.run(share)
+        earned = STEPS_EACH * len(search.ended) if search.valid else 0
+        steps -= min(max(search.steps - before - earned, 0), share)
 
 
-def explain(search: Search, history: Sequence[Op]) -> str:
+def explain(search: Search) -> str:
     """Describe the longest possible order, and the operations that cannot follow it."""
-    farthest = search.farthest
-    order, position = list[Task](), farthest
-    while position.last and position.before:
-        order.append(position.last)
-        position = position.before
+    order, misfits = search.order(), search.misfits()
     again = ", some of them more than once," if len(set(map(id, order))) < len(order) else ""
-    misfits = [task for bit, task in search.open[farthest.first] if not farthest.ahead & bit]
     left = [_name(task) for task in misfits]
-    time = history[misfits[0].begun].time / 1e9
+    time = misfits[0].invoke.time / 1e9
     states = " or ".join(_some(sorted(map(repr, search.states()))))
     return (
         f"{left[0]} at {time:.6f} s is not linearizable: after the operations completed before it, "
         f"the state is {states}. "
-        f"The longest order has {len(order)} operations{again} and results in {farthest.state!r}. "
-        f"It ends with: {', '.join(_some(list(map(_name, order)))[::-1]) or 'none'}. "
+        f"The longest order has {len(order)} operations{again} and results in "
+        f"{search.farthest[0]!r}. "
+        f"It ends with: {', '.join(_some(list(map(_name, order[: SHOWN + 1])))[::-1]) or 'none'}. "
         f"It cannot continue with: {', '.join(_some(left))}"
     )
 
@@ -90,7 +87,5 @@ def _some(names: list[str]) -> list[str]:
 
 def _name(task: Task) -> str:
     """For example `read 5 (process 1)`."""
-    invoke, end = task.call
     unknown = ", outcome unknown" if task.result is UNKNOWN else ""
-    value = invoke.value if end is None or end.value is None else end.value
-    return f"{invoke.f} {value!r} (process {invoke.process}{unknown})"
+    return f"{task.f} {task.value!r} (process {task.invoke.process}{unknown})"

@@ -9,61 +9,77 @@ executed operations and state is visited only once. Three rules speed it up:
   dropped.
 - An operation with an unknown outcome must be observed before it is overwritten.
 
-The problem is NP-complete, so the number of steps is limited.
+The problem is NP-complete, so the number of steps is limited. Progress earns further ones, so that
+a long history is no harder than a short one.
 """
 
 from __future__ import annotations
 
 from bisect import bisect
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from math import inf
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.models import IMPOSSIBLE, UNKNOWN, Model, State
-from jepsen.histories.operation import INFO, OK, Call
+from jepsen.histories.operation import FAIL, OK, Op, new, spans
+
+STEPS_EACH: Final = 20
+"""The steps that each executed operation earns."""
+SKIPS_A_STEP: Final = 16
+"""Looking at so many operations counts as a step."""
 
 
 class Task(NamedTuple):
     """An operation that took effect, or may have."""
 
-    call: Call
     f: str
     argument: State
     result: State
     begun: int
     ended: float
     """Infinite if the outcome is unknown."""
+    invoke: Op
+    value: Any
+    """For explanations: the result, or else the argument."""
 
 
-def tasks(calls: Iterable[Call], model: Model) -> Iterator[Task]:
-    """The relevant operations: without failed ones, and without reads with unknown outcomes."""
-    for call in calls:
-        f, argument = call.invoke.f, _hashable(call.invoke.value)
-        if call.end is not None and call.end.type == OK:
-            result = _hashable(call.end.value)
-            yield Task(call, f, argument, result, call.invoke.time, call.end.time)
-        elif (call.end is None or call.end.type == INFO) and f not in model.reads:
-            yield Task(call, f, argument, UNKNOWN, call.invoke.time, inf)
+def tasks(history: Iterable[Op], model: Model, *, keyed: bool = False) -> dict[Any, list[Task]]:
+    """The relevant operations by key, in the order of their completions: without failed ones, and
+    without reads with unknown outcomes. If `keyed`, values are `[key, value]`, as with
+    `jepsen.independent`; else the key is None."""
+    found: defaultdict[Any, list[Task]] = defaultdict(list)
+    key = None
+    for _, begun, ended, invoke, end in spans(history):
+        f, argument = invoke.f, invoke.value
+        result = None if end is None else end.value
+        if keyed:
+            key, argument, result = argument[0], argument[1], None if result is None else result[1]
+        own, value = found[key], argument if result is None else result
+        if type(argument) is list:
+            argument = _hashable(argument)
+        if end is not None and end.type == OK:
+            result = _hashable(result) if type(result) is list else result
+            own.append(new(Task, (f, argument, result, begun, ended, invoke, value)))
+        elif (end is None or end.type != FAIL) and f not in model.reads:
+            own.append(Task(f, argument, UNKNOWN, begun, inf, invoke, value))
+    return found
 
 
-def _hashable(value: Any) -> State:
-    return tuple(map(_hashable, value)) if isinstance(value, list) else value
+def _hashable(values: list[Any]) -> State:
+    return tuple([_hashable(each) if type(each) is list else each for each in values])
 
 
-class Position(NamedTuple):
-    """A state of the search."""
+Position = tuple[State, int, int, int, bool, Task | None, Any]
+"""A state of the search, as a plain tuple for speed:
 
-    state: State
-    first: int = 0
-    """The index of the first operation not executed yet, in the order of completions."""
-    ahead: int = 0
-    """A bit for each operation from `first` on that has already been executed."""
-    unsure: int = 0
-    """A bit for each executed operation with an unknown outcome."""
-    useless: bool = False
-    """The last operation has an unknown outcome, and was not observed yet."""
-    last: Task | None = None
-    before: Position | None = None
+- the state of the object;
+- `first`, the index of the first operation not executed yet, in the order of completions;
+- `ahead`, a bit for each operation from `first` on that has already been executed;
+- `unsure`, a bit for each executed operation with an unknown outcome;
+- `useless`: the last operation has an unknown outcome, and was not observed yet;
+- the last operation, and the position before it.
+"""
 
 
 class Guess(NamedTuple):
@@ -74,31 +90,29 @@ class Guess(NamedTuple):
 
     tasks: list[Task]
     bits: int
-    """Their bits in `Position.unsure`."""
+    """Their bits in `unsure`."""
 
 
 class Search:
     """The search for one object. `farthest` is the position with the most operations executed."""
 
-    def __init__(self, calls: Iterable[Call], model: Model) -> None:
+    def __init__(self, found: list[Task], model: Model) -> None:
         self.model = model
         self.valid: bool | None = None
         self.steps = 0
+        self.ended = [task for task in found if task.ended < inf]
         self._again = False
         """If set, operations with unknown outcomes may take effect repeatedly."""
-        self.farthest = Position(model.initial)
+        self.farthest: Position = model.initial, 0, 0, 0, False, None, None
+        self._start: Position = self.farthest
         self._seen: dict[tuple[int, int, State], list[int]] = {}
         """Visited positions, with their `unsure` bits."""
-        found = list(tasks(calls, model))
-        ended = sorted((task for task in found if task.ended < inf), key=lambda task: task.ended)
-        ends = [task.ended for task in ended]
-        self.open: list[list[tuple[int, Task]]] = [[] for _ in ended]
-        """The possible operations before each completion, with their bits in `Position.ahead`."""
-        for place, task in enumerate(ended):
-            for end in range(bisect(ends, task.begun), place + 1):
-                self.open[end].append((1 << (place - end), task))
-        self._ends = ends
-        self._guesses = list(_guesses(task for task in found if task.ended == inf))
+        self._open: list[list[int]] = []
+        """The operations that are possible before each completion, as far as the search came."""
+        self._opening: dict[int, list[int]] = {}
+        """The same, without those that were possible before, or are only possible then."""
+        unsure = (task for task in found if task.ended == inf)
+        self._guesses = list(_guesses(sorted(unsure, key=lambda task: task.begun)))
 
     def run(self, steps: int) -> None:
         """Decide whether the history is `valid`, with a limited number of steps of the model.
@@ -106,92 +120,127 @@ class Search:
         The first attempt allows operations with unknown outcomes to take effect repeatedly. Usually
         there is still no linearization, and this is found quickly, as their past does not matter.
         """
-        steps_max = self.steps + steps
-        if self.model.finite:
-            self._again = True
+        steps_max, ends = self.steps + steps, [task.ended for task in self.ended]
+        self._open, self._opening = [], {}
+        for place, task in enumerate(self.ended):
+            if place and task.begun < ends[place - 1]:
+                self._opening.setdefault(bisect(ends, task.begun), []).append(place)
+        self._again = self.model.finite and bool(self._guesses)
+        if self._again:
+            before = self.steps
             self.valid = self._run(steps_max - steps // 2)
-        if self.valid is not False:
-            self._again = False
+            self._again = self.valid is False or (self.valid is True and not self._repeats())
+            steps_max = max(steps_max, self.steps + (steps_max - before) // 2)
+        if not self._again:
             self.valid = self._run(steps_max)
+        if self.valid is not False:
+            self._seen, self._open, self._opening, self.farthest = {}, [], {}, self._start
 
-    def _run(self, steps_max: int) -> bool | None:
-        self.farthest = position = Position(self.model.initial)
-        self._seen.clear()
-        stack = [position]
-        while stack:
-            position = stack.pop()
-            if position.first == len(self.open):
-                return True
-            if self.steps > steps_max:
-                return None
-            if self._is_new(position):
-                stack += self._next(position)
-        return False
+    def order(self) -> list[Task]:
+        """The operations that led to the farthest position, the last one first."""
+        found, position = [], self.farthest
+        while position[5] is not None:
+            found.append(position[5])
+            position = position[6]
+        return found
+
+    def _repeats(self) -> bool:
+        guessed = [task.begun for task in self.order() if task.result is UNKNOWN]
+        return len(set(guessed)) < len(guessed)
+
+    def misfits(self) -> list[Task]:
+        """The completed operations that might follow the farthest position, but do not fit."""
+        _, first, ahead, *_ = self.farthest
+        return [self.ended[at] for at in self._open[first] if not ahead >> (at - first) & 1]
 
     def states(self) -> set[State]:
         """All possible states at the farthest position."""
-        return {state for first, _, state in self._seen if first == self.farthest.first}
+        return {state for first, _, state in self._seen if first == self.farthest[1]}
 
-    def _is_new(self, position: Position) -> bool:
-        state, first, ahead, unsure, *_ = position
-        seen = self._seen.setdefault((first, ahead, state), [])
-        if any(not fewer & ~unsure for fewer in seen):
-            return False
-        seen.append(unsure)
-        farthest = self.farthest
-        if (first, ahead.bit_count()) > (farthest.first, farthest.ahead.bit_count()):
-            self.farthest = position
-        return True
+    def _run(self, steps_max: int) -> bool | None:
+        seen = self._seen = {}
+        self.farthest, far, most = self._start, 0, 0
+        stack, count = [self._start], len(self.ended)
+        while stack:
+            position = stack.pop()
+            state, first, ahead, unsure, _, _, _ = position
+            if first > far or (first == far and ahead.bit_count() > most):
+                self.farthest, far, most = position, first, ahead.bit_count()
+            if first == count:
+                return True
+            if self.steps > steps_max + STEPS_EACH * far:
+                return None
+            own = [unsure]
+            others = seen.setdefault((first, ahead, state), own)
+            if others is not own:
+                self.steps += len(others) // SKIPS_A_STEP
+                if any(not fewer & ~unsure for fewer in others):
+                    continue
+                others.append(unsure)
+            if first >= len(self._open):
+                self._widen(first)
+            self._next(position, stack)
+        return False
 
-    def _step(self, position: Position, task: Task) -> State:
-        self.steps += 1
-        return self.model.step(position.state, task.f, task.argument, task.result)
+    def _widen(self, first: int) -> None:
+        open_ = self._open
+        while (place := len(open_)) <= first:
+            found = open_[-1][1:] if place else []
+            if not found or found[0] != place:
+                found.insert(0, place)
+            if place in self._opening:
+                found += self._opening[place]
+                found.sort()
+            open_.append(found)
+            self.steps += len(found) // SKIPS_A_STEP
 
-    def _next(self, position: Position) -> list[Position]:
-        """The positions after one more operation, the most promising last."""
-        return self._read(position) or [*self._guessed(position), *self._changes(position)]
-
-    def _read(self, position: Position) -> list[Position]:
-        """Execute the first possible read."""
-        for bit, task in self.open[position.first]:
-            if task.f in self.model.reads and not position.ahead & bit:
-                if self._step(position, task) is not IMPOSSIBLE:
-                    return [_done(position, bit, task, position.state)]
-        return []
-
-    def _changes(self, position: Position) -> Iterator[Position]:
-        """Execute any other completed operation, the first to complete last."""
-        for bit, task in reversed(self.open[position.first]):
-            if position.ahead & bit or task.f in self.model.reads:
+    def _next(self, position: Position, stack: list[Position]) -> None:
+        """Add the positions after one more operation, the most promising last: the first possible
+        read, or else any other operation, the first to complete last."""
+        state, first, ahead, _, useless, _, _ = position
+        model, changes = self.model, []
+        for place in self._open[first]:
+            bit, task = 1 << (place - first), self.ended[place]
+            if ahead & bit:
                 continue
-            if position.useless and task.f in self.model.overwrites:
-                continue
-            state = self._step(position, task)
-            if state is not IMPOSSIBLE:
-                yield _done(position, bit, task, state)
+            if task[0] in model.reads:
+                self.steps += 1
+                if model.step(state, task[0], task[1], task[2]) is not IMPOSSIBLE:
+                    stack.append(_done(position, bit, task, state))
+                    return
+            elif not (useless and task[0] in model.overwrites):
+                changes.append((bit, task))
+        if self._guesses:
+            stack += self._guessed(position)
+        while changes:
+            bit, task = changes.pop()
+            self.steps += 1
+            after = model.step(state, task[0], task[1], task[2])
+            if after is not IMPOSSIBLE:
+                stack.append(_done(position, bit, task, after))
 
     def _guessed(self, position: Position) -> Iterator[Position]:
         """Execute an operation with an unknown outcome."""
-        state, first, ahead, unsure, *_ = position
-        end = self._ends[first]
-        for guess in self._guesses:
-            used = (unsure & guess.bits).bit_count()
-            task = guess.tasks[used] if used < len(guess.tasks) else None
-            if task is None or task.begun > end:
+        state, first, ahead, unsure, useless, _, _ = position
+        end = self.ended[first].ended
+        for some, bits in self._guesses:
+            if some[0].begun > end:
+                return
+            used = (unsure & bits).bit_count()
+            task = some[used] if used < len(some) else None
+            if task is None or task.begun > end or (useless and task.f in self.model.overwrites):
                 continue
-            if position.useless and task.f in self.model.overwrites:
-                continue
-            after = self._step(position, task)
+            self.steps += 1
+            after = self.model.step(state, task.f, task.argument, UNKNOWN)
             if after is not IMPOSSIBLE and after != state:
-                more = 0 if self._again else unsure | (guess.bits & -guess.bits) << used
-                yield Position(after, first, ahead, more, True, task, position)
+                more = 0 if self._again else unsure | (bits & -bits) << used
+                yield after, first, ahead, more, True, task, position
 
 
 def _done(position: Position, bit: int, task: Task, state: State) -> Position:
-    ahead = position.ahead | bit
+    ahead = position[2] | bit
     more = (~ahead & (ahead + 1)).bit_length() - 1
-    first = position.first + more
-    return Position(state, first, ahead >> more, position.unsure, False, task, position)
+    return state, position[1] + more, ahead >> more, position[3], False, task, position
 
 
 def _guesses(unsure: Iterable[Task]) -> Iterator[Guess]:

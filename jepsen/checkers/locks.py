@@ -13,13 +13,12 @@ from __future__ import annotations
 from bisect import bisect
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from functools import partial
-from itertools import accumulate
 from operator import attrgetter
+from typing import Any
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Call, Op
-from jepsen.histories.subhistories import Success, indexed, successes, value_of
+from jepsen.checkers.verdict import Verdict, collected
+from jepsen.histories.operation import OK, Op, Span, named, new
+from jepsen.histories.subhistories import Success, indexed, successes
 
 
 def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
@@ -29,29 +28,31 @@ def judge(history: Iterable[Op], *, expires: bool = False) -> Verdict:
     acquired, uses = successes(calls, "acquire"), successes(calls, "use")
     tokens = Counter(each.value for each in acquired)
     last = {each.value: each for each in acquired}
-    anomalies = {
+    found = {
         "duplicate-token": [
             f"{_name(each, history)} got a token that was given {tokens[token]} times"
             for token, each in last.items()
             if tokens[token] > 1
         ],
-        "token-order": list(_lower(acquired, history)),
-        "use-after-loss": list(_lower(uses, history)),
-        "future-read": list(_early(acquired, uses, history)),
-        "unexpected": list(_foreign(calls, history)),
-        "overlapping-holds": list(_overlaps(_holds(calls), history)),
+        "token-order": _lower(acquired, history),
+        "use-after-loss": _lower(uses, history),
+        "future-read": _early(acquired, uses, history),
+        "unexpected": _foreign(calls),
+        "overlapping-holds": _overlaps(_holds(calls), history),
     }
-    anomalies = {name: examples for name, examples in anomalies.items() if examples}
+    anomalies, counts = collected((name, each) for name in found for each in found[name])
     wrong = anomalies.keys() - ({"overlapping-holds"} if expires else set())
-    figures = {"acquired": len(acquired), "used": len(uses)}
-    return Verdict(not wrong if acquired else None, {**anomalies}, figures)
+    figures = {"acquired": len(acquired), "used": len(uses), "anomalies": counts}
+    return Verdict(not wrong if acquired else None, anomalies, figures)
 
 
 def _lower(found: list[Success], ops: list[Op]) -> Iterator[str]:
     """Operations with a lower token than one that had been granted or used before they began."""
     by_end = sorted(found, key=attrgetter("ended"))
     ends = [each.ended for each in by_end]
-    highest = list(accumulate(by_end, partial(max, key=attrgetter("value"))))
+    highest = by_end[:1]
+    for each in by_end[1:]:
+        highest.append(each if each.value > highest[-1].value else highest[-1])
     for each in found:
         earlier = bisect(ends, each.begun)
         if earlier and each.value < highest[earlier - 1].value:
@@ -65,38 +66,35 @@ def _early(acquired: list[Success], uses: list[Success], ops: list[Op]) -> Itera
             yield f"{_name(use, ops)} used the lock before anybody asked for this token"
 
 
-def _foreign(calls: list[Call], history: list[Op]) -> Iterator[str]:
+def _foreign(calls: list[Span]) -> Iterator[str]:
     """Operations that succeeded with another token than their process was given."""
     tokens = {}
-    for call in calls:
-        (_, process, f, *_), token = call.invoke, value_of(call)
-        if call.end is None or call.end.type != OK:
+    for _, _, _, invoke, end in calls:
+        if end is None or end.type != OK:
             continue
-        if f == "acquire":
-            tokens[process] = token
-        elif token is not None and token != tokens.get(process, token):
-            who = f"process {process}'s {f} at {history[call.end.time].time / 1e9:.6f} s"
-            yield f"{who} had token {token}, but it was given {tokens[process]}"
-
-
-def _holds(calls: list[Call]) -> list[Success]:
-    """The time of each hold: from its grant to the invocation of its release, or its last use."""
-    holds: list[Success] = []
-    places: dict[int | str, int] = {}
-    """The current hold of each process."""
-    for call in calls:
-        invoke, end = call
-        place = places.pop(invoke.process, None)
+        token = invoke.value if end.value is None else end.value
         if invoke.f == "acquire":
+            tokens[end.process] = token
+        elif token is not None and token != tokens.get(end.process, token):
+            yield f"{named(end)} had token {token}, but it was given {tokens[end.process]}"
+
+
+def _holds(calls: list[Span]) -> list[Success]:
+    """The time of each hold: from its grant to the invocation of its release, or its last use."""
+    holds: list[list[Any]] = []
+    current: dict[int | str, list[Any]] = {}
+    for _, begun, ended, invoke, end in calls:
+        process = invoke.process
+        if invoke.f == "acquire":
+            current.pop(process, None)
             if end is not None and end.type == OK:
-                places[invoke.process] = len(holds)
-                holds.append(Success(end.time, end.time, invoke.process, value_of(call)))
-        elif place is not None:
-            begun, _, process, token = holds[place]
-            holds[place] = Success(begun, invoke.time, process, token)
-            if invoke.f != "release":
-                places[process] = place
-    return holds
+                token = invoke.value if end.value is None else end.value
+                holds.append(current.setdefault(process, [ended, ended, process, token]))
+        elif process in current:
+            current[process][1] = begun
+            if invoke.f == "release":
+                del current[process]
+    return [new(Success, hold) for hold in holds]
 
 
 def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:

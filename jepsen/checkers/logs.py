@@ -4,8 +4,8 @@ A log is a topic partition; a record is `[offset, value]`. Keys are strings here
 `["poll", {"5": ...}]` where a send has the key 5. Values are numbers or strings, unique in each
 log.
 
-Most polls continue at the next offset, and return known records. They cannot have anomalies, so
-almost nothing is stored for them: histories are as long as their runs.
+Histories are as long as their runs, so the values of operations are not kept, and nothing is stored
+for a poll that continues at the next offset with known records.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from itertools import pairwise
+from itertools import count
 from math import inf
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from jepsen.histories.operation import FAIL, INFO, OK, Call, Op, ended
+from jepsen.histories.operation import FAIL, INFO, OK, Call, Mention, Op, new, spans
 
 SEND: Final = "send"
 POLL: Final = "poll"
@@ -66,8 +66,10 @@ class Log:
         """Records before this offset may have been deleted."""
         self.precommitted: list[Any] = []
         """Values polled by the transaction that sent them."""
-        self.early: dict[Any, int] = {}
-        """When values were first polled whose send had not completed."""
+        self.early: dict[Any, tuple[int, int]] = {}
+        """The first poll of each value whose send had not completed, and the time of its end."""
+        self.unsent: dict[Any, int] = {}
+        """The last poll of each of these, until its send completes."""
         self.read: set[Any] = set()
         """Values polled by successful operations."""
         self.order: list[tuple[int, Any]] = []
@@ -76,52 +78,46 @@ class Log:
         """Ranks of the offsets, without the gaps that transaction markers leave."""
         self.offset_of: dict[Any, int] = {}
         """The lowest offset of each value."""
-        self._records: dict[int, Record] = {}
-        """The first record observed at each offset."""
-        self._others: set[tuple[int, Any]] = set()
-        """Other records at the same offsets."""
-        self._confirmed: set[int] = set()
-        """Offsets whose first record is in `read`."""
+        self.values: dict[int, Any] = {}
+        """The first value observed at each offset."""
+        self.others: dict[tuple[int, Any], int] = {}
+        """Other records at the same offsets, with the first operation that had each."""
 
-    def see(self, record: Record) -> None:
+    def see(self, number: int, offset: int, value: Any) -> None:
         """A record was polled, or acknowledged with its offset."""
-        if self._records.setdefault(record[0], record) != record:
-            self._others.add((record[0], record[1]))
+        if self.values.setdefault(offset, value) != value:
+            self.others.setdefault((offset, value), number)
 
     def poll(
         self, number: int, records: list[Record], before: tuple[int, int] | None, end: Op
     ) -> None:
         """Add polled records. `before` is the previous operation and its last offset."""
-        start, ended_ok = records[0][0], end.type == OK
-        if before is not None and before[1] != start - 1:
-            self.jumps.append(Jump(number, before[0] == number, before[1], start))
-        offsets = range(start, start + len(records))
-        if list(map(self._records.get, offsets)) == records:
-            if ended_ok:
-                self._confirmed.update(offsets)
-            return
-        for record in records:
-            self.see(record)
-            if record[1] not in self.writer:
-                self.early.setdefault(record[1], end.time)
-        if ended_ok:
-            self.read.update(value for _, value in records)
-        for (one, _), (other, _) in pairwise(records):
-            if other != one + 1:
-                self.jumps.append(Jump(number, True, one, other))
+        last, values, is_ok = records[0][0] - 1, self.values, end.type == OK
+        if before is not None and before[1] != last:
+            self.jumps.append(new(Jump, (number, before[0] == number, before[1], last + 1)))
+        read, writer = self.read, self.writer
+        for offset, value in records:
+            if offset != last + 1:
+                self.jumps.append(new(Jump, (number, True, last, offset)))
+            last = offset
+            if values.setdefault(offset, value) != value:
+                self.see(number, offset, value)
+            if is_ok:
+                read.add(value)
+            if value not in writer:
+                self.early.setdefault(value, (number, end.time))
+                self.unsent[value] = number
+            elif writer[value] == number:
+                self.precommitted.append(value)
 
-    def settle_reads(self) -> None:
-        """At the end of the history, add the confirmed offsets to `read`."""
-        self.read.update(self._records[offset][1] for offset in self._confirmed)
-
-    def settle_order(self) -> None:
+    def settle(self) -> None:
         """At the end of the history, rank the offsets, and find the first one of each value."""
-        self.order = [(offset, record[1]) for offset, record in sorted(self._records.items())]
-        if self._others:
-            others = sorted(self._others, key=str)
+        self.order = sorted(self.values.items())
+        self.place_of = dict(zip(map(itemgetter(0), self.order), count()))
+        if self.others:
+            others = sorted(self.others, key=str)
             self.order = sorted([*self.order, *others], key=itemgetter(0))
-        self.offset_of = {value: offset for offset, value in reversed(self.order)}
-        self.place_of = {offset: place for place, offset in enumerate(sorted(self._records))}
+        self.offset_of = dict(map(itemgetter(1, 0), reversed(self.order)))
 
     def bounds(self) -> tuple[int, int] | None:
         """The first and the last offset that must exist at the end; None if the log is empty."""
@@ -161,8 +157,8 @@ class VersionOrders:
     """
 
     def __init__(self, history: Iterable[Op], *, subscribed: bool = False) -> None:
-        self.invoked: dict[int, Op] = {}
-        """Invocations by their number."""
+        self.invoked: dict[int, Mention] = {}
+        """Invocations by their number, in the order of the completions."""
         self.acknowledged: set[int] = set()
         """Successful operations that sent records."""
         self.since: list[tuple[int, Call]] = []
@@ -174,40 +170,40 @@ class VersionOrders:
         """Records sent by operations with an unknown outcome."""
         self._subscribed = subscribed
         self._clients: defaultdict[int | str, _Client] = defaultdict(_Client)
-        for number, call in ended(history):
-            self._observe(number, call)
+        self._read(history)
         self.logs = list(dict.fromkeys(self._logs.values()))
         self.committed = self._settle()
         """Operations whose sends took effect: they succeeded, or a record of theirs was read."""
 
     def _settle(self) -> set[int]:
-        for log in self.logs:
-            log.settle_reads()
         read = {number for number, log, record in self._unsure if record[1] in log.read}
         for number, log, record in self._unsure:
             if number in read and record[0] is not None:
-                log.see(record)
+                log.see(number, record[0], record[1])
         for log in self.logs:
-            log.settle_order()
+            log.settle()
         return self.acknowledged | read
 
-    def _observe(self, number: int, call: Call) -> None:
-        invoke, end = call
-        self.invoked[number] = invoke
-        self.since.append((number, call))
-        outcome = INFO if end is None else end.type
-        if invoke.f in (SEND, POLL, TXN):
-            value = invoke.value if end is None or end.value is None else end.value
-            self._work(number, end or invoke._replace(type=INFO), value)
-            if invoke.f == TXN:
-                self._compare(number, value)
-                if outcome == INFO:
+    def _read(self, history: Iterable[Op]) -> None:
+        for number, _, _, invoke, end in spans(history):
+            f = invoke.f
+            self.invoked[number] = invoke.process, f, invoke.time
+            if f in (SEND, POLL, TXN):
+                value = invoke.value if end is None or end.value is None else end.value
+                if f == TXN and (end is None or end.type == INFO):
                     self.doubtful[number] = inf if end is None else end.time
-        elif invoke.f in (ASSIGN, SUBSCRIBE, CRASH) and outcome != FAIL:
-            self._move(invoke)
-        elif invoke.f == TRIM:
-            for key, offset in invoke.value:
-                self._logs[key].start = max(offset, self._logs[key].start)
+                has_sent = self._work(number, end or invoke._replace(type=INFO), value)
+                if has_sent and end is not None and end.type != INFO:
+                    if end.type == OK:
+                        self.acknowledged.add(number)
+                    self.since.clear()
+                    continue
+            elif f in (ASSIGN, SUBSCRIBE, CRASH) and (end is None or end.type != FAIL):
+                self._move(invoke)
+            elif f == TRIM:
+                for key, offset in invoke.value:
+                    self._logs[key].start = max(offset, self._logs[key].start)
+            self.since.append((number, new(Call, (invoke, end))))
 
     def _move(self, invoke: Op) -> None:
         """A consumer keeps its position in the logs that it keeps; a new client has none."""
@@ -216,47 +212,40 @@ class VersionOrders:
         kept = set() if client.adrift else {self._logs[key] for key in invoke.value or ()}
         client.polled = {log: client.polled[log] for log in client.polled.keys() & kept}
 
-    def _work(self, number: int, end: Op, value: Any) -> None:
-        client, outcome = self._clients[end.process], end.type
-        sent, polled = client.sent, client.polled
+    def _work(self, number: int, end: Op, parts: Any) -> bool:
+        """Process sends and polls. Returns True if there is a send."""
+        client, outcome, logs = self._clients[end.process], end.type, self._logs
+        sent, polled, has_sent = client.sent, client.polled, False
         if outcome != OK:
             sent, polled = sent.copy(), polled.copy()
         if client.adrift:
             polled = {}
-        for micro in value:
-            if micro[0] == SEND:
-                self._send(number, outcome, self._logs[micro[1]], micro[2], sent)
-            elif micro[0] == REBALANCE:
-                for key in micro[1]:
-                    polled.pop(self._logs[key], None)
-            elif len(micro) > 1:
-                for key, records in micro[1].items():
+        for part in parts:
+            if part[0] == SEND:
+                has_sent = True
+                self._send(number, outcome, logs[part[1]], part[2], sent)
+            elif part[0] == REBALANCE:
+                for key in part[1]:
+                    polled.pop(logs[key], None)
+            elif len(part) > 1:
+                for key, records in part[1].items():
                     if records:
-                        log = self._logs[key]
+                        log = logs[key]
                         log.poll(number, records, polled.get(log), end)
                         polled[log] = number, records[-1][0]
-
-    def _compare(self, number: int, value: Any) -> None:
-        """Find records that a transaction polled and sent itself."""
-        for key, records in polled(value):
-            log = self._logs[key]
-            own = (value for _, value in records if log.writer.get(value) == number)
-            log.precommitted.extend(own)
+        return has_sent
 
     def _send(self, number: int, outcome: str, log: Log, sent: Any, last: dict[Log, Any]) -> None:
-        record = sent if type(sent) is list else [None, sent]
-        value = record[1]
+        offset, value = sent if type(sent) is list else (None, sent)
         if value in log.writer:
             raise ValueError(f"{value!r} was sent to log {log.key} twice")
         log.writer[value] = number
+        if log.unsent and log.unsent.pop(value, None) == number:
+            log.precommitted.append(value)
         if log in last:
             log.sends.append((last[log], value))
         last[log] = value
         if outcome == INFO:
-            self._unsure.append((number, log, record))
-            return
-        self.since.clear()
-        if outcome == OK:
-            self.acknowledged.add(number)
-            if record[0] is not None:
-                log.see(record)
+            self._unsure.append((number, log, [offset, value]))
+        elif outcome == OK and offset is not None and log.values.setdefault(offset, value) != value:
+            log.see(number, offset, value)

@@ -18,10 +18,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import accumulate
 from math import inf
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, OK, Call, Op
+from jepsen.checkers.verdict import Verdict, collected
+from jepsen.histories.operation import FAIL, OK, Op, Span, named, new
 from jepsen.histories.subhistories import Success, indexed, successes
 
 NOTHING: Final = -1
@@ -37,21 +37,20 @@ def judge(history: Iterable[Op]) -> Verdict:
         "unexpected": group.unexpected(),
         "lost-commit": group.lost(),
     }
-    anomalies = {name: list(sentences) for name, sentences in found.items()}
-    anomalies = {name: sentences for name, sentences in anomalies.items() if sentences}
+    anomalies, counts = collected((name, each) for name in found for each in found[name])
     figures = {
         "generations": len({join.value["generation"] for join in group.joins}),
         "committed": sum(commit.acknowledged for commit in group.commits.values()),
         "fetched": len(group.fetches),
+        "anomalies": counts,
     }
     seen = figures["committed"] and figures["fetched"]
-    return Verdict(False if anomalies else True if seen else None, {**anomalies}, figures)
+    return Verdict(False if anomalies else True if seen else None, anomalies, figures)
 
 
 class _Commit(NamedTuple):
     """A commit that was not refused."""
 
-    process: int | str
     begun: int
     ended: float
     """When the commit took effect at the latest, if it did."""
@@ -82,7 +81,7 @@ class _Group:
     """The operations of the group. Times are indexes in the history."""
 
     def __init__(self, history: list[Op]) -> None:
-        self._times = [op.time for op in history]
+        self._history = history
         calls = indexed(history)
         self.joins, self.fetches = successes(calls, "join"), successes(calls, "fetch")
         newest = sorted((-join.value["generation"], join.ended) for join in self.joins)
@@ -96,11 +95,11 @@ class _Group:
         """The time at which a newer generation existed."""
         return self._given[bisect_left(self._generations, -generation)]
 
-    def _commits(self, calls: Iterable[Call]) -> Iterator[tuple[tuple[str, int], _Commit]]:
+    def _commits(self, calls: Iterable[Span]) -> Iterator[tuple[tuple[str, int], _Commit]]:
         """The commits by key and offset."""
         lives: defaultdict[int | str, tuple[_Life, _Life]] = defaultdict(lambda: (NOBODY, NOBODY))
         """The current and the previous identity of each process."""
-        for invoke, end in calls:
+        for _, begun, place, invoke, end in calls:
             now, before = lives[invoke.process]
             ok = end is not None and end.type == OK
             if end is not None and ok and invoke.f == "join":
@@ -109,21 +108,25 @@ class _Group:
             elif invoke.f in ("commit", "late") and (end is None or end.type != FAIL):
                 life = before if invoke.f == "late" else now
                 replaced = life is not NOBODY and life.member != now.member
-                fenced = replaced or life.over < invoke.time
-                ended = end.time if end is not None and ok else inf
+                fenced = replaced or life.over < begun
+                ended = place if ok else inf
                 taken = ended if fenced else min(ended, life.over)
-                commit = _Commit(invoke.process, invoke.time, taken, ok, fenced)
+                commit = new(_Commit, (begun, taken, ok, fenced))
                 yield (str(invoke.value[0]), invoke.value[1]), commit
 
     def _all_fetched(self) -> dict[tuple[str, int], _There]:
         """When each offset of a key was fetched."""
-        found: dict[tuple[str, int], _There] = {}
+        since: dict[tuple[Any, int], int] = {}
+        until: dict[tuple[Any, int], int] = {}
         for fetch in self.fetches:
-            for key, offset in fetch.value.items():
-                place = str(key), offset
-                since, until, _ = found.get(place, (inf, -1, offset))
-                found[place] = _There(min(since, fetch.ended), max(until, fetch.begun), offset)
-        return found
+            for place in fetch.value.items():
+                until[place] = fetch.begun
+                if fetch.ended < since.get(place, inf):
+                    since[place] = fetch.ended
+        return {
+            (str(key), offset): new(_There, (first, until[key, offset], offset))
+            for (key, offset), first in since.items()
+        }
 
     def two_owners(self) -> Iterator[str]:
         """Members that have the same key in the same generation."""
@@ -133,7 +136,7 @@ class _Group:
             for key in join.value["keys"]:
                 owner = owners.setdefault((generation, key), join)
                 if _named(owner) != _named(join):
-                    both = f"{self._joined(owner)} and {self._joined(join)}"
+                    both = f"{self._at(owner.begun)} and {self._at(join.begun)}"
                     yield f"{both} were both assigned key {key} in generation {generation}"
 
     def going_back(self) -> Iterator[str]:
@@ -141,22 +144,22 @@ class _Group:
         for join in self.joins:
             generation = join.value["generation"]
             if self._over(generation) < join.begun:
-                yield f"{self._joined(join)} got generation {generation} after a newer one"
+                yield f"{self._at(join.begun)} got generation {generation} after a newer one"
 
     def zombies(self) -> Iterator[str]:
         """Accepted commits of former members."""
         for (key, offset), commit in self.commits.items():
             if commit.fenced and (commit.acknowledged or (key, offset) in self._fetched):
-                who = f"process {commit.process}'s commit {self._at(commit.begun)}"
-                yield f"{who} of {offset} for key {key} was accepted after its membership ended"
+                who = self._at(commit.begun)
+                yield f"{who} set key {key} to {offset} after its membership ended"
 
     def unexpected(self) -> Iterator[str]:
         """Fetched offsets that were not committed yet, or whose commit was refused."""
         for (key, offset), fetched in self._fetched.items():
             commit = self.commits.get((key, offset))
             if offset != NOTHING and (commit is None or commit.begun > fetched.since):
-                since = self._at(fetched.since)
-                yield f"key {key} had offset {offset} {since}, which was not committed"
+                who = self._at(fetched.since)
+                yield f"{who} has offset {offset} for key {key}, which was not committed"
 
     def lost(self) -> Iterator[str]:
         """Offsets that reappeared after a newer one."""
@@ -167,9 +170,9 @@ class _Group:
             longest = _There(-1, -1, NOTHING)
             for each in sorted(found, key=lambda each: min(each.since, each.until)):
                 if each.since < longest.until:
-                    again = f"but {longest.offset} again {self._at(longest.until)}"
+                    again = f"but {longest.offset} again in {self._at(longest.until)}"
                     first = self._at(min(each.since, each.until))
-                    yield f"key {key} had {each.offset} {first}, {again}"
+                    yield f"key {key} had {each.offset} by {first}, {again}"
                 if each.since < each.until > longest.until:
                     longest = each
 
@@ -181,16 +184,13 @@ class _Group:
                 yield place, _There(-1, until, offset)
             elif commit is not None:
                 ended, begun = min(since, commit.ended), max(until, commit.begun)
-                yield place, _There(ended, begun, offset)
+                yield place, new(_There, (ended, begun, offset))
         for place, commit in self.commits.items():
             if commit.acknowledged and place not in self._fetched:
-                yield place, _There(commit.ended, commit.begun, place[1])
-
-    def _joined(self, join: Success) -> str:
-        return f"process {join.process}'s join {self._at(join.begun)}"
+                yield place, new(_There, (commit.ended, commit.begun, place[1]))
 
     def _at(self, place: float) -> str:
-        return f"at {self._times[int(place)] / 1e9:.6f} s"
+        return named(self._history[int(place)])
 
 
 def _named(join: Success) -> str:

@@ -23,27 +23,24 @@ that was sent later. Otherwise it has to wait for them.
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain
-from operator import attrgetter
+from operator import itemgetter
 from typing import Any, Final
 
 from jepsen.checkers.logs import ASSIGN, POLL, SEND, Log, VersionOrders, polled
-from jepsen.checkers.verdict import Verdict
+from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import OK, Call, Op
+from jepsen.histories.operation import OK, Call, Op, mentioned
 
-EXAMPLES_MAX: Final = 10
 IDLE_POLLS: Final = 20
 """A process that has completed this many empty polls, and nothing else, has read all records."""
 IDLE_POLLS_MAX: Final = 300
 """The same even if others got more records, which are lost then. Clients may connect slowly."""
 ALLOWED: Final = frozenset({"int-send-skip"})
 """Other processes may send between the sends of a transaction."""
-
-Found = tuple[str, str]
-"""Jepsen's name of an anomaly, and a description."""
 
 
 @gc_disabled()
@@ -54,22 +51,21 @@ def judge(history: Iterable[Op], *, subscribed: bool = False) -> Verdict:
     process may be revoked and assigned again between two operations, so it need not keep its
     position.
     """
-    orders = VersionOrders(history, subscribed=subscribed)
+    return judge_orders(VersionOrders(history, subscribed=subscribed))
+
+
+def judge_orders(orders: VersionOrders) -> Verdict:
+    """The same for a history that has been read."""
     final = _FinalRead(orders)
-    counts: Counter[str] = Counter()
-    anomalies: dict[str, list[Any]] = {}
     logs = [_Judged(log, orders, final) for log in orders.logs]
-    for name, example in chain.from_iterable(logs):
-        counts[name] += 1
-        if counts[name] <= EXAMPLES_MAX:
-            anomalies.setdefault(name, []).append(example)
+    anomalies, counts = collected(chain.from_iterable(logs))
     figures = {
-        "operations": dict(Counter(map(attrgetter("f"), orders.invoked.values()))),
+        "operations": dict(Counter(map(itemgetter(1), orders.invoked.values()))),
         "logs": len(orders.logs),
         "sent": sum(len(log.writer) for log in orders.logs),
         "there": sum(len(log.order) for log in orders.logs),
         "polled": sum(len(log.read) for log in orders.logs),
-        "anomalies": dict(counts),
+        "anomalies": counts,
     }
     if orders.doubtful:
         figures["unknown but committed"] = len(orders.doubtful.keys() & orders.committed)
@@ -107,9 +103,11 @@ class _Judged:
 
     def _places(self) -> Iterator[Found]:
         log = self._log
-        if len(log.place_of) < len(log.order):
+        if log.others:
             for offset, values in _several(log.order):
-                yield "inconsistent-offsets", f"offset {offset} of log {log.key} holds {values}"
+                who = self._named(log.others[offset, values[-1]])
+                said = f"holds {values}: {who} has {values[-1]!r} there"
+                yield "inconsistent-offsets", f"offset {offset} of log {log.key} {said}"
         if len(log.offset_of) < len(log.order):
             for value, offsets in _several((value, offset) for offset, value in log.order):
                 yield "duplicate", f"{self._sent(value)} is at offsets {offsets}"
@@ -117,16 +115,18 @@ class _Judged:
     def _sources(self) -> Iterator[Found]:
         log = self._log
         for value in self._by_offset(log.offset_of.keys() - log.writer.keys()):
-            yield "unexpected", f"log {log.key} holds {value!r}, which was never sent"
+            who = self._named(log.early[value][0])
+            yield "unexpected", f"{who} has {value!r} in log {log.key}, which was never sent"
         committed = self._orders.committed
         failed = [value for value, number in log.writer.items() if number not in committed]
         for value in self._by_offset(log.read.intersection(failed)):
             yield "G1a", f"{self._sent(value)} was read, although the send had failed"
         for value in log.precommitted:
             yield "precommitted-read", f"{self._sent(value)} was polled by the same transaction"
-        for value, time in log.early.items():
-            if value in log.writer and time < self._orders.invoked[log.writer[value]].time:
-                yield "future-read", f"{self._sent(value)} was polled before, at {time / 1e9:.6f} s"
+        for value, (number, time) in log.early.items():
+            if value in log.writer and time < self._orders.invoked[log.writer[value]][2]:
+                said = f"was polled before, by {self._named(number)}"
+                yield "future-read", f"{self._sent(value)} {said}"
 
     def _lost(self) -> Iterator[Found]:
         log = self._log
@@ -144,7 +144,7 @@ class _Judged:
             return
         log, orders = self._log, self._orders
         sends = (orders.invoked[log.writer[value]] for value in log.read & log.writer.keys())
-        latest = max((send.time for send in sends), default=0)
+        latest = max((time for _, _, time in sends), default=0)
         for value in self.unread:
             if self._final.is_idle or orders.doubtful[log.writer[value]] < latest:
                 said = "was never read, although another record of the transaction was"
@@ -153,7 +153,7 @@ class _Judged:
     def _unseen(self) -> Iterator[Found]:
         """Acknowledged records that were never polled, or are missing in the final read."""
         log, reached = self._log, self._final.reached(self._log.key)
-        gone = {value for offset, value in log.order if offset > reached}
+        gone = {value for _, value in log.order[bisect(log.order, reached, key=itemgetter(0)) :]}
         for value in self._by_offset(gone | (log.writer.keys() - log.read)):
             trimmed = log.offset_of.get(value, log.start) < log.start
             if log.writer.get(value) in self._orders.acknowledged and not trimmed:
@@ -164,28 +164,29 @@ class _Judged:
         bounds = self._log.bounds()
         kept = bounds[0] if bounds and self._log.start else self._log.start
         """The first record that was not deleted: a marker may be at the log's start."""
+        place_of = self._log.place_of
         for number, inside, start, end in self._log.jumps:
-            if not start < end <= kept:
-                yield from self._step(POLL, number, inside, start, end)
+            if place_of[end] != place_of[start] + 1 and not start < end <= kept:
+                yield self._step(POLL, number, inside, start, end)
 
     def _send_order(self) -> Iterator[Found]:
-        offset_of, writer = self._log.offset_of.get, self._log.writer
-        for before, value in self._log.sends:
+        log = self._log
+        offset_of, place_of, writer = log.offset_of.get, log.place_of, log.writer
+        for before, value in log.sends:
             start, end = offset_of(before), offset_of(value)
-            if start is not None and end is not None:
+            if start is not None and end is not None and end != start + 1:
                 inside = writer[before] == writer[value]
-                if inside or end <= start:
-                    yield from self._step(SEND, writer[value], inside, start, end)
+                if end <= start or (inside and place_of[end] != place_of[start] + 1):
+                    yield self._step(SEND, writer[value], inside, start, end)
 
-    def _step(self, what: str, number: int, inside: bool, start: int, end: int) -> Iterator[Found]:
+    def _step(self, what: str, number: int, inside: bool, start: int, end: int) -> Found:
+        """The anomaly of a step that does not lead to the next record."""
         log, where = self._log, "int-" if inside else ""
-        delta = log.place_of[end] - log.place_of[start]
-        if delta != 1:
-            said = f"{self._named(number)} went from offset {start} of log {log.key} to {end}"
-            if delta < 1:
-                yield f"{where}nonmonotonic-{what}", said
-            else:
-                yield f"{where}{what}-skip", f"{said}, skipping {delta - 1} records"
+        skipped = log.place_of[end] - log.place_of[start] - 1
+        said = f"{self._named(number)} went from offset {start} of log {log.key} to {end}"
+        if skipped < 0:
+            return f"{where}nonmonotonic-{what}", said
+        return f"{where}{what}-skip", f"{said}, skipping {skipped} records"
 
     def _by_offset(self, values: Iterable[Any]) -> list[Any]:
         """Sort values by offset, so that the result does not depend on hashes."""
@@ -193,13 +194,13 @@ class _Judged:
 
     def _sent(self, value: Any) -> str:
         log = self._log
-        by = self._named(log.writer[value]) if value in log.writer else "no process"
-        return f"{value!r}, sent to log {log.key} by {by},"
+        if value in log.writer:
+            return f"{value!r}, sent to log {log.key} by {self._named(log.writer[value])},"
+        return f"{value!r}, polled from log {log.key} by {self._named(log.early[value][0])},"
 
     def _named(self, number: int) -> str:
         """The name of an operation, with its time in the history."""
-        op = self._orders.invoked[number]
-        return f"process {op.process}'s {op.f} at {op.time / 1e9:.6f} s"
+        return mentioned(self._orders.invoked[number])
 
 
 def _several(pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, list[Any]]]:

@@ -17,12 +17,13 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
+from itertools import filterfalse
 from math import inf
 from operator import attrgetter
 from typing import Any
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, Call, Op, named
+from jepsen.checkers.verdict import Verdict, collected
+from jepsen.histories.operation import FAIL, Op, named
 from jepsen.histories.subhistories import Success, indexed, successes
 
 
@@ -32,11 +33,12 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
     calls = indexed(history)
     reads = successes(calls, "read")
     added = {
-        call.invoke.value: None
-        for call in calls
-        if call.invoke.f == "add" and (call.end is None or call.end.type != FAIL)
+        invoke.value: begun
+        for _, begun, _, invoke, end in calls
+        if invoke.f == "add" and (end is None or end.type != FAIL)
     }
-    known = _known(successes(calls, "add"), reads)
+    adds = successes(calls, "add")
+    known = _known(adds, reads)
     there = _last(reads, added, set.intersection)
     missing = _last(reads, added, set.difference)
     fates: defaultdict[str, list[Any]] = defaultdict(list)
@@ -44,27 +46,33 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
         fate = _fate(known.get(element, inf), there.get(element, -1), missing.get(element, -1))
         fates[fate].append(element)
     twice = dict(_duplicated(reads))
-    anomalies = {
+    found = {
         "lost": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["lost"]],
         "stale": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["stale"]],
         "duplicated": [f"{x!r} is repeated in {named(history[at])}" for x, at in twice.items()],
         "unexpected": [f"{x!r} is in {named(history[known[x]])}" for x in known if x not in added],
     }
-    anomalies = {name: elements for name, elements in anomalies.items() if elements}
-    if linearizable and not anomalies and (misplaced := _misplaced(calls, reads, history)):
-        anomalies["misplaced"] = [misplaced]
+    if linearizable and not any(found.values()):
+        found["misplaced"] = list(filter(None, [_misplaced(added, adds, reads, history)]))
+    anomalies, counts = collected((name, each) for name in found for each in found[name])
     wrong = anomalies.keys() - (set() if linearizable else {"stale"})
     seen = len(fates["stable"]) + len(fates["stale"])
     figures = {"added": len(added), "seen": seen, "never-read": fates["never-read"]}
+    figures["anomalies"] = counts
     return Verdict(False if wrong else True if seen else None, anomalies, figures)
 
 
 def _known(adds: list[Success], reads: list[Success]) -> dict[Any, int]:
     """When each element was first known."""
     known: dict[Any, int] = {}
-    told = [(add.ended, [add.value]) for add in adds] + [(read.ended, read.value) for read in reads]
-    for ended, elements in sorted(told, reverse=True):
-        known.update(dict.fromkeys(elements, ended))
+    seen = set[Any]()
+    for read in sorted(reads, key=attrgetter("ended")):
+        fresh = list(filterfalse(seen.__contains__, read.value))
+        seen.update(fresh)
+        known.update(dict.fromkeys(fresh, read.ended))
+    for add in adds:
+        if add.ended < known.get(add.value, inf):
+            known[add.value] = add.ended
     return known
 
 
@@ -94,28 +102,31 @@ def _duplicated(reads: list[Success]) -> Iterator[tuple[Any, int]]:
             yield from ((x, read.begun) for x, times in Counter(read.value).items() if times > 1)
 
 
-def _misplaced(calls: Iterable[Call], reads: list[Success], history: list[Op]) -> str:
+def _misplaced(
+    begun: dict[Any, int], adds: list[Success], reads: list[Success], history: list[Op]
+) -> str:
     """Describe the first impossible read, if any.
 
     The set only grows, so reads are ordered by their size. Each one takes effect as early as
     possible: after the previous read, and after the invocations of its elements' adds.
     """
-    adds = [call for call in calls if call.invoke.f == "add"]
-    begun = {add.invoke.value: add.invoke.time for add in adds}
-    missing = deque(add.value for add in sorted(successes(adds, "add"), key=attrgetter("ended")))
-    ended = {add.value: add.ended for add in successes(adds, "add")}
+    missing = deque(add.value for add in sorted(adds, key=attrgetter("ended")))
+    ended = {add.value: add.ended for add in adds}
     now, before = 0, set[Any]()
     for read in sorted(reads, key=lambda read: (len(read.value), read.begun)):
-        elements, who = set(read.value), f"{named(history[read.begun])} has"
-        if hidden := before - elements:
-            new, old = min(elements - before, key=str), min(hidden, key=str)
-            return f"{who} {new!r} without {old!r}, and another has {old!r} without {new!r}"
-        now = max(now, read.begun, *map(begun.__getitem__, elements - before))
+        elements = set(read.value)
+        gained, who = elements - before, history[read.begun]
+        if len(elements) < len(before) + len(gained):
+            new, old = min(gained, key=str), min(before - elements, key=str)
+            said = f"has {new!r} without {old!r}, and another has {old!r} without {new!r}"
+            return f"{named(who)} {said}"
+        now = max(now, read.begun, *map(begun.__getitem__, gained))
         if now > read.ended:
-            return f"{who} {max(elements, key=begun.__getitem__)!r} before it was added"
+            return f"{named(who)} has {max(elements, key=begun.__getitem__)!r} before it was added"
         while missing and missing[0] in elements:
             missing.popleft()
         if missing and ended[missing[0]] < now:
-            return f"{who} {len(elements)} elements without {missing[0]!r}, which was added before"
+            said = f"has {len(elements)} elements without {missing[0]!r}, which was added before"
+            return f"{named(who)} {said}"
         before = elements
     return ""

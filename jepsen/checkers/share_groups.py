@@ -15,7 +15,6 @@ acknowledged. So a delivery only counts in one of these cases:
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from math import inf
@@ -32,15 +31,11 @@ from jepsen.checkers.deliveries import (
     Log,
     Record,
 )
-from jepsen.checkers.verdict import Verdict
+from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, Op
 
-EXAMPLES_MAX: Final = 10
 NAMES: Final = {ACCEPT: "accepted", REJECT: "rejected", RELEASE: "released"}
-
-Found = tuple[str, str]
-"""The name of an anomaly, and a description."""
 
 
 @gc_disabled()
@@ -51,12 +46,8 @@ def judge(history: Iterable[Op], limit: int) -> Verdict:
     valid nor has lost records.
     """
     group = _Group(Deliveries(history), limit)
-    counts, anomalies = Counter[str](), dict[str, list[Any]]()
-    for name, sentence in group.anomalies():
-        counts[name] += 1
-        if counts[name] <= EXAMPLES_MAX:
-            anomalies.setdefault(name, []).append(sentence)
-    verdict = Verdict(not anomalies, anomalies, {**group.figures(), "anomalies": dict(counts)})
+    anomalies, counts = collected(group.anomalies())
+    verdict = Verdict(not anomalies, anomalies, {**group.figures(), "anomalies": counts})
     if verdict.valid and not group.is_complete():
         verdict.doubt("it is not known what became of every record")
     return verdict
@@ -80,14 +71,14 @@ class _Group:
     def is_complete(self) -> bool:
         """Is it known what became of every record?"""
         known = not any(log.missing() for log in self._logs)
-        return known and self._deliveries.acknowledged.total() > 0
+        return known and any(self._deliveries.acknowledged.values())
 
     def anomalies(self) -> Iterator[Found]:
         for log in self._logs:
             yield from self._sources(log)
             yield from self._responses(log)
             for offset, record in log.records.items():
-                for name, sentence in self._of_record(log, record):
+                for name, sentence in self._of_record(log, offset, record):
                     yield name, f"offset {offset} of key {log.key} {sentence}"
             if self._deliveries.has_all_letters():
                 for offset in log.missing():
@@ -101,7 +92,7 @@ class _Group:
             seen = log.letters.get(offset, inf)
             if record.deliveries:
                 seen = min(seen, record.deliveries[0].ended)
-            for value in record.values:
+            for value, place in record.values.items():
                 begun, outcome = log.sends.get(value, (0, None))
                 if value == REPLACED:
                     continue
@@ -115,7 +106,8 @@ class _Group:
                     name, said = "duplicate", f"is also at offset {offsets[value]}"
                 else:
                     continue
-                yield name, f"{value!r} at offset {offset} of key {log.key} {said}"
+                has = f"{self._deliveries.named(place)} has {value!r} at offset {offset}"
+                yield name, f"{has} of key {log.key}, which {said}"
 
     def _responses(self, log: Log) -> Iterator[Found]:
         for poll in log.polls:
@@ -123,10 +115,9 @@ class _Group:
                 if other.offset <= one.offset:
                     said = f"had offset {other.offset} of key {log.key} after {one.offset}"
                     yield "int-nonmonotonic-poll", f"{self._named(one)} {said}"
-        for offset, process, ended in log.unheld:
-            at_s = self._deliveries.times[ended] / 1e9
-            said = f"was acknowledged at {at_s:.6f} s by process {process}, which never got it"
-            yield "unexpected", f"offset {offset} of key {log.key} {said}"
+        for offset, ended in log.unheld:
+            said = f"acknowledged offset {offset} of key {log.key}, which this process never got"
+            yield "unexpected", f"{self._deliveries.named(ended)} {said}"
 
     def _has_failed(self, record: Record) -> bool:
         """Is it certain that the record is not delivered again?"""
@@ -136,18 +127,22 @@ class _Group:
         )
 
     def _lost(self, log: Log, offset: int) -> str:
-        seen = log.records[offset].deliveries
-        last = f"the last one was {self._told(seen[-1])}" if seen else "there was none"
-        where = f"offset {offset} of key {log.key}"
+        record = log.records[offset]
+        seen, sent = record.deliveries, self._deliveries.named(min(record.values.values()))
+        last = f"the last delivery was {self._told(seen[-1])}" if seen else "it never was"
+        where = f"offset {offset} of key {log.key}, known from {sent},"
         return f"{where} was not accepted, has no dead letter, and is not delivered: {last}"
 
-    def _of_record(self, log: Log, record: Record) -> Iterator[Found]:
+    def _of_record(self, log: Log, offset: int, record: Record) -> Iterator[Found]:
         if len(record.values) > 1:
-            yield "inconsistent-offsets", f"holds {sorted(record.values)}"
-        if record.has_letter and any(each.kind == ACCEPT for each in record.deliveries):
-            yield "unexpected", "was accepted, but has a dead letter"
-        if record.has_letter and not record.deliveries and len(log.unknown) < self._limit:
-            yield "unexpected", "has a dead letter, but was never delivered"
+            held = (f"{x!r} in {self._deliveries.named(at)}" for x, at in record.values.items())
+            yield "inconsistent-offsets", f"holds {', and '.join(held)}"
+        if record.has_letter:
+            letter = f"has a dead letter in {self._deliveries.named(log.letters[offset])}"
+            if any(each.kind == ACCEPT for each in record.deliveries):
+                yield "unexpected", f"was accepted, but {letter}"
+            if not record.deliveries and len(log.unknown) < self._limit:
+                yield "unexpected", f"{letter}, but was never delivered"
         several = len(record.deliveries) > 1
         for each in record.deliveries:
             if not 0 < each.count <= self._limit:
@@ -171,7 +166,7 @@ class _Group:
         """Available records are delivered in the order of their offsets. So until the next delivery
         of this one, nobody gets later ones."""
         others = [each.begun for each in record.deliveries if each.ended > released.asked]
-        until = min(others, default=len(self._deliveries.times))
+        until = min(others, default=len(self._deliveries.lines))
         first = bisect_right(log.polls, released.answered, key=lambda poll: poll[0].begun)
         for place in range(first, len(log.polls)):
             poll = log.polls[place]
@@ -195,7 +190,7 @@ class _Group:
         return f"{self._named(delivery)}, number {delivery.count}{end}"
 
     def _named(self, delivery: Delivery) -> str:
-        at_s = self._deliveries.times[delivery.ended] / 1e9
+        at_s = self._deliveries.lines[delivery.ended][2] / 1e9
         return f"process {delivery.process}'s poll of node {delivery.node} at {at_s:.6f} s"
 
 

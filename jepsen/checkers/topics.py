@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import INFO, OK, Op, ended, named
+from jepsen.histories.operation import INFO, OK, Op, named, spans
 
 LOOK: Final = "look"
 
@@ -49,7 +49,7 @@ def judge(history: Iterable[Op]) -> Verdict:
     """Only the clients in the history may change these topics."""
     known = Known()
     changes = 0
-    for _, (invoke, end) in ended(history):
+    for _, _, _, invoke, end in spans(history):
         known.hear(end or invoke._replace(type=INFO))
         changes += invoke.f != LOOK and end is not None and end.type == OK
     wrong = [sentence for process in known.seen for sentence in known.wrong(process)]

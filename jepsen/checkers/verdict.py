@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 DOUBTS: Final = "incomplete"
 """The figure that says why a verdict cannot be valid."""
+EXAMPLES_MAX: Final = 10
+"""Of each anomaly. Further ones are only counted."""
+Found = tuple[str, str]
+"""The name of an anomaly, and a description that names an operation (`operation.named`)."""
 
 
 @dataclass(slots=True)
@@ -44,6 +49,17 @@ class Verdict:
         examples = {name: len(found) for name, found in self.anomalies.items()}
         counted: dict[str, int] = self.figures.get("anomalies", {})
         return examples | counted
+
+
+def collected(found: Iterable[Found]) -> tuple[dict[str, list[Any]], dict[str, int]]:
+    """The first examples of each anomaly, and the number of all."""
+    examples: dict[str, list[Any]] = {}
+    counts = Counter[str]()
+    for name, sentence in found:
+        counts[name] += 1
+        if counts[name] <= EXAMPLES_MAX:
+            examples.setdefault(name, []).append(sentence)
+    return examples, dict(counts)
 
 
 def worst(verdicts: Iterable[Verdict]) -> bool | None:

@@ -10,40 +10,32 @@ Each change has its own revision, higher than those of all changes completed bef
 from __future__ import annotations
 
 from bisect import bisect
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from itertools import chain, pairwise
-from typing import Any, Final
+from itertools import accumulate, chain, pairwise
+from typing import Any
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, INVOKE, OK, Call, Op, calls
+from jepsen.checkers.verdict import Found, Verdict, collected
+from jepsen.histories.operation import FAIL, INVOKE, OK, Op, named, spans
 
-EXAMPLES_MAX: Final = 10
-Found = tuple[str, str]
-"""The name of an anomaly, and a description."""
 Event = tuple[int, str, Any]
 """Revision, key and value."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:
     """Check a history. A change with an unknown outcome took effect if any watch has it."""
-    seen = _Seen(calls(history))
-    count: Counter[str] = Counter()
-    anomalies: dict[str, list[Any]] = {}
-    heard = chain.from_iterable(map(seen.judge, seen.watches))
-    for name, sentence in chain(seen.shared, _too_low(history), heard):
-        count[name] += 1
-        if count[name] <= EXAMPLES_MAX:
-            anomalies.setdefault(name, []).append(sentence)
+    seen = _Seen(history)
+    heard = chain.from_iterable(map(seen.judge, filter(seen.differs, seen.watches)))
+    anomalies, count = collected(chain(seen.shared, _too_low(history), heard))
     events = sum(len(end.value["events"]) for _, end in seen.watches)
-    figures = {"revisions": len(seen.changed), "events": events, "anomalies": dict(count)}
+    figures = {"revisions": len(seen.changed), "events": events, "anomalies": count}
     return Verdict(False if count else bool(events) or None, anomalies, figures)
 
 
 class _Seen:
     """The known changes by revision."""
 
-    def __init__(self, history: Iterable[Call]) -> None:
+    def __init__(self, history: Iterable[Op]) -> None:
         self._written: dict[Any, dict[str, Any]] = {}
         """All values of the transaction that wrote a value, if its revision is unknown."""
         self.changed: dict[int, dict[str, Any]] = {}
@@ -51,25 +43,33 @@ class _Seen:
         self.shared: list[Found] = []
         """Revisions that were returned for several changes."""
         self.watches: list[tuple[Op, Op]] = []
-        for invoke, end in history:
-            if invoke.f == "change" and (end is None or end.type != FAIL):
-                self._written.update(dict.fromkeys(invoke.value.values(), invoke.value))
+        for _, _, _, invoke, end in spans(history):
             if end is not None and end.type == OK:
                 if invoke.f == "change":
-                    self._acknowledge(end.value["revision"], invoke.value)
+                    self._acknowledge(end, invoke.value)
                 else:
                     self.watches.append((invoke, end))
-        events = chain.from_iterable(end.value["events"] for _, end in self.watches)
-        for revision, _, value in events:
-            if revision not in self.changed and value in self._written:
-                self.changed[revision] = self._forget(self._written[value])
+            elif invoke.f == "change" and (end is None or end.type != FAIL):
+                self._written.update(dict.fromkeys(invoke.value.values(), invoke.value))
+        for _, end in self.watches if self._written else ():
+            for revision, _, value in end.value["events"]:
+                if value in self._written and revision not in self.changed:
+                    self.changed[revision] = self._forget(self._written[value])
         self._revisions = sorted(self.changed)
+        self._all = [
+            [revision, key, value]
+            for revision in self._revisions
+            for key, value in self.changed[revision].items()
+        ]
+        """The events of all revisions, and in `_starts` the index of the first of each."""
+        self._starts = [0, *accumulate(map(len, map(self.changed.__getitem__, self._revisions)))]
 
-    def _acknowledge(self, revision: int, values: dict[str, Any]) -> None:
+    def _acknowledge(self, end: Op, values: dict[str, Any]) -> None:
+        revision = end.value["revision"]
         if revision in self.changed:
-            both = f"{self.changed[revision]} and {values}"
-            self.shared.append(("shared-revision", f"two changes have revision {revision}: {both}"))
-        self.changed[revision] = self._forget(values)
+            said = f"of {values} has revision {revision}, like that of {self.changed[revision]}"
+            self.shared.append(("shared-revision", f"{named(end)} {said}"))
+        self.changed[revision] = values
 
     def _forget(self, values: dict[str, Any]) -> dict[str, Any]:
         """Remove a transaction whose revision is known, as it must not appear at another one."""
@@ -77,10 +77,17 @@ class _Seen:
             self._written.pop(value, None)
         return values
 
+    def differs(self, watch: tuple[Op, Op]) -> bool:
+        """False if a watch has just the expected events, which is fast to see."""
+        invoke, end = watch
+        first = self._starts[bisect(self._revisions, invoke.value)]
+        last = self._starts[bisect(self._revisions, end.value["revision"])]
+        return bool(end.value["events"] != self._all[first:last])
+
     def judge(self, watch: tuple[Op, Op]) -> Iterator[Found]:
         """Find the anomalies of one watch."""
         invoke, end = watch
-        who = f"process {invoke.process}'s watch at {invoke.time / 1e9:.6f} s"
+        who = named(invoke)
         after, until, events = invoke.value, end.value["revision"], end.value["events"]
         yield from self._events(who, events)
         yield from self._missing(who, after, until, events)

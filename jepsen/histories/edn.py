@@ -14,14 +14,18 @@ import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from pathlib import Path
+from sys import intern
 from typing import Any, Final
 
 from jepsen.checkers.logs import POLL, REBALANCE
+from jepsen.histories import plain_edn
 from jepsen.histories.foreign import with_defaults
-from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
-from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, text_lines
+from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op, new
+from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, blocks, decoded
 
 CAUSE_CHARACTERS_MAX: Final = 200
+LINES_AT_ONCE: Final = 50
+"""So many lines are read slowly if one of them is not plain."""
 LINE_CHARACTERS: Final = 100_000
 """Longer lines are split into tokens as these are parsed, so that a wrong one is refused early."""
 _TOKEN: Final = re.compile(
@@ -41,6 +45,7 @@ _DISCARD: Final = object()
 _NUMBER: Final = re.compile(r"([+-]?\d+)(\.\d*)?([eE][+-]?\d+)?[NM]?")
 _TAG: Final = re.compile(r"#[^#_{]")
 _NAME: Final = re.compile(r"[A-Za-z][\w.*+!?<>=-]*(/[\w.*+!?<>=-]+)?", re.ASCII)
+_NEEDED: Final = frozenset({"type", "process", "f"})
 _PAIRS: Final = {"(": ")", "[": "]", "{": "}", "#{": "}"}
 _CLOSING: Final = frozenset(_PAIRS.values())
 _CONSTANTS: Final = {
@@ -55,15 +60,24 @@ _CONSTANTS: Final = {
 
 def read(path: Path) -> Iterator[Op]:
     """Read a sequence of operations, or vectors of them. ValueError names the invalid line."""
-    reader = _Reader()
-    for number, line in enumerate(text_lines(path, HISTORY), start=1):
-        try:
-            operations = reader.feed(line)
-        except ValueError as error:
-            raise InvalidFile(path, str(error)[:CAUSE_CHARACTERS_MAX], number) from error
-        yield from operations
+    reader, number = _Reader(), 1
+    for block in blocks(path, HISTORY):
+        lines = decoded(block, path, number).removesuffix("\n").split("\n")
+        for start in range(0, len(lines), LINES_AT_ONCE):
+            some = lines[start : start + LINES_AT_ONCE]
+            found = reader.feed_plain("\n".join(some))
+            yield from found or _line_by_line(reader, some, path, number + start)
+        number += len(lines)
     if reader.is_inside():
         raise InvalidFile(path, "it ends inside an operation, or before its last bracket")
+
+
+def _line_by_line(reader: _Reader, lines: list[str], path: Path, first: int) -> Iterator[Op]:
+    for number, line in enumerate(lines, first):
+        try:
+            yield from reader.feed(line)
+        except ValueError as error:
+            raise InvalidFile(path, str(error)[:CAUSE_CHARACTERS_MAX], number) from error
 
 
 class _Reader:
@@ -83,6 +97,21 @@ class _Reader:
     def is_inside(self) -> bool:
         """True if a bracket or a string is open."""
         return bool(self._outer or self._string)
+
+    def feed_plain(self, text: str) -> list[Op]:
+        """The operations of some lines, if these are plain and have nothing else. Otherwise none:
+        then each line has to be fed."""
+        outer = self._outer
+        is_between = not outer or (len(outer) == 1 and outer[0][0] != "{")
+        if not is_between or self._string or self._items or len(text) > HISTORY.bytes_max:
+            return []
+        try:
+            found = list(map(_operation, plain_edn.values(text) or ()))
+        except ValueError:
+            return []
+        if found:
+            self._size = 0
+        return found
 
     def feed(self, line: str) -> list[Op]:
         """The operations that end on this line."""
@@ -171,16 +200,18 @@ def _atom(token: str) -> Any:
 
 
 def _operation(form: Any) -> Op:
-    if not isinstance(form, dict) or not {"type", "process", "f"} <= with_defaults(form).keys():
+    if type(form) is not dict or not (
+        form.keys() >= _NEEDED or with_defaults(form).keys() >= _NEEDED
+    ):
         raise ValueError(f"not an operation: {form}")
     get = form.get
-    process, f, time = form["process"], form["f"], get("time") or 0
-    name = "txn" if f is None else str(f)
-    op = Op(form["type"], process, name, get("value"), time, get("error"))
-    if op.type not in (INVOKE, OK, FAIL, INFO):
-        raise ValueError(f"the type of an operation is invoke, ok, fail or info, not {op.type}")
-    if not (isinstance(process, int | str) and isinstance(time, int)):
+    type_, process, f, time = form["type"], form["process"], form["f"], get("time") or 0
+    if type_ not in (INVOKE, OK, FAIL, INFO):
+        raise ValueError(f"the type of an operation is invoke, ok, fail or info, not {type_}")
+    if not (isinstance(process, (int, str)) and isinstance(time, int)):
         raise ValueError(f"the process or the time is not a whole number: {form}")
+    name = "txn" if f is None else intern(str(f))
+    op = new(Op, (intern(type_), process, name, get("value"), time, get("error")))
     if not get("rebalance-log"):
         return op
     try:

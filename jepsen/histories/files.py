@@ -6,7 +6,7 @@ Files of other programs may have more fields, which are ignored, or be one array
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from functools import lru_cache, partial
 from itertools import chain
@@ -15,6 +15,7 @@ from typing import Any, Literal, Self
 
 import msgspec
 
+from jepsen.garbage_collection import gc_disabled
 from jepsen.histories import edn
 from jepsen.histories.foreign import with_defaults
 from jepsen.histories.operation import Op
@@ -33,8 +34,13 @@ class _Line(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, gc=F
     error: Any = None
 
 
+class _WiderLine(_Line, forbid_unknown_fields=False):
+    """The same with other fields, which are ignored."""
+
+
 _ENCODER = msgspec.json.Encoder()
 _DECODER = msgspec.json.Decoder(_Line)
+_WIDER, _ANY = msgspec.json.Decoder(_WiderLine), msgspec.json.Decoder(dict[str, msgspec.Raw])
 _operation = partial(tuple.__new__, Op)
 """`Op._make` without a Python function call."""
 _AS_LIST = bytes.maketrans(b"{", b"[")
@@ -74,13 +80,19 @@ class Recording:
         self.path = path
         self.truncated = False
         """The last line is incomplete and was ignored: the run was killed."""
+        self._whole: list[Op] | None = None
+        """The operations of an array, which is read only once."""
 
     def __iter__(self) -> Iterator[Op]:
         self.truncated, number, begun = False, 1, False
+        if self._whole is not None:
+            yield from self._whole
+            return
         blocks = files.blocks(self.path, HISTORY)
         for block in blocks:
             if not begun and block.lstrip().startswith(b"["):
-                yield from self._array(chain([b"\n" * (number - 1), block], blocks))
+                self._whole = list(self._array(chain([b"\n" * (number - 1), block], blocks)))
+                yield from self._whole
                 return
             try:
                 operations = _operations(block)
@@ -126,6 +138,7 @@ class Recording:
                 raise InvalidFile(self.path, cause) from None
 
 
+@gc_disabled()
 def read(path: Path) -> Iterable[Op]:
     """The history in a file of either format, for several loops. Raises ValueError: at once if the
     file does not begin like a history."""
@@ -142,7 +155,13 @@ def read(path: Path) -> Iterable[Op]:
 
 
 def _operations(lines: bytes) -> Iterator[Op]:
-    return map(_operation, map(msgspec.structs.astuple, _DECODER.decode_lines(lines)))
+    try:
+        found: Sequence[_Line] = _DECODER.decode_lines(lines)
+    except msgspec.ValidationError:
+        if any(map(_has_misspelt, set(map(tuple, _ANY.decode_lines(lines))))):
+            raise
+        found = _WIDER.decode_lines(lines)
+    return map(_operation, map(msgspec.structs.astuple, found))
 
 
 def _is_cut(line: bytes) -> bool:
@@ -156,15 +175,25 @@ def _is_cut(line: bytes) -> bool:
 
 def _foreign(fields: Any) -> Op:
     """The operation without other fields. Misspelt ones are refused."""
+    kind = _Line
     if isinstance(fields, dict):
-        missing = tuple([name for name in Op._fields if name not in fields])
-        fields = {
-            name: value
-            for name, value in fields.items()
-            if name in Op._fields or _is_near(name[:20].lower(), missing)
-        }
+        if _has_misspelt(names := tuple(fields)):
+            fields = {name: fields[name] for name in _ours(names)}
+        else:
+            kind = _WiderLine
         with_defaults(fields)
-    return Op(*msgspec.structs.astuple(msgspec.convert(fields, _Line)))
+    return _operation(msgspec.structs.astuple(msgspec.convert(fields, kind)))
+
+
+@lru_cache(maxsize=256)
+def _has_misspelt(names: tuple[str, ...]) -> bool:
+    return any(name not in Op._fields for name in _ours(names))
+
+
+def _ours(names: tuple[str, ...]) -> list[str]:
+    """The fields that are ours, or look like one of ours that is missing."""
+    missing = tuple([name for name in Op._fields if name not in names])
+    return [name for name in names if name in Op._fields or _is_near(name[:20].lower(), missing)]
 
 
 @lru_cache(maxsize=256)

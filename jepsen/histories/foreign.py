@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, Op
+from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, Op, new
 
 TICK: Final = 1000
 """Nanoseconds per line in a history without times."""
@@ -41,6 +42,7 @@ class Completed(NamedTuple):
         return [op for op in self.history if op.process != NEMESIS]
 
 
+@gc_disabled()
 def completed(history: Iterable[Op]) -> Completed:
     """Add times if there are none, and invocations if there are none, as in Elle's examples."""
     has_times = has_invocations = False
@@ -57,7 +59,7 @@ def completed(history: Iterable[Op]) -> Completed:
     if not has_invocations:
         history = _invoked(list(history))
     if not has_times:
-        history = [op._replace(time=TICK * line) for line, op in enumerate(history)]
+        history = [new(Op, (*op[:4], TICK * line, op.error)) for line, op in enumerate(history)]
     return Completed(history, has_times, has_other_faults, bool(faults) and not has_other_faults)
 
 

@@ -8,6 +8,7 @@ at a time, and none after an `info`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from math import inf
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
@@ -39,9 +40,23 @@ class Op(NamedTuple):
     """The reason for the outcome, for people."""
 
 
+Mention = tuple[int | str, str, int]
+"""What a sentence needs of a line: its process, name and time."""
+
+
 def named(op: Op) -> str:
     """An operation in a sentence. Reports link such words to the timeline."""
-    return f"process {op.process}'s {op.f} at {op.time / 1e9:.6f} s"
+    return mentioned((op.process, op.f, op.time))
+
+
+def mentioned(line: Mention) -> str:
+    """The same, for checkers that do not keep the values of all operations."""
+    process, f, time = line
+    return f"process {process}'s {f} at {time / 1e9:.6f} s"
+
+
+new: Final = tuple.__new__
+"""`new(Op, fields)` takes a third of the time of `Op(*fields)`, and a fifth of `_replace`."""
 
 
 class Call(NamedTuple):
@@ -57,8 +72,7 @@ def calls(history: Iterable[Op]) -> Iterator[Call]:
 
     Raises ValueError if a process overlaps with itself.
     """
-    numbered = sorted(ended(history), key=itemgetter(0))
-    return (call for _, call in numbered)
+    return map(itemgetter(1), sorted(ended(history), key=itemgetter(0)))
 
 
 def ended(history: Iterable[Op]) -> Iterator[tuple[int, Call]]:
@@ -66,20 +80,38 @@ def ended(history: Iterable[Op]) -> Iterator[tuple[int, Call]]:
 
     Operations that never complete come last. The caller need not keep the whole history.
     """
-    open_: dict[int | str, tuple[int, Op]] = {}
+    return ((number, new(Call, (invoke, end))) for number, _, _, invoke, end in spans(history))
+
+
+Span = tuple[int, int, float, Op, Op | None]
+"""The invocation number of an operation, the indexes of its two lines, and these lines."""
+
+
+def spans(history: Iterable[Op]) -> Iterator[Span]:
+    """The same with the indexes, which unlike times are unique. Without a completion, the second
+    one is infinite."""
+    open_: dict[int | str, tuple[int, int, Op]] = {}
     number = 0
-    for op in history:
-        if op.process == NEMESIS:
+    for place, op in enumerate(history):
+        process = op.process
+        if process == NEMESIS:
             continue
         if op.type == INVOKE:
-            if op.process in open_:
-                raise ValueError(f"process {op.process} has two operations at a time: {op}")
-            open_[op.process] = number, op
+            if process in open_:
+                raise unpaired(op)
+            open_[process] = number, place, op
             number += 1
+        elif process in open_:
+            own, begun, invoke = open_.pop(process)
+            yield own, begun, place, invoke, op
         else:
-            if op.process not in open_:
-                raise ValueError(f"process {op.process} completes nothing that it invoked: {op}")
-            place, invoke = open_.pop(op.process)
-            yield place, Call(invoke, op)
-    for place, invoke in open_.values():
-        yield place, Call(invoke, None)
+            raise unpaired(op)
+    for own, begun, invoke in open_.values():
+        yield own, begun, inf, invoke, None
+
+
+def unpaired(op: Op) -> ValueError:
+    """The error for a line that does not fit the previous one of its process."""
+    if op.type == INVOKE:
+        return ValueError(f"process {op.process} has two operations at a time: {op}")
+    return ValueError(f"process {op.process} completes nothing that it invoked: {op}")

@@ -9,6 +9,7 @@ from itertools import starmap
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
+from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
 from jepsen.reports import anomalies, effects, moments, offsets, timeline
 from jepsen.reports.fault_windows import windows
@@ -23,6 +24,7 @@ _KEY: Final = re.compile(r"key (.*?): ")
 """The beginning of an explanation about one key."""
 
 
+@gc_disabled()
 def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
     """Create the page. `results` are those of `jepsen.runs`; the history is read several times."""
     name = f"{results['system']} {results['workload']}"

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.faults import evidence
-from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op
+from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op, named
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
 from jepsen.simulated.faults import new_fault
@@ -70,8 +70,8 @@ def simulate(plan: Plan) -> Outcome:
         try:
             run.run()
         except Exception as error:  # every exception in a simulation is an anomaly
-            found = traceback.format_exc()
-            inside = Verdict(valid=False, anomalies={type(error).__name__: [str(error)]})
+            found, said = traceback.format_exc(), _when(error, run.context.history)
+            inside = Verdict(valid=False, anomalies={type(error).__name__: [said]})
     cluster, history = run.cluster, run.context.history
     inside.figures |= evidence.figures(sorted(run.effects, key=lambda row: row["at_s"]))
     trace = "".join(line + "\n" for line in cluster.trace.lines())
@@ -84,6 +84,11 @@ def simulate(plan: Plan) -> Outcome:
         cluster.reactor.now_us(),
         trace + found,
     )
+
+
+def _when(error: Exception, history: Sequence[Op]) -> str:
+    last = next((op for op in reversed(history) if op.process != NEMESIS), None)
+    return f"{error}\n{f'after {named(last)}' if last else 'before the first operation'}"
 
 
 class Run:

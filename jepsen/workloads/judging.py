@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain, islice
 from typing import Final, Protocol
 
 from jepsen.checkers import availability, crashes
 from jepsen.checkers.coverage import Coverage
 from jepsen.checkers.verdict import Verdict, merged
+from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import Op
 
 UNDECIDED: Final = "the workload's checker cannot decide: see its figures"
+LINES_AT_ONCE: Final = 1000
 
 
 class Judge(Protocol):
@@ -20,6 +23,7 @@ class Judge(Protocol):
     def judge(self, history: Iterable[Op]) -> Verdict: ...
 
 
+@gc_disabled()
 def judge(
     history: Iterable[Op], workload: Judge, model: str | None = None, *, recovers: bool = True
 ) -> Verdict:
@@ -31,13 +35,11 @@ def judge(
     """
     if model is not None and hasattr(workload, "consistency_model"):
         workload.consistency_model = model
-    promises, coverage = workload.judge(history), Coverage()
-    if recovers:
-        recovery = availability.judge(coverage.count(history))
-    else:
-        deque(coverage.count(history), maxlen=0)
-        recovery = availability.judge(())
-    verdict = merged([promises, recovery, crashes.judge(coverage.faults)])
+    coverage, recovery = Coverage(), availability.Recovery()
+    shared = _Shared(history, [coverage.read, recovery.read] if recovers else [coverage.read])
+    promises = workload.judge(history if isinstance(history, Sequence) else shared)
+    shared.finish()
+    verdict = merged([promises, recovery.verdict(), crashes.judge(coverage.faults)])
     checks = getattr(workload, "checks", None)
     said = {"checked": checks or f"the rules of {type(workload).__name__}"}
     verdict.figures = said | {"succeeded": coverage.figures()} | verdict.figures
@@ -47,3 +49,26 @@ def judge(
     if verdict.valid is None and not verdict.doubts():
         verdict.doubt(UNDECIDED)
     return verdict
+
+
+class _Shared:
+    """A history whose first loop also serves other readers: decoding it takes time."""
+
+    def __init__(self, history: Iterable[Op], readers: list[Callable[[list[Op]], None]]) -> None:
+        self._history, self._readers = history, readers
+        self._parts, self._has_begun = self._first_loop(), False
+
+    def __iter__(self) -> Iterator[Op]:
+        is_first, self._has_begun = not self._has_begun, True
+        return chain.from_iterable(self._parts) if is_first else iter(self._history)
+
+    def finish(self) -> None:
+        """Give the others what they have not got yet."""
+        deque(self._parts, maxlen=0)
+
+    def _first_loop(self) -> Iterator[list[Op]]:
+        lines = iter(self._history)
+        while part := list(islice(lines, LINES_AT_ONCE)):
+            for read in self._readers:
+                read(part)
+            yield part

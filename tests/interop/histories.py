@@ -9,7 +9,8 @@ FOLDER has some of these, which are not part of this repository:
 - `porcupine/histories.xz`, the histories of anishathalye/porcupine's tests as JSON lines: a name,
   whether it is linearizable, and the operations as `[type, process, f, value]`.
 
-Exit code 1 if a verdict differs that is not listed in `DIFFERENT`, or if there are no histories.
+Exit code 1 if a verdict differs that is not listed in `DIFFERENT`, or for another reason, or if
+there are no histories.
 """
 
 from __future__ import annotations
@@ -25,30 +26,29 @@ from typing import Any
 from jepsen import analysis
 from jepsen.checkers import linearizability
 from jepsen.checkers.models import IMPOSSIBLE, REGISTER, Model, State
+from jepsen.checkers.verdict import Verdict
 from jepsen.histories import files
 from jepsen.histories.foreign import completed
 from jepsen.histories.operation import Op
 from jepsen.reports.outcomes import WORDS
 
-Compared = tuple[str, bool, bool | None]
+Compared = tuple[str, bool, Verdict]
 """The name of a history, the verdict of its repository, and ours."""
-DIFFERENT: dict[str, tuple[bool | None, str]] = {
-    **{
-        f"mongodb-v0-ack-rollback-{number}": (None, "no operation succeeded")
-        for number in ("", 9, 10, 11)
-    },
-    "counter": (None, "it has no read"),
-    "bank-neg": (None, "it has one read, and no transfer"),
-    "rw-register": (False, "it reads a value that nobody wrote, which Elle does not check"),
+DIFFERENT = {
+    **{f"mongodb-v0-ack-rollback-{n}": "no operation succeeded" for n in ("", 9, 10, 11)},
+    "counter": "no read succeeded",
+    "bank-neg": "no write succeeded",
+    "rw-register": "garbage-read",
 }
-"""Our verdicts that differ deliberately, with the reasons."""
+"""Histories that others call valid, and all that we have against them. A history that tests nothing
+is unknown here, and Elle does not check that somebody wrote the value of a read."""
 _TEST = re.compile(r'^run_test (\d) "--model (\S+) .*?(histories/[^\s"]+)(.*)"', re.MULTILINE)
 
 
 def _judged(folder: Path, name: str, expected: bool, *options: Any) -> Iterator[Compared]:
     if (folder / name).exists():
         found = completed(files.read(folder / name))
-        yield name, expected, analysis.judge(found, analysis.Options(*options)).valid
+        yield name, expected, analysis.judge(found, analysis.Options(*options))
     else:
         print(f"not run: {folder / name} is missing")
 
@@ -83,7 +83,7 @@ def porcupine(folder: Path) -> Iterator[Compared]:
             keyed = name.startswith("kv")
             history = [Op(*op) for op in ops]
             verdict = linearizability.judge(history, text if keyed else REGISTER, keyed=keyed)
-            yield name, expected, verdict.valid
+            yield name, expected, verdict
 
 
 SOURCES = {"knossos": knossos, "elle-cli": elle_cli, "porcupine": porcupine}
@@ -97,13 +97,14 @@ def main(folder: Path) -> int:
             print(f"not run: {source}: {folder / source} is missing")
             continue
         found = list(compare(folder / source))
-        others = [each for each in found if each[1] != each[2]]
+        others = [each for each in found if each[1] != each[2].valid]
         print(f"{source}: {len(found) - len(others)} of {len(found)} verdicts are the same")
         for name, expected, ours in others:
-            listed, reason = DIFFERENT.get(Path(name).stem, (expected, ""))
-            surprises += listed != ours
-            reason = reason if listed == ours else "NOT EXPECTED"
-            print(f"  {name}: {WORDS[ours]}, not {WORDS[expected]}: {reason}")
+            reason = "; ".join(ours.anomalies or ours.doubts())
+            is_listed = expected and DIFFERENT.get(Path(name).stem) == reason
+            surprises += not is_listed
+            said = f"{WORDS[ours.valid]}, not {WORDS[expected]}: {reason}"
+            print(f"  {name}: {said}{'' if is_listed else ': NOT EXPECTED'}")
         checked += len(found)
     return int(surprises > 0 or not checked)
 

@@ -9,16 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import FAIL, INVOKE, NEMESIS, OK, Op, ended
+from jepsen.checkers.verdict import EXAMPLES_MAX, Verdict
+from jepsen.histories.operation import FAIL, INVOKE, NEMESIS, OK, Op, spans
 
-EXAMPLES_MAX: Final = 10
 ANOMALY: Final = "counter-out-of-bounds"
 
 
 def judge(history: Iterable[Op]) -> Verdict:
     """Check a history, which is read twice. Raises ValueError if it has other operations."""
-    failed = {number for number, (_, end) in ended(history) if end and end.type == FAIL}
+    failed = {number for number, _, _, _, end in spans(history) if end and end.type == FAIL}
     begun, done = [0, 0], [0, 0]
     """Sums of the positive and of the negative additions."""
     running: dict[int | str, tuple[Op, int, int]] = {}

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
-from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Op, ended, named
+from jepsen.checkers.verdict import EXAMPLES_MAX, Verdict
+from jepsen.histories.operation import OK, Op, named, spans
 
-EXAMPLES_MAX: Final = 10
 ANOMALY: Final = "duplicate-id"
 
 
@@ -17,7 +16,7 @@ def judge(history: Iterable[Op]) -> Verdict:
     first: dict[Any, Op] = {}
     wrong: list[str] = []
     count = 0
-    for _, (invoke, end) in ended(history):
+    for _, _, _, invoke, end in spans(history):
         if invoke.f == "generate" and end and end.type == OK:
             id_ = (repr(end.value),) if isinstance(end.value, list | dict) else end.value
             if id_ not in first:

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
-from itertools import chain, repeat
+from itertools import chain, compress, repeat
 from math import inf
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.transactions.dependencies import (
     ONWARD,
@@ -24,10 +24,9 @@ from jepsen.checkers.transactions.dependencies import (
     WW,
     Edge,
     Edges,
-    of_processes,
-    of_real_time,
+    Fields,
+    Transactions,
 )
-from jepsen.histories.operation import Call
 
 _TIMES: Final = (PROCESS, REALTIME)
 _FREE: Final = (*_TIMES, ONWARD)
@@ -71,10 +70,10 @@ A transaction has two places: twice its number, or one more if it was reached by
 
 
 def find(
-    calls: Sequence[Call],
+    txns: Transactions,
     data: Callable[[], Edges],
-    followers: Sequence[range] = (),
     *,
+    realtime: bool = True,
     process: bool = True,
     junctions: int = 0,
 ) -> Iterator[Cycle]:
@@ -82,28 +81,31 @@ def find(
 
     A component has a second cycle only if that one is worse, but needs process order or real time,
     or if it is disjoint from the first. `data` generates the edges. It is called again if there are
-    cycles, because there may be too many edges to store. Real time counts if `followers` are given,
-    as returned by `dependencies`. The numbers of the `junctions` follow those of the transactions.
+    cycles, because there may be too many edges to store. The numbers of the `junctions` follow
+    those of the transactions.
     """
-
-    def edges() -> Edges:
-        yield from data()
-        if process:
-            yield from of_processes(calls)
-        yield from of_real_time(followers)
-
-    after = [list(later) for later in followers] or [[] for _ in calls]
-    after += ([] for _ in range(junctions))
-    for edge in data() if followers else edges():
+    after: list[list[int]] = [[] for _ in range(len(txns) + junctions)]
+    for edge in chain(data(), txns.of_processes() if process and not realtime else ()):
         after[edge[0]].append(edge[1])
-    found = components({number: after[number] for number in _unsorted(after)})
+    left = _unsorted(after, txns.first if realtime else ())
+    if not left:
+        return
+    followers = txns.followers() if realtime else []
+    for number in left if realtime else ():
+        after[number] += followers[number] if number < len(txns) else ()
+    found = components({number: after[number] for number in left})
+    in_time = (
+        (number, later, REALTIME, None, None, None)
+        for number in (chain.from_iterable(found) if realtime else ())
+        if number < len(txns)
+        for later in followers[number]
+    )
     steps = chain(repeat(STEPS_MAX, THOROUGH_MAX), repeat(STEPS_MAX // 100))
-    if found:
-        for inside in _inside(found, edges()):
-            yield from _worst(inside, steps)
+    for inside in _inside(found, chain(data(), txns.of_processes() if process else (), in_time)):
+        yield from _worst(inside, steps)
 
 
-def _inside(found: Sequence[Iterable[int]], edges: Edges) -> list[list[Edge]]:
+def _inside(found: Sequence[Iterable[int]], edges: Iterable[Fields]) -> list[list[Edge]]:
     """The edges within each component."""
     component_of = {number: place for place, component in enumerate(found) for number in component}
     inside: list[list[Edge]] = [[] for _ in found]
@@ -114,19 +116,35 @@ def _inside(found: Sequence[Iterable[int]], edges: Edges) -> list[list[Edge]]:
     return inside
 
 
-def _unsorted(after: Sequence[Sequence[int]]) -> list[int]:
-    """Transactions in or after a cycle. Usually there are none, and this is fast to determine."""
-    waits = [0] * len(after)
-    for later in after:
-        for number in later:
-            waits[number] += 1
-    ready = [number for number, before in enumerate(waits) if not before]
-    for done in ready:
+def _unsorted(after: Sequence[Sequence[int]], first: Sequence[int]) -> list[int]:
+    """Transactions in or after a cycle. Usually there are none, and this is fast to determine.
+
+    Real time needs no edges here: a transaction may go when none is left whose `first` follower it
+    is, or an earlier one.
+    """
+    waits = [1] * len(first) + [0] * (len(after) - len(first))
+    for number in chain.from_iterable(after):
+        waits[number] += 1
+    holding = [0] * (len(first) + 2)
+    for number in first:
+        holding[number] += 1  # those with NONE are counted at the end
+    ready = [number for number in range(len(first), len(after)) if not waits[number]]
+    free, count = 0, len(first)
+    while True:
+        while free < count and not holding[free]:
+            waits[free] -= 1
+            if not waits[free]:
+                ready.append(free)
+            free += 1
+        if not ready:
+            return list(compress(range(len(waits)), waits))
+        done = ready.pop()
+        if done < count:
+            holding[first[done]] -= 1
         for number in after[done]:
             waits[number] -= 1
             if not waits[number]:
                 ready.append(number)
-    return [number for number, before in enumerate(waits) if before]
 
 
 def components(after: Mapping[int, Iterable[int]]) -> list[list[int]]:
@@ -170,8 +188,13 @@ def _cut(trail: list[int], node: int) -> list[int]:
 def _worst(edges: Sequence[Edge], steps: Iterator[int]) -> Iterator[Cycle]:
     known: dict[int, int] = {}
     """The class of the cycle found for each transaction."""
+    kinds, tried = {edge.kind for edge in edges}, set[Any]()
     for class_ in _CLASSES:
         for level, (suffix, orders) in enumerate(_SUFFIXES.items()):
+            used = frozenset(kinds.intersection((*class_.kinds, *orders)))
+            if (graph := (used, class_.apart and RW in used)) in tried:
+                continue
+            tried.add(graph)
             moves = _moves(edges, class_, orders)
             for places in components(moves):
                 if any(known.get(place // 2, inf) <= level for place in places):

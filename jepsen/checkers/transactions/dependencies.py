@@ -1,16 +1,16 @@
 """Dependencies between transactions: the edges of the graph in which `cycles` searches.
 
-Transactions are numbered in the order of their invocations, as by `operation.calls`. `of_versions`
-needs the order in which the values of a key were written, which is known from lists that were read,
-or from the offsets of a log.
+Transactions are numbered in the order of their invocations. `of_versions` needs the order in which
+the values of a key were written, which is known from lists that were read.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from array import array
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.histories.operation import INVOKE, NEMESIS, OK, Call, Op
+from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, Call, Op, spans, unpaired
 
 WW: Final = "ww"
 """The second transaction wrote the next version."""
@@ -41,19 +41,95 @@ class Edge(NamedTuple):
     """The version that replaced it."""
 
 
-Edges = Iterator[tuple[int, int, str, Any, Any, Any]]
-"""The fields of `Edge`s. There are millions of them, and plain tuples take a third of the time."""
+Fields = tuple[int, int, str, Any, Any, Any]
+"""Those of an `Edge`. There are millions of them, and plain tuples take a third of the time."""
+Edges = Iterator[Fields]
 
 
-def transactions(history: Iterable[Op]) -> list[Op]:
-    """The lines of all transactions. As in Elle, they may have any name."""
-    lines = [op for op in history if op.process != NEMESIS]
-    names = {TXN}
-    for op in lines:
-        if op.f not in names and op.type == INVOKE and isinstance(op.value, list):
-            if op.value and all(isinstance(part, list) for part in op.value):
-                names.add(op.f)
-    return [op for op in lines if op.f in names]
+NONE: Final = -1
+"""In the place of a transaction's number."""
+
+
+class Transactions:
+    """The transactions of a history. Only their order in time is kept, which `read` fills in."""
+
+    def __init__(self, history: Iterable[Op], *, every: bool = False) -> None:
+        """As in Elle, transactions may have any name. With `every`, all operations count."""
+        self._history = list(history) if isinstance(history, Iterator) else history
+        self._every = every
+        self.first = array("q")
+        """The first transaction that began after each one had succeeded, or NONE."""
+        self._previous = array("q")
+        """The last successful transaction of the same process before each one, or NONE."""
+
+    def __len__(self) -> int:
+        return len(self.first)
+
+    def read(self) -> Iterator[tuple[int, str, Any]]:
+        """Number, outcome and value of each transaction, in the order of their completions.
+        Raises ValueError if a process overlaps with itself."""
+        first, previous, last = self.first, self._previous, dict[int | str, int]()
+        running: dict[int | str, tuple[int, Any]] = {}
+        names = {TXN}
+        for op in self._history:
+            process, type_ = op.process, op.type
+            if process == NEMESIS or (op.f not in names and not self._admits(op, names)):
+                continue
+            if (type_ == INVOKE) == (process in running):
+                raise unpaired(op)
+            if type_ == INVOKE:
+                running[process] = len(first), op.value
+                first.append(NONE)
+                previous.append(last.get(process, NONE))
+                continue
+            number, value = running.pop(process)
+            if type_ == OK:
+                first[number], last[process], value = len(first), number, op.value
+            yield number, type_, value
+        for number, value in running.values():
+            yield number, INFO, value
+
+    def _admits(self, op: Op, names: set[str]) -> bool:
+        parts = op.value if op.type == INVOKE and isinstance(op.value, list) else []
+        if self._every or (parts and all(isinstance(part, list) for part in parts)):
+            names.add(op.f)
+        return op.f in names
+
+    def lines(self) -> Iterator[Op]:
+        """The invocations and completions of the transactions."""
+        names = {TXN}
+        for op in self._history:
+            if op.process != NEMESIS and (op.f in names or self._admits(op, names)):
+                yield op
+
+    def calls(self, numbers: Collection[int]) -> dict[int, Call]:
+        """Look some transactions up, by reading the history again."""
+        found = {}
+        for number, _, _, invoke, end in spans(self.lines() if numbers else ()):
+            if number in numbers:
+                found[number] = Call(invoke, end)
+                if len(found) == len(numbers):
+                    break
+        return found
+
+    def of_processes(self) -> Edges:
+        """Edges from each transaction to the next one of the same process."""
+        for number, before in enumerate(self._previous):
+            if before != NONE:
+                yield before, number, PROCESS, None, None, None
+
+    def followers(self) -> list[range]:
+        """The immediate followers of each transaction in real time.
+
+        These began after it completed, but before any other such transaction completed. All later
+        transactions come after one of them. Only `ok` transactions have a known end.
+        """
+        count = len(self)
+        ends = [count] * (count + 1)
+        for number in reversed(range(count)):
+            after = self.first[number]
+            ends[number] = after if NONE < after < ends[number + 1] else ends[number + 1]
+        return [range(0) if after == NONE else range(after, ends[after]) for after in self.first]
 
 
 def of_versions(
@@ -83,42 +159,3 @@ def of_versions(
             if reader != writer:
                 yield writer, reader, WR, key, value, None
         old, before, saw = value, writer, by
-
-
-def of_processes(calls: Iterable[Call]) -> Edges:
-    """Edges from each transaction to the next one of the same process."""
-    last: dict[int | str, int] = {}
-    for number, (invoke, end) in enumerate(calls):
-        if invoke.process in last:
-            yield last[invoke.process], number, PROCESS, None, None, None
-        if end and end.type == OK:
-            last[invoke.process] = number
-
-
-def of_real_time(followers: Iterable[range]) -> Edges:
-    """Edges from each transaction to its `followers`."""
-    for number, later in enumerate(followers):
-        for follower in later:
-            yield number, follower, REALTIME, None, None, None
-
-
-def followers(history: Iterable[Op]) -> list[range]:
-    """The immediate followers of each transaction in real time.
-
-    These began after it completed, but before any other such transaction completed. All later
-    transactions come after one of them. Only `ok` transactions have a known end.
-    """
-    first: list[int | None] = []
-    begun: dict[int | str, int] = {}
-    for op in history:
-        if op.type == INVOKE:
-            begun[op.process] = len(first)
-            first.append(None)
-        elif op.type == OK:
-            first[begun[op.process]] = len(first)
-    count = len(first)
-    ends = [count] * (count + 1)
-    for number in reversed(range(count)):
-        after = first[number]
-        ends[number] = ends[number + 1] if after is None else min(ends[number + 1], after)
-    return [range(0) if after is None else range(after, ends[after]) for after in first]

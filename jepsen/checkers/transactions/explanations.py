@@ -7,11 +7,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.transactions.cycles import Cycle
-from jepsen.checkers.transactions.dependencies import PROCESS, RW, WR, WW, Edge
+from jepsen.checkers.transactions.dependencies import PROCESS, RW, WR, WW, Edge, Transactions
 from jepsen.checkers.transactions.differences import label, parts
+from jepsen.checkers.verdict import EXAMPLES_MAX
 from jepsen.histories.operation import FAIL, INFO, OK, Call
 
-EXAMPLES_MAX: Final = 10
 _OUTCOMES: Final = {OK: "committed", FAIL: "failed", INFO: "has an unknown outcome"}
 
 
@@ -26,19 +26,27 @@ class Finding(NamedTuple):
 
 
 def examples(
-    found: Iterable[Finding | Cycle], calls: Sequence[Call]
+    found: Iterable[Finding | Cycle], txns: Transactions
 ) -> tuple[dict[str, list[Any]], dict[str, int]]:
     """Describe some examples of each anomaly, and count all of them."""
-    explained: defaultdict[str, list[Any]] = defaultdict(list)
+    shown, numbers = list[Finding | Cycle](), set[int]()
     count: Counter[str] = Counter()
     for each in found:
         count[each.name] += 1
         if count[each.name] <= EXAMPLES_MAX:
-            explained[each.name].append(explain(each, calls))
+            shown.append(each)
+            if isinstance(each, Finding):
+                numbers.update(each.transactions)
+            else:
+                numbers.update(edge.before for edge in each.edges)
+    calls = txns.calls(numbers)
+    explained: defaultdict[str, list[Any]] = defaultdict(list)
+    for each in shown:
+        explained[each.name].append(explain(each, calls))
     return dict(explained), dict(count)
 
 
-def explain(anomaly: Finding | Cycle, calls: Sequence[Call]) -> dict[str, Any]:
+def explain(anomaly: Finding | Cycle, calls: Mapping[int, Call]) -> dict[str, Any]:
     """Describe an anomaly: `text` for people, the `transactions` by the names used in it, and the
     `keys` that matter.
 
@@ -67,7 +75,7 @@ def explain(anomaly: Finding | Cycle, calls: Sequence[Call]) -> dict[str, Any]:
     return {"text": text, "transactions": involved, "keys": keys, "edges": edges}
 
 
-def _named(numbers: Iterable[int], calls: Sequence[Call]) -> dict[str, Any]:
+def _named(numbers: Iterable[int], calls: Mapping[int, Call]) -> dict[str, Any]:
     return {f"T{place}": _data(calls[number]) for place, number in enumerate(numbers, 1)}
 
 
@@ -92,7 +100,7 @@ def _data(call: Call) -> dict[str, Any]:
     }
 
 
-def _reason(edge: Edge, names: Mapping[int, str], calls: Sequence[Call]) -> str:
+def _reason(edge: Edge, names: Mapping[int, str], calls: Mapping[int, Call]) -> str:
     before, after = names[edge.before], names[edge.after]
     if edge.kind == WW:
         return f"{after} wrote {edge.new!r} to {label(edge.key)} after the {edge.old!r} of {before}"

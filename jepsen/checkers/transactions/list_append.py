@@ -11,17 +11,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise
+from operator import itemgetter
 from typing import Any, Final
 
 from jepsen.checkers.transactions import cycles
 from jepsen.checkers.transactions.cycles import Cycle
-from jepsen.checkers.transactions.dependencies import Edges, followers, of_versions, transactions
+from jepsen.checkers.transactions.dependencies import NONE, Edges, Transactions, of_versions
 from jepsen.checkers.transactions.differences import around, first_difference, label
 from jepsen.checkers.transactions.explanations import Finding, examples
 from jepsen.checkers.transactions.isolation import STRICT, broken, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import FAIL, INFO, OK, Call, Op, calls
+from jepsen.histories.operation import FAIL, OK, Op
 
 APPEND: Final = "append"
 
@@ -39,66 +40,50 @@ def judge(
     Without `realtime` or `process`, the corresponding order is ignored. A list that was read as
     None is empty. Raises ValueError if a value is appended to the same list twice.
     """
-    history = transactions(history)
-    txns = list(calls(history))
-    lists, again = _lists(txns)
-    orders = [Order(each) for each in lists]
-    later = followers(history) if realtime else []
+    txns = Transactions(history)
+    lists, contradictions = _lists(txns)
+    for each in lists:
+        each.settle()
 
     def edges() -> Edges:
-        return chain.from_iterable(order.edges() for order in orders)
+        return chain.from_iterable(each.edges() for each in lists)
 
     found: Iterator[Finding | Cycle] = chain(
-        chain.from_iterable(_contradictions(*each) for each in again.items()),
-        chain.from_iterable(order.findings() for order in orders),
-        chain.from_iterable(order.lost(later) for order in orders if later),
-        cycles.find(txns, edges, later, process=process),
+        contradictions,
+        chain.from_iterable(each.findings() for each in lists),
+        chain.from_iterable(each.lost(txns.first) for each in lists if realtime),
+        cycles.find(txns, edges, realtime=realtime, process=process),
     )
     anomalies, count = examples(found, txns)
     figures = {"transactions": len(txns), "anomalies": count, "broken": broken(count)}
-    return verdict_of(model, anomalies, figures, has_reads=any(each.reads for each in lists))
+    return verdict_of(model, anomalies, figures, has_reads=any(x.reader != NONE for x in lists))
 
 
-class List:
-    """The appends and reads of one key."""
-
-    def __init__(self, key: Any) -> None:
-        self.key = key
-        self.appended: dict[Any, int] = {}
-        """The transaction that appended each value, or may have, grouped by transaction."""
-        self.failed: dict[Any, int] = {}
-        """The failed transaction that tried to append each value."""
-        self.reads: list[list[Any]] = []
-        self.readers: list[int] = []
-        """The transaction of each read."""
-        self.last = -1
-        """The last transaction that used the list."""
-
-
-def _lists(txns: Iterable[Call]) -> tuple[list[List], dict[int, Any]]:
-    """All lists, and the transactions with several operations on the same one."""
+def _lists(txns: Transactions) -> tuple[list[List], list[Finding]]:
+    """All lists, and the anomalies within single transactions."""
     lists: dict[Any, List] = {}
-    again = {}
-    for number, (invoke, end) in enumerate(txns):
-        type_ = end.type if end else INFO
-        txn = end.value if end and type_ == OK else invoke.value
+    found: list[Finding] = []
+    for number, type_, txn in txns.read():
+        reads_again = False
         for f, key, value in txn:
             each = lists.get(key)
             if each is None:
                 each = lists[key] = List(key)
-            if each.last == number and type_ == OK:
-                again[number] = txn
-            each.last = number
             if f == APPEND:
                 if value in each.appended or value in each.failed:
                     raise ValueError(f"{value!r} is appended to {label(key)} twice")
                 (each.failed if type_ == FAIL else each.appended)[value] = number
+                if each.reader == number and (each.forks or value in each.values):
+                    reads_again = True
             elif f != "r":
                 raise ValueError(f"a list has no {f}")
             elif type_ == OK:
-                each.reads.append(value or [])
-                each.readers.append(number)
-    return list(lists.values()), again
+                reads_again = reads_again or each.last == number
+                each.read(number, value or [])
+            each.last = number
+        if reads_again and type_ == OK:
+            found += _contradictions(number, txn)
+    return list(lists.values()), found
 
 
 def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Finding]:
@@ -123,36 +108,66 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Findi
             known[key] = [*known[key], value]
 
 
-class Order:
-    """The order of the appends to a list. All reads must return a prefix of it."""
+class List:
+    """The appends to one key, and their order. All reads must return a prefix of it, so only the
+    longest is kept."""
 
-    def __init__(self, of: List) -> None:
-        self._of = of
-        self._values = max(of.reads, key=len, default=[])
-        self._readers: list[list[int]] = [[] for _ in range(len(self._values) + 1)]
-        """Transactions by the number of values that they read."""
-        self._forks: list[tuple[int, list[Any]]] = []
+    __slots__ = (
+        *("appended", "failed", "forks", "key", "last", "reader", "values"),
+        *("_readers", "_unseen"),
+    )
+
+    def __init__(self, key: Any) -> None:
+        self.key = key
+        self.appended: dict[Any, int] = {}
+        """The transaction that appended each value, or may have, grouped by transaction."""
+        self.failed: dict[Any, int] = {}
+        """The failed transaction that tried to append each value."""
+        self.last = self.reader = NONE
+        """The last transaction that used the list, and the last one that read it."""
+        self.values: list[Any] = []
+        self.forks: list[tuple[int, list[Any]]] = []
         """Reads that are not a prefix."""
-        for reader, values in zip(of.readers, of.reads, strict=True):
-            if values == self._values[: len(values)]:
-                self._readers[len(values)].append(reader)
-            else:
-                self._forks.append((reader, values))
+        self._readers: list[list[int]] = [[]]
+        """Transactions by the number of values that they read."""
         self._unseen: list[Any] = []
         """Appends that come after all values that were read, if they took effect."""
-        seen = set(self._values)
-        if not self._forks and not of.appended.keys() <= seen:
-            self._unseen = [value for value in of.appended if value not in seen]
+
+    def read(self, reader: int, values: list[Any]) -> None:
+        """Add a read."""
+        known, length, self.reader = self.values, len(values), reader
+        if length > len(known) and values[: len(known)] == known:
+            self.values = values
+            while len(self._readers) < length:
+                self._readers.append([])
+            self._readers.append([reader])
+        elif values == known[:length]:
+            self._readers[length].append(reader)
+        else:
+            self.forks.append((reader, values))
+
+    def settle(self) -> None:
+        """At the end of the history. If reads disagree, the longest is taken to be right."""
+        if self.forks:
+            known = self.values
+            reads = [(x, known[:length]) for length, some in enumerate(self._readers) for x in some]
+            reads = sorted(reads + self.forks, key=itemgetter(0))
+            self.values, self.forks = max((values for _, values in reads), key=len), []
+            self._readers = [[] for _ in range(len(self.values) + 1)]
+            for reader, values in reads:
+                self.read(reader, values)
+        elif not self.appended.keys() <= (seen := set(self.values)):
+            self._unseen = [value for value in self.appended if value not in seen]
 
     def findings(self) -> Iterator[Finding]:
         """Find contradicting reads, and values that should not have been read."""
-        if self._values:
-            yield from self._elements(self._readers[-1][0], self._values)
-        for reader, values in self._forks:
-            key, place = self._of.key, first_difference(values, self._values)
+        if self.values:
+            yield from self._elements(self._readers[-1][0], self.values)
+        for reader, values in self.forks:
+            key, place = self.key, first_difference(values, self.values)
             text = (
                 f"T1 and T2 disagree on value number {place + 1} of {label(key)}: "
-                f"T1 read {values[place]!r}, and T2 read {self._values[place]!r}"
+                f"T1 read {values[place]!r}, and T2 read {self.values[place]!r}"
             )
             yield Finding("incompatible-order", text, (reader, self._readers[-1][0]), key)
             yield from self._elements(reader, values)
@@ -160,7 +175,7 @@ class Order:
         yield from self._updates()
 
     def _elements(self, reader: int, values: Sequence[Any]) -> Iterator[Finding]:
-        key, appended, failed = self._of.key, self._of.appended, self._of.failed
+        key, appended, failed = self.key, self.appended, self.failed
         distinct = set(values)
         if len(distinct) < len(values):
             ((value, times),) = Counter(values).most_common(1)
@@ -183,39 +198,36 @@ class Order:
                 aborted = None
 
     def _intermediate(self) -> Iterator[Finding]:
-        lengths = {value: length for length, value in enumerate(self._values, 1)}
-        for (value, writer), (_, next_writer) in pairwise(self._of.appended.items()):
+        lengths = {value: length for length, value in enumerate(self.values, 1)}
+        for (value, writer), (_, next_writer) in pairwise(self.appended.items()):
             if writer == next_writer and value in lengths:
                 for reader in self._readers[lengths[value]]:
                     if reader != writer:
-                        text = (
-                            f"T1 read {label(self._of.key)} up to {value!r}, but T2 appended more"
-                        )
-                        yield Finding("G1b", text, (reader, writer), self._of.key)
+                        text = f"T1 read {label(self.key)} up to {value!r}, but T2 appended more"
+                        yield Finding("G1b", text, (reader, writer), self.key)
 
     def _updates(self) -> Iterator[Finding]:
         """Find appends to the same version. If a later read has them, there is also a cycle."""
         if len(self._unseen) > 1:
-            writers = {self._of.appended[value] for value in self._unseen}
+            writers = {self.appended[value] for value in self._unseen}
             for first, second in pairwise(sorted(writers.intersection(self._readers[-1]))):
-                read = around(self._values)
-                text = f"T1 and T2 read {read} from {label(self._of.key)}, and appended to it"
-                yield Finding("lost-update", text, (first, second), self._of.key)
+                read = around(self.values)
+                text = f"T1 and T2 read {read} from {label(self.key)}, and appended to it"
+                yield Finding("lost-update", text, (first, second), self.key)
 
-    def lost(self, later: Sequence[range]) -> Iterator[Finding]:
+    def lost(self, first: Sequence[int]) -> Iterator[Finding]:
         """Find appends that are missing in reads that began after their completion."""
-        for value in self._unseen if self._of.readers else ():
-            writer, reader = self._of.appended[value], self._of.readers[-1]
-            if later[writer] and later[writer][0] <= reader:
-                text = (
-                    f"T1 appended {value!r} to {label(self._of.key)}, and T2 later read it without"
-                )
-                yield Finding("lost-append", text, (writer, reader), self._of.key)
+        reader = max(chain.from_iterable(self._readers), default=NONE) if self._unseen else NONE
+        for value in self._unseen:
+            writer = self.appended[value]
+            if NONE < first[writer] <= reader:
+                text = f"T1 appended {value!r} to {label(self.key)}, and T2 later read it without"
+                yield Finding("lost-append", text, (writer, reader), self.key)
 
     def edges(self) -> Edges:
         """The edges of this list. There are none if a value occurs at several positions."""
-        if len(set(self._values)) < len(self._values):
+        if len(set(self.values)) < len(self.values):
             return iter(())
-        values = [*self._values, *self._unseen]
+        values = [*self.values, *self._unseen]
         readers = [*self._readers, *[None] * len(self._unseen)]
-        return of_versions(self._of.key, values, map(self._of.appended.get, values), readers)
+        return of_versions(self.key, values, map(self.appended.get, values), readers)

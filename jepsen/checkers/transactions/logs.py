@@ -8,56 +8,96 @@ transaction together.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from itertools import chain
-from typing import Final
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+from itertools import pairwise
+from operator import itemgetter
+from typing import Any
 
 from jepsen.checkers import queue
-from jepsen.checkers.logs import Log, VersionOrders, polled
+from jepsen.checkers.logs import POLL, TXN, Log, VersionOrders, polled
 from jepsen.checkers.transactions import cycles
-from jepsen.checkers.transactions.dependencies import WR, Edges, followers, of_versions
+from jepsen.checkers.transactions.dependencies import WR, Edges, Transactions
 from jepsen.checkers.transactions.explanations import examples
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Call, Op, calls
+from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.operation import OK, Op, spans
 
-ALLOWED: Final = frozenset({"G0"})
 
-
+@gc_disabled()
 def judge(history: Iterable[Op]) -> Verdict:
-    """See `queue.judge`. This check keeps the whole history in memory."""
-    history = list(history)
-    verdict = queue.judge(history)
-    logs = VersionOrders(history).logs
-    txns = list(calls(history))
-
-    found = chain(
-        cycles.find(txns, lambda: _polls(txns, logs), followers(history)),
-        cycles.find(txns, lambda: _sends(logs), process=False),
-    )
-    explained, count = examples(found, txns)
+    """See `queue.judge`."""
+    history = list(history) if isinstance(history, Iterator) else history
+    orders = VersionOrders(history)
+    verdict = queue.judge_orders(orders)
+    explained, count = _circular(history, orders)
     verdict.anomalies |= explained
     verdict.figures["anomalies"] |= count
-    if count.keys() - ALLOWED:
+    if count:
         verdict.valid = False
-    verdict.allow(ALLOWED)
+    if interleaved := _interleaved(orders.logs):
+        verdict.figures["anomalies"]["G0"] = interleaved
+        verdict.allow(["G0"])
     return verdict
 
 
-def _polls(txns: Sequence[Call], logs: Iterable[Log]) -> Edges:
-    """Edges from the sender of each record to the transactions that polled it."""
-    writers = {log.key: log.writer for log in logs}
-    for number, (_, end) in enumerate(txns):
-        if end is not None and end.type == OK and end.f in ("txn", "poll"):
-            for key, records in polled(end.value):
+def _suspects(orders: VersionOrders) -> set[int]:
+    """The operations that may be in a cycle.
+
+    An edge leads to an operation that completes later, unless a record was polled before its send
+    completed. So all of a cycle completes between such polls and their sends.
+    """
+    change = Counter[int]()
+    for log in orders.logs:
+        for value, (reader, _) in log.early.items():
+            if value in log.writer:
+                change[reader] += 1
+                change[log.writer[value]] -= 1
+    found, open_ = set(), 0
+    for number in orders.invoked if change else ():
+        if open_ or number in change:
+            found.add(number)
+            open_ += change[number]
+    return found
+
+
+def _circular(
+    history: Iterable[Op], orders: VersionOrders
+) -> tuple[dict[str, list[Any]], dict[str, int]]:
+    """Examples and counts of the cycles of polls."""
+    suspects = _suspects(orders)
+    lines: list[tuple[float, Op]] = []
+    for number, begun, ended, invoke, end in spans(history if suspects else ()):
+        if number in suspects:
+            lines += [(begun, invoke), (ended, end)] if end else [(begun, invoke)]
+    txns = Transactions([op for _, op in sorted(lines, key=itemgetter(0))], every=True)
+    old = sorted(suspects)
+    numbers = {number: own for own, number in enumerate(old)}
+    polls = [
+        (own, parts)
+        for own, type_, parts in txns.read()
+        if type_ == OK and orders.invoked[old[own]][1] in (TXN, POLL)
+    ]
+    writers = {log.key: log.writer for log in orders.logs}
+
+    def edges() -> Edges:
+        """From the sender of each record to the transactions that polled it."""
+        for reader, parts in polls:
+            for key, records in polled(parts or ()):
                 for _, value in records:
-                    writer = writers[str(key)].get(value)
-                    if writer not in (None, number):
-                        yield writer, number, WR, key, value, None
+                    writer = numbers.get(writers[str(key)].get(value, -1), reader)
+                    if writer != reader:
+                        yield writer, reader, WR, key, value, None
+
+    return examples(cycles.find(txns, edges), txns)
 
 
-def _sends(logs: Iterable[Log]) -> Edges:
-    """Edges from the sender of each record to the sender of the next one."""
+def _interleaved(logs: Iterable[Log]) -> int:
+    """The number of groups of transactions whose records have contradicting orders."""
+    after: defaultdict[int, list[int]] = defaultdict(list)
     for log in logs:
-        values = [value for _, value in log.order]
-        writers = map(log.writer.get, values)
-        yield from of_versions(log.key, values, writers, [()] * (len(values) + 1))
+        writers = [log.writer[value] for _, value in log.order if value in log.writer]
+        for one, other in pairwise(writers):
+            if one != other:
+                after[one].append(other)
+    return len(cycles.components(after))

@@ -7,17 +7,17 @@ must have all that the other has.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, pairwise
 from typing import Any
 
-from jepsen.checkers.transactions.dependencies import transactions
+from jepsen.checkers.transactions.dependencies import Transactions
 from jepsen.checkers.transactions.differences import label
 from jepsen.checkers.transactions.explanations import Finding, examples
 from jepsen.checkers.transactions.isolation import STRICT, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import FAIL, OK, Call, Op, calls
+from jepsen.histories.operation import FAIL, OK, Op
 
 _Reads = dict[frozenset[tuple[Any, Any]], int]
 """The first transaction that saw each combination of keys and values."""
@@ -26,21 +26,24 @@ _Reads = dict[frozenset[tuple[Any, Any]], int]
 @gc_disabled()
 def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
     """Check a history. Raises ValueError if a key is written twice, or is in two groups."""
-    txns = list(calls(transactions(history)))
-    writes: dict[Any, tuple[Any, int]] = {}
+    txns = Transactions(history)
+    writes: dict[Any, tuple[Any, int, str]] = {}
     groups: dict[frozenset[Any], _Reads] = {}
-    for number, (invoke, end) in enumerate(txns):
-        for f, key, value in invoke.value:
-            if f == "w" and writes.setdefault(key, (value, number))[1] != number:
+    for number, type_, parts in txns.read():
+        read = {}
+        for f, key, value in parts:
+            if f == "r":
+                read[key] = value
+            elif f == "w" and writes.setdefault(key, (value, number, type_))[1] != number:
                 raise ValueError(f"{label(key)} is written twice")
-        if end and end.type == OK and (read := {k: v for f, k, v in end.value if f == "r"}):
+        if read and type_ == OK:
             seen = frozenset([each for each in read.items() if each[1] is not None])
             groups.setdefault(frozenset(read), {}).setdefault(seen, number)
     if sum(map(len, groups)) > len(frozenset().union(*groups)):
         raise ValueError("a key is read in different groups of keys: check it as rw-register")
     found = chain(
         chain.from_iterable(map(_forks, groups.values())),
-        chain.from_iterable(_unwritten(reads, writes, txns) for reads in groups.values()),
+        chain.from_iterable(_unwritten(reads, writes) for reads in groups.values()),
     )
     anomalies, count = examples(found, txns)
     figures = {"transactions": len(txns), "groups": len(groups), "anomalies": count}
@@ -55,15 +58,13 @@ def _forks(reads: _Reads) -> Iterator[Finding]:
             yield Finding("long-fork", text, (reads[one], reads[other]), first)
 
 
-def _unwritten(
-    reads: _Reads, writes: Mapping[Any, tuple[Any, int]], txns: Sequence[Call]
-) -> Iterator[Finding]:
+def _unwritten(reads: _Reads, writes: Mapping[Any, tuple[Any, int, str]]) -> Iterator[Finding]:
     readers = {each: reader for seen, reader in reads.items() for each in seen}
     for (key, value), reader in sorted(readers.items(), key=lambda each: (each[1], str(each[0]))):
-        written, writer = writes.get(key, (None, 0))
+        written, writer, type_ = writes.get(key, (None, 0, OK))
         if written != value:
             text = f"T1 read {value!r} from {label(key)}, which was never written"
             yield Finding("garbage-read", text, (reader,), key)
-        elif (end := txns[writer].end) and end.type == FAIL:
+        elif type_ == FAIL:
             text = f"T1 read the {value!r} that T2 wrote to {label(key)}, but T2 failed"
             yield Finding("G1a", text, (reader, writer), key)

@@ -16,7 +16,7 @@ anomaly is certain, but lists (`list_append`) reveal more of them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain
+from itertools import chain, count
 from typing import Any, Final
 
 from jepsen.checkers.transactions import cycles
@@ -26,15 +26,14 @@ from jepsen.checkers.transactions.dependencies import (
     WR,
     WW,
     Edges,
-    followers,
-    transactions,
+    Transactions,
 )
 from jepsen.checkers.transactions.differences import label
 from jepsen.checkers.transactions.explanations import Finding, examples
 from jepsen.checkers.transactions.isolation import MODELS, STRICT, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Call, Op, calls
+from jepsen.histories.operation import FAIL, INVOKE, OK, Op
 
 WRITE, READ = "w", "r"
 DIRECT_MAX: Final = 16
@@ -46,11 +45,10 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
     """Check a history against one of the `MODELS`. Raises ValueError if a value is written to the
     same key twice."""
     forbidden = MODELS[model]
-    history = transactions(history)
-    txns = list(calls(history))
+    txns = Transactions(history)
     state = _Registers(txns, writes_follow_reads="G1c" in forbidden)
     if "G-single-process" in forbidden:
-        state.follow(history, each_process="G-single-realtime" not in forbidden)
+        state.follow(txns.lines(), each_process="G-single-realtime" not in forbidden)
     registers = state.by_key.values()
     findings = [*state.findings, *chain.from_iterable(each.findings() for each in registers)]
     junctions = sum(len(each.readers) for each in registers)
@@ -59,9 +57,9 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
         free = iter(range(len(txns), len(txns) + junctions))
         return chain.from_iterable(each.edges(free) for each in registers)
 
-    found = cycles.find(txns, edges, followers(history), junctions=junctions)
-    anomalies, count = examples(chain(findings, found), txns)
-    figures = {"transactions": len(txns), "keys": len(registers), "anomalies": count}
+    found = cycles.find(txns, edges, junctions=junctions)
+    anomalies, counts = examples(chain(findings, found), txns)
+    figures = {"transactions": len(txns), "keys": len(registers), "anomalies": counts}
     return verdict_of(model, anomalies, figures, has_reads=state.reads > 0)
 
 
@@ -178,21 +176,20 @@ _Use = tuple[Register, bool, Any, Any]
 class _Registers:
     """All registers, and the anomalies within single transactions."""
 
-    def __init__(self, txns: Sequence[Call], *, writes_follow_reads: bool) -> None:
+    def __init__(self, txns: Transactions, *, writes_follow_reads: bool) -> None:
         self.by_key: dict[Any, Register] = {}
         self.findings: list[Finding] = []
         self.reads = 0
         self._writes_follow_reads = writes_follow_reads
-        self._uses: list[list[_Use]] = []
-        for number, (invoke, end) in enumerate(txns):
-            type_ = end.type if end else INFO
-            self._uses.append(self._add(number, type_, end if end and type_ == OK else invoke))
+        self._uses = {
+            number: self._add(number, type_, parts) for number, type_, parts in txns.read()
+        }
 
-    def _add(self, number: int, type_: str, op: Op) -> list[_Use]:
+    def _add(self, number: int, type_: str, parts: Any) -> list[_Use]:
         read: dict[Any, Any] = {}
         wrote: dict[Any, Any] = {}
         known: dict[Any, Any] = {}
-        for f, key, value in op.value:
+        for f, key, value in parts:
             register = self.by_key.get(key) or self.by_key.setdefault(key, Register(key))
             if f == WRITE:
                 register.write(number, value, wrote.get(key), failed=type_ == FAIL)
@@ -235,11 +232,12 @@ class _Registers:
         """Order the values of each transaction after the newest of those that had completed."""
         newest: dict[Any, tuple[Any, ...]] = {}
         running: dict[int | str, tuple[list[_Use], list[tuple[Any, ...]]]] = {}
-        uses = enumerate(self._uses)
+        numbers = count()
         for op in history:
             scope = op.process if each_process else None
             if op.type == INVOKE:
-                number, own = next(uses)
+                number = next(numbers)
+                own = self._uses.pop(number, [])
                 before = [newest.get((use[0], scope), ()) for use in own]
                 running[op.process] = own, before
                 for (register, is_read, first, _), olds in zip(own, before, strict=True):

@@ -35,5 +35,5 @@ def heal(*ended: int) -> list[Op]:
 )
 def test_only_bad_disks_excuse_a_node(history: list[Op], nodes: list[int]) -> None:
     verdict = judge(history)
-    said = [f"node {node} ended with exit code 70" for node in nodes]
+    said = [f"node {node} ended with exit code 70, as was noticed at 0.000000 s" for node in nodes]
     assert (verdict.valid, verdict.anomalies) == (not nodes, {"ended": said} if nodes else {})

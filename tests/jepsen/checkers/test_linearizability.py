@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen.checkers.linearizability import judge
+from jepsen.checkers.linearization_search import STEPS_EACH
 from jepsen.checkers.models import MUTEX, QUEUE, REGISTER, Model
 from tests.jepsen.checkers.histories import history
 
@@ -102,12 +103,15 @@ def test_repeating_what_may_have_happened_has_an_end() -> None:
     assert verdict.figures["steps"] < 10
 
 
+EARNED = STEPS_EACH * HARD.count(" ok ")
+
+
 def test_it_does_not_search_for_ever() -> None:
     assert judge(history(HARD), REGISTER).valid is False
     verdict = judge(history(HARD), REGISTER, steps_max=1000)
     assert verdict.valid is None
     assert verdict.figures["undecided"] == [None]
-    assert verdict.figures["steps"] < 1100
+    assert verdict.figures["steps"] < 1100 + 2 * EARNED  # in the quick search, and in the long one
 
 
 def test_a_hard_key_is_left_alone_when_another_one_is_wrong() -> None:
@@ -115,7 +119,7 @@ def test_a_hard_key_is_left_alone_when_another_one_is_wrong() -> None:
     verdict = judge([*history("0 ok read [8, 1]"), *hard], REGISTER, keyed=True, steps_max=2000)
     assert verdict.valid is False
     assert verdict.figures["undecided"] == [7]
-    assert verdict.figures["steps"] < 300
+    assert verdict.figures["steps"] < 300 + EARNED
 
 
 def test_nothing_is_concluded_from_nothing() -> None:

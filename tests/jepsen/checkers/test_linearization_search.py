@@ -14,7 +14,6 @@ from jepsen.checkers.linearizability import judge
 from jepsen.checkers.linearization_search import Task, tasks
 from jepsen.checkers.models import IMPOSSIBLE, REGISTER, State
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
-from jepsen.histories.subhistories import indexed
 
 EFFECT = "effect"
 
@@ -77,6 +76,18 @@ def test_it_agrees_with_brute_force() -> None:
             op._replace(value=random.randrange(3)) if op[0] == OK and op.f == "read" else op
             for op in simulate(random, 7)
         ]
-        expected = by_force(list(tasks(indexed(history), REGISTER)), None)
+        expected = by_force(tasks(history, REGISTER)[None], None)
         assert judge(history, REGISTER).valid is expected, history
         verdicts[expected] += 1
+
+
+def test_the_length_of_a_history_does_not_use_up_the_steps() -> None:
+    history = [op for n in range(500) for op in (Op(INVOKE, 0, "write", n), Op(OK, 0, "write", n))]
+    assert judge(history, REGISTER, steps_max=100).valid
+
+
+def test_very_many_operations_at_once_end_at_the_limit() -> None:
+    history = [Op(type_, n, "write", n) for type_ in (INVOKE, OK) for n in range(5000)]
+    verdict = judge(history, REGISTER, steps_max=10_000)
+    assert verdict.valid is None
+    assert verdict.doubts() == ["the search for an order has ended at its limit of 10,000 steps"]

@@ -97,5 +97,6 @@ def test_a_sentence_names_the_operations() -> None:
     ops = history(f'{ONE}; 1 ok commit [0,1]; 1 ok commit [0,2]; 3 ok fetch {{"0":1}}')
     timed = [op._replace(time=second * 10**9) for second, op in enumerate(ops)]
     assert judge(timed).anomalies["lost-commit"] == [
-        "key 0 had 2 at 4.000000 s, but 1 again at 6.000000 s"
+        "key 0 had 2 by process 1's commit at 4.000000 s, "
+        "but 1 again in process 3's fetch at 6.000000 s"
     ]

@@ -5,7 +5,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from jepsen.checkers.queue import EXAMPLES_MAX, IDLE_POLLS, IDLE_POLLS_MAX, judge
+from jepsen.checkers.queue import IDLE_POLLS, IDLE_POLLS_MAX, judge
+from jepsen.checkers.verdict import EXAMPLES_MAX
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 
 Step = tuple[int, str, str, Any]

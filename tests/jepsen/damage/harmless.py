@@ -93,15 +93,15 @@ def _is_unread(damage: Damage) -> bool:
 def _reads_are_current(damage: Damage) -> bool:
     """Each read has the value of a write that no other one has replaced for certain before."""
     writes, reads = defaultdict(lambda: [(None, -2, -1), (-1, -2, -1)]), []
-    for invoke, end in indexed(damage.planted()):
-        ended = end.time if end and end.type == OK else float("inf")
+    for _, begun, place, invoke, end in indexed(damage.planted()):
+        ended = place if end and end.type == OK else float("inf")
         if end and end.type == OK and invoke.f == "read":
-            reads.append((*end.value, invoke.time, ended))
+            reads.append((*end.value, begun, ended))
         elif end and end.type == OK and invoke.f == "fetch":
-            reads += [(int(key), value, invoke.time, ended) for key, value in end.value.items()]
+            reads += [(int(key), value, begun, ended) for key, value in end.value.items()]
         elif invoke.f in ("write", "cas", "commit", "late") and not (end and end.type == FAIL):
             key, value = invoke.value
-            writes[key].append((value[1] if invoke.f == "cas" else value, invoke.time, ended))
+            writes[key].append((value[1] if invoke.f == "cas" else value, begun, ended))
     for key, value, begun, ended in reads:
         ours = writes[key]
         replaced = max((start for _, start, end in ours if end < begun), default=-2)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from functools import cache
 from random import Random
 
 import pytest
@@ -12,45 +11,26 @@ from jepsen import runs
 from jepsen.checkers.coverage import CUT
 from jepsen.checkers.logs import polled
 from jepsen.histories.operation import FAIL, INFO, OK, Op
-from jepsen.simulated import run_seed
 from jepsen.workloads import WORKLOADS
-from tests.jepsen.damage import store_runs
 from tests.jepsen.damage.damages import SHAPES, damages
 from tests.jepsen.damage.harmless import excuse
+from tests.jepsen.damage.simulated import SEED, history_of
+from tests.jepsen.reports.links import assert_linked
 from tests.soak import first
 
-SEED = 1
-SCENARIOS = {
-    "queue": "leader",
-    "admin": "topics",
-    "table": "compaction",
-    "share": "share",
-    **dict.fromkeys(("subscribe", "offsets", "copy"), "groups"),
-    **dict.fromkeys(("txn", "copy-once"), "transactions"),
-}
 QUICK = ("txn", "table", "share", "lock")
 NAMES = first(len(QUICK), dict.fromkeys([*QUICK, *SHAPES]))
 
 
-@cache
-def history_of(workload: str) -> list[Op]:
-    """As it is read from a file."""
-    if workload in SCENARIOS:
-        history = run_seed(workload, SCENARIOS[workload], SEED).history
-    else:
-        history = store_runs.history_of(workload, SEED)
-    history = [Op(*each) for each in json.loads(json.dumps(history))]
-    assert runs.judge(history, workload).valid
-    return history
-
-
 def is_valid(history: list[Op], workload: str) -> bool:
     try:
-        return bool(WORKLOADS[workload]().judge(history).valid)
+        verdict = WORKLOADS[workload]().judge(history)
     except ValueError as error:
         if "twice" not in str(error):  # `analyze` refuses a value that was written twice
             raise
         return False
+    assert_linked(verdict, history)
+    return bool(verdict.valid)
 
 
 def test_every_workload_is_damaged() -> None:

@@ -24,6 +24,7 @@ from tests.jepsen.memory import (
     Twice,
     opener,
 )
+from tests.jepsen.reports.links import assert_linked
 from tests.jepsen.workloads.services import (
     Careless,
     Changes,
@@ -101,7 +102,7 @@ class Loop:
             self._workload.ended(self._note(OK, process, (f, value)))
 
     def _note(self, kind: str, process: int, wanted: Invocation) -> Op:
-        op = Op(kind, process, *wanted, len(self.history))
+        op = Op(kind, process, *wanted, 1000 * len(self.history))
         self.history.append(op)
         return op
 
@@ -114,6 +115,7 @@ def sound(name: str) -> State:
 def ran(name: str, state: State) -> tuple[bool | None, set[str]]:
     history = Loop(WORKLOADS[name](), state).run(Random(1))
     verdict = WORKLOADS[name]().judge(history)
+    assert_linked(verdict, history)
     return verdict.valid, set(verdict.anomalies)
 
 

@@ -5,14 +5,22 @@ from __future__ import annotations
 from random import Random
 
 from jepsen.checkers.transactions.cycles import components, find
-from jepsen.checkers.transactions.dependencies import RW, WR, WW, Edge, Edges, of_versions
-from jepsen.histories.operation import calls
+from jepsen.checkers.transactions.dependencies import (
+    RW,
+    WR,
+    WW,
+    Edge,
+    Edges,
+    Transactions,
+    of_versions,
+)
 from tests.jepsen.checkers.transactions.store import written
 
 
 def test_a_log_with_offsets_has_cycles_as_well() -> None:
     """Each transaction sends one record and polls the other's. The sender of c is unknown."""
-    txns = list(calls(written("ax1 | ax2")))
+    txns = Transactions(written("ax1 | ax2"))
+    list(txns.read())
 
     def edges() -> Edges:
         yield from of_versions("p0", ["a", "c"], [0, None], [(), (1,), ()])

@@ -1,0 +1,59 @@
+"""Reads plain EDN fast, by turning it into JSON, whose parser is written in C.
+
+Plain are maps, vectors and sets of numbers, keywords, strings, `nil`, `true` and `false`, with
+spaces or commas between them: nearly all lines of a history. `edn` reads the others.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, Final, NoReturn
+
+LEVELS_MAX: Final = 20
+_TEXT: Final = re.compile(
+    r"""[:"]( (?<=:) [^\s,;"\\()\[\]{}]++ (?!") | (?<=") (?:[^"\\]|\\.)*+ (?=") )"?""", re.VERBOSE
+)
+"""A keyword or a string, of which the group is the text."""
+_HOLE: Final = "\0"
+"""Stands for a text."""
+_ONLY_BRACKETS: Final = bytes.maketrans(b"{}", b"[]"), bytes(set(range(256)) - set(b"[]{}"))
+
+
+def values(text: str) -> list[Any] | None:
+    """The values in a text, or None unless it is plain, whole and correct."""
+    parts = _TEXT.split(text)
+    frame = _HOLE.join(parts[::2])
+    if _HOLE in text or '"' in frame or "null" in frame or not _is_flat(frame):
+        return None
+    frame = frame.replace("#jepsen.history.Op{", "{").replace(",", " ").replace("nil", "null")
+    frame = ",".join(frame.split()).replace("[,", "[").replace("{,", "{")
+    frame = frame.replace(",]", "]").replace(",}", "}").replace("}", "]}").replace("{", '{"":[')
+    parts[::2] = frame.replace('#{"":', '{"#":').split(_HOLE)
+    try:
+        found: list[Any] = _DECODER.decode("[" + '"'.join(parts) + "]")
+    except ValueError:
+        return None
+    return found
+
+
+def _is_flat(frame: str) -> bool:
+    brackets = frame.encode().translate(*_ONLY_BRACKETS)
+    for _ in range(LEVELS_MAX):
+        brackets = brackets.replace(b"[]", b"")
+    return not brackets
+
+
+def _collection(found: dict[str, list[Any]]) -> Any:
+    """`{"": items}` is a map, and `{"#": items}` a set."""
+    if "#" in found:
+        return found["#"]
+    items = found[""]
+    return dict(zip(map(str, items[::2]), items[1::2], strict=True))
+
+
+def _refuse(name: str) -> NoReturn:
+    raise ValueError(name)
+
+
+_DECODER: Final = json.JSONDecoder(object_hook=_collection, parse_constant=_refuse, strict=False)

@@ -1,0 +1,33 @@
+"""The history of a simulated run with faults, for each workload."""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+
+from jepsen import runs
+from jepsen.histories.operation import Op
+from jepsen.simulated import run_seed
+from tests.jepsen.damage import store_runs
+
+SEED = 1
+SCENARIOS = {
+    "queue": "leader",
+    "admin": "topics",
+    "table": "compaction",
+    "share": "share",
+    **dict.fromkeys(("subscribe", "offsets", "copy"), "groups"),
+    **dict.fromkeys(("txn", "copy-once"), "transactions"),
+}
+
+
+@cache
+def history_of(workload: str) -> list[Op]:
+    """As it is read from a file."""
+    if workload in SCENARIOS:
+        history = run_seed(workload, SCENARIOS[workload], SEED).history
+    else:
+        history = store_runs.history_of(workload, SEED)
+    history = [Op(*each) for each in json.loads(json.dumps(history))]
+    assert runs.judge(history, workload).valid
+    return history
