@@ -175,6 +175,7 @@ class SimBroker:
 
     def _read_cold(self, path: str) -> None:
         if self.process is not None and not self.process.in_job:
+            self.disk.faults.pending.pop("read", None)  # they are meant for the pool
             callers = [frame.name for frame in traceback.extract_stack(limit=16)[:-2]]
             self.waits_for_disk.append(f"{path} in {' > '.join(callers)}")
 
