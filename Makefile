@@ -65,7 +65,7 @@ groups-soak: $(VENV)/.installed-dev ## groups and administration while brokers a
 matrix: $(VENV)/.installed-dev      ## consumer groups of five client libraries, members that leave, are killed and stopped
 	@$(BIN)/python -m pytest -q -m live tests/live/group_matrix.py
 
-jepsen: $(VENV)/.installed-dev      ## ten minutes of every workload under all faults: ARGS="--system etcd --time-limit 30"
+jepsen: $(VENV)/.installed-dev      ## every workload under all faults, for 35 s each: ARGS="--system etcd --time-limit 30"
 	@$(BIN)/python -m cli.main jepsen test-all --time-limit 35 $(ARGS)
 
 interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/internals/verification.md): ONLY=those with this in the name; HISTORIES=a folder: instead, the histories of other checkers in it

@@ -13,7 +13,7 @@ from __future__ import annotations
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.key_value import CLIENTS as KEY_VALUE_CLIENTS
-from jepsen.clients.key_value import Append, Bank, Keys, Register, Set
+from jepsen.clients.key_value import Append, Bank, Counter, Keys, Register, Registers, Set
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
 from jepsen.links.links import Links
 from jepsen.options import Option
@@ -36,6 +36,8 @@ __all__ = [
     "Append",
     "Bank",
     "Set",
+    "Registers",
+    "Counter",
     "Workload",
     "Verdict",
     "Op",

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from jepsen.checkers import linearizability, models, sets
-from jepsen.checkers.foreign import counter, knossos, unique_ids
-from jepsen.checkers.transactions import long_fork, registers
+from jepsen.checkers.foreign import knossos
 from jepsen.checkers.transactions.isolation import MODELS, STRICT
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.foreign import Completed
@@ -76,14 +75,6 @@ def _set(history: Iterable[Op], options: Options) -> Verdict:
 
 _REGISTER: Final = Checker("each key is linearizable", _register)
 CHECKERS: Final = {
-    "rw-register": Checker(
-        "transactions are isolated, as far as the order of their writes is known",
-        lambda history, options: registers.judge(history, model=options.model or STRICT),
-    ),
-    "long-fork": Checker(
-        "reads agree on the order of writes",
-        lambda history, options: long_fork.judge(history, model=options.model or STRICT),
-    ),
     "cas-register": _REGISTER,
     "multi-register": Checker(
         "transactions are linearizable",
@@ -93,10 +84,6 @@ CHECKERS: Final = {
     ),
     "mutex": Checker("the lock is linearizable", _mutex),
     "set-full": Checker("no element is lost", _set),
-    "counter": Checker(
-        "each read is within the bounds of the additions", lambda history, _: counter.judge(history)
-    ),
-    "unique-ids": Checker("no id is generated twice", lambda history, _: unique_ids.judge(history)),
 }
 """By the names that Jepsen, Knossos and elle-cli use."""
 ALIASES: Final = {"list-append": "append"}
@@ -106,7 +93,7 @@ WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
 
 def check_model(workload: str, model: str | None) -> None:
     """Raise ValueError if the workload checks more than the consistency model promises."""
-    if model is None or MODELS[model] == MODELS[STRICT] or workload in ("rw-register", "long-fork"):
+    if model is None or MODELS[model] == MODELS[STRICT]:
         return
     name = ALIASES.get(workload, workload)
     if name in WORKLOADS and hasattr(WORKLOADS[name], "consistency_model"):

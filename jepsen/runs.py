@@ -19,7 +19,7 @@ from jepsen.checkers.coverage import CUT
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import evidence, kind_of
+from jepsen.faults import evidence, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
@@ -88,9 +88,10 @@ def promised_model(adapter: type[System], workload: str) -> str | None:
 
 
 def workloads_of(system: str) -> list[str]:
-    """The workloads for which the system has clients."""
-    kinds = SYSTEMS[system].kinds
-    return [name for name, workload in WORKLOADS.items() if workload().client in kinds]
+    """The workloads for which the system has clients, its `default_workload` first."""
+    kinds, first = SYSTEMS[system].kinds, getattr(SYSTEMS[system], "default_workload", None)
+    names = [name for name, workload in WORKLOADS.items() if workload().client in kinds]
+    return sorted(names, key=lambda name: name != first)
 
 
 def new_directory(store: Path, options: RunOptions) -> Path:
@@ -186,7 +187,7 @@ def draw(directory: Path) -> bytes:
 
 def injectable(plan: Plan, system: System, workload: Workload) -> tuple[Plan, dict[str, str]]:
     """The plan with the faults that the system supports, and the reasons against the others."""
-    reasons = {name: kind_of(name).prepare(system) for name in plan.faults}
+    reasons = {name: prepare(name, system) for name in plan.faults}
     if getattr(workload, "needs_all_nodes", False):
         for name in crashes.FOR_EVER.intersection(reasons):
             reasons[name] = "it can damage a node permanently, and the workload needs all nodes"

@@ -31,7 +31,7 @@ WHOLE: Final = "the system"
 """The key of writes that affect the whole system."""
 OF_WHOLE: Final = frozenset(
     [
-        *("add", "open", "transfer", "acquire", "join", "change"),
+        *("add", "open", "transfer", "acquire", "join", "change", "generate"),
         *("create", "delete", "grow", "set"),
     ]
 )
@@ -60,7 +60,8 @@ def judge(history: Iterable[Op]) -> Verdict:
 def written(f: str, value: Any) -> list[Hashable]:
     """The keys that an operation writes."""
     if f in ("send", "txn"):
-        return [part[1] for part in value if part[0] in ("send", "append")]
+        keys = [part[1] for part in value if part[0] in ("send", "append")]
+        return keys or [WHOLE for part in value if part[0] == "w"]  # their keys are short-lived
     if f in ("write", "cas", "commit"):
         return [value[0]]
     return [WHOLE] if f in OF_WHOLE else []

@@ -1,4 +1,4 @@
-"""Registers, lists, sets and accounts on any key-value store with revisions and transactions.
+"""Registers, lists, sets, counters and accounts on a store with revisions and transactions.
 
 An adapter implements `Keys` for its system; the clients of the workloads are shared.
 """
@@ -103,6 +103,48 @@ class Append(KeysClient):
         return self._change(sorted({f"list-{key}" for _, key, _ in value}), change)
 
 
+class Registers(KeysClient):
+    """Transactions that write registers and read them."""
+
+    def do_txn(self, value: Any) -> Any:
+        """Value: a list of `["w", key, value]` and `["r", key, None]`."""
+
+        def change(registers: dict[str, Any]) -> list[Any]:
+            done = []
+            for what, key, written in value:
+                if what == "w":
+                    registers[f"register-{key}"] = written
+                done.append([what, key, registers.get(f"register-{key}")])
+            return done
+
+        return self._change(sorted({f"register-{key}" for _, key, _ in value}), change)
+
+
+class Counter(KeysClient):
+    """A counter, which also generates ids."""
+
+    def do_add(self, value: Any) -> Any:
+        """Value: a number."""
+        self._add(value)
+        return value
+
+    def do_generate(self, value: Any) -> Any:
+        """Value: None. Returns a new id."""
+        return self._add(1)
+
+    def do_read(self, value: Any) -> Any:
+        """Value: None. Returns the sum."""
+        found = self._keys.get(["counter"])
+        return json.loads(found["counter"][0]) if found else 0
+
+    def _add(self, number: int) -> Any:
+        def change(found: dict[str, Any]) -> Any:
+            found["counter"] = found.get("counter", 0) + number
+            return found["counter"]
+
+        return self._change(["counter"], change)
+
+
 class Bank(KeysClient):
     """Transfers between accounts; each account is a key."""
 
@@ -151,5 +193,8 @@ CLIENTS: Final[dict[str, Callable[[Keys], Client]]] = {
     "append": Append,
     "bank": Bank,
     "set": Set,
+    "rw-register": Registers,
+    "counter": Counter,
+    "unique-ids": Counter,
 }
 """By kind of client."""

@@ -16,12 +16,13 @@ from typing import Final
 from jepsen.faults.clients import ClientKill, ClientPause
 from jepsen.faults.clocks import Clock
 from jepsen.faults.disks import DiskError, DiskFull, DiskSlow, Power, Rot, Truncated
-from jepsen.faults.network import Flapping, Loss, Partition, Reorder, Slow, Swizzle
+from jepsen.faults.network import OF_CLIENTS, Flapping, Loss, Partition, Reorder, Slow, Swizzle
 from jepsen.faults.processes import Freeze, Kill, PartitionKill, Pause, PauseKill, Restart
 from jepsen.faults.reassignments import Reassign
 from jepsen.faults.replacements import Replace
 from jepsen.faults.schedule import Fault
 from jepsen.faults.transfers import Transfer
+from jepsen.systems.system import System
 
 FAULTS: Final[dict[str, type[Fault]]] = {
     "kill": Kill,
@@ -54,6 +55,14 @@ FAULTS: Final[dict[str, type[Fault]]] = {
 def kind_of(name: str) -> type[Fault]:
     """The class of a fault, given its name with or without a variant, like `partition:ring`."""
     return FAULTS[name.partition(":")[0]]
+
+
+def prepare(name: str, system: System) -> str:
+    """Like `Fault.prepare`, but even a single node has links to its clients."""
+    kind = kind_of(name)
+    if issubclass(kind, Partition) and name.partition(":")[2] in OF_CLIENTS:
+        return system.links.lacks().get(kind.effect, "")
+    return kind.prepare(system)
 
 
 def new_fault(

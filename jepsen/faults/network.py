@@ -65,6 +65,8 @@ SHAPES: Final[dict[str, Callable[[Sequence[int]], list[Link]]]] = {
 """The affected links, given the nodes in random order; the first one may have a special role."""
 
 
+OF_CLIENTS: Final = ("clients", "unplugged")
+"""The shapes with links to clients."""
 HITS: Final[dict[Effect, str]] = {
     "cut": "stopped",
     "slow": "delayed",

@@ -11,6 +11,7 @@ from typing import Final
 from jepsen.plugins import Registry
 from jepsen.systems.etcd import Etcd
 from jepsen.systems.kafka import Kafka, KafkaAcksOne
+from jepsen.systems.postgres import Postgres
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.redis import Redis
 from jepsen.systems.store import Store, StoreAsEtcd
@@ -28,5 +29,6 @@ SYSTEMS: Final[dict[str, type[System]]] = Registry(
         "kafka-acks-1": KafkaAcksOne,
         "pysyncobj": PySyncObj,
         "redis": Redis,
+        "postgres": Postgres,
     }
 )

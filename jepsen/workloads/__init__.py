@@ -1,7 +1,7 @@
 """Workloads: the operations of the clients, and the checkers for their histories.
 
 `workload` has the interface, and `judging` the checks that all share. `queue`, `copy`, `offsets`,
-`share`, `table` and `admin` are for logs like Kafka's, the others for key-value stores. Workloads
+`share`, `table` and `admin` are for logs like Kafka's, the others for databases. Workloads
 are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes them.
 """
 
@@ -15,10 +15,12 @@ from jepsen.workloads.admin import Admin
 from jepsen.workloads.append import Append
 from jepsen.workloads.bank import Bank
 from jepsen.workloads.copy import Copy, CopyOnce
+from jepsen.workloads.counters import Counter, UniqueIds
 from jepsen.workloads.lock import Lock
 from jepsen.workloads.offsets import Offsets
 from jepsen.workloads.queue import Queue, Subscribe, Transactions
 from jepsen.workloads.register import Register
+from jepsen.workloads.registers import LongFork, RwRegister
 from jepsen.workloads.set import Set
 from jepsen.workloads.share import Share
 from jepsen.workloads.table import Table
@@ -42,6 +44,10 @@ WORKLOADS: Final[dict[str, Callable[[], Workload]]] = Registry(
         "set": Set,
         "lock": Lock,
         "watch": Watch,
+        "rw-register": RwRegister,
+        "long-fork": LongFork,
+        "counter": Counter,
+        "unique-ids": UniqueIds,
     }
 )
 """Classes by name. Each run creates a new workload."""

@@ -52,6 +52,13 @@ def test_what_cannot_be_done_to_links_is_left_out_and_named() -> None:
     )
 
 
+def test_a_single_node_can_be_cut_off_from_its_clients() -> None:
+    system = MemorySystem()
+    system.nodes, system.links = [1], Links()
+    left, why = runs.injectable(Plan(["slow", "slow:clients"], 1, seed=1), system, Register())
+    assert (left.faults, list(why)) == (["slow:clients"], ["slow"])
+
+
 def test_a_run_says_which_links_it_had(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(
         KINDS, "namespaces", KINDS["namespaces"]._replace(missing=lambda: "no root")

@@ -38,8 +38,8 @@ def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
 @click.option(
     "--workload",
     type=choice("jepsen.analysis:NAMES"),
-    help="The workload of a history file: one of `run`, or list-append, rw-register, long-fork, "
-    "cas-register, multi-register, mutex, set-full, counter or unique-ids.",
+    help="The workload of a history file: one of `run`, or list-append, cas-register, "
+    "multi-register, mutex or set-full.",
 )
 @model_option
 @click.option(

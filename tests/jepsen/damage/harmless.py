@@ -110,6 +110,64 @@ def _reads_are_current(damage: Damage) -> bool:
     return True
 
 
+def _timed(damage: Damage) -> list[tuple[Op, str, float]]:
+    """The invocation or result of each operation that did not fail, its outcome, and its end."""
+    return [
+        (end._replace(time=invoke.time), OK, end.time) if is_ok else (invoke, INFO, float("inf"))
+        for invoke, end in indexed(damage.planted())
+        if (is_ok := end and end.type == OK) or not (end and end.type == FAIL)
+    ]
+
+
+def _registers_are_current(damage: Damage) -> bool:
+    """Like `_reads_are_current`, for each part of a transaction."""
+    writes, reads = defaultdict(lambda: [(None, -3, -2)]), []
+    for op, outcome, ended in _timed(damage):
+        for f, key, value in op.value:
+            if f == "w":
+                writes[key].append((value, op.time, ended))
+            elif outcome == OK:
+                reads.append((key, value, op.time, ended))
+    for key, value, begun, ended in reads:
+        replaced = max(start for _, start, end in writes[key] if end < begun)
+        if not any(
+            x == value and start < ended and end > replaced for x, start, end in writes[key]
+        ):
+            return False
+    return True
+
+
+def _reads_agree(damage: Damage) -> bool:
+    """All that was read was written, and of two reads of a group, one has all of the other's."""
+    txns = _timed(damage)
+    written = {(key, x) for op, _, _ in txns for f, key, x in op.value if f == "w"}
+    groups = defaultdict(list)
+    for op, outcome, _ in txns:
+        if outcome == OK and op.value[0][0] == "r":
+            seen = {(key, x) for _, key, x in op.value if x is not None}
+            groups[min(key for _, key, _ in op.value)].append(seen)
+    pairs = ((a, b) for reads in groups.values() for a in reads for b in reads)
+    return all(a <= written and (a <= b or b <= a) for a, b in pairs)
+
+
+def _sums_fit(damage: Damage) -> bool:
+    """Each read has the additions before it, and at most those that had begun at its end."""
+    ops = _timed(damage)
+    adds = [(op.value, op.time, ended) for op, _, ended in ops if op.f == "add"]
+    return all(
+        sum(x for x, _, end in adds if end < op.time)
+        <= op.value
+        <= sum(x for x, start, _ in adds if start <= ended)
+        for op, outcome, ended in ops
+        if op.f == "read" and outcome == OK
+    )
+
+
+def _ids_differ(damage: Damage) -> bool:
+    ids = [op.value for op in _ops(damage.planted(), "generate")]
+    return len(set(ids)) == len(ids)
+
+
 def _last_looks_fit(damage: Damage) -> bool:
     """They show the last acknowledged state of each topic, or one with an unknown outcome."""
     history = damage.planted()
@@ -210,6 +268,10 @@ HARMLESS = (
         lambda damage: not _ops(damage.history[damage.begun :], "write|add"),
     ),
     Harmless("register|offsets", ".*", "all reads still have current values", _reads_are_current),
+    Harmless("rw-register", ".*", "all reads still have current values", _registers_are_current),
+    Harmless("long-fork", ".*", "only the order of the writes is promised", _reads_agree),
+    Harmless("counter", ".*", "additions that are concurrent or unknown explain it", _sums_fit),
+    Harmless("unique-ids", ".*", "ids only have to differ", _ids_differ),
     Harmless("admin", ".*", "brokers only have to agree at the end", _last_looks_fit),
     Harmless("share", "change count of poll", "a response may have been lost"),
     Harmless("share", "drop record of poll", "it is delivered again", _is_unused),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from random import Random
 
 import pytest
@@ -26,7 +27,7 @@ def is_valid(history: list[Op], workload: str) -> bool:
     try:
         verdict = WORKLOADS[workload]().judge(history)
     except ValueError as error:
-        if "twice" not in str(error):  # `analyze` refuses a value that was written twice
+        if not re.search("twice|not a new value", str(error)):  # `analyze` refuses such a history
             raise
         return False
     assert_linked(verdict, history)

@@ -1,0 +1,58 @@
+"""A counter that clients add to and read, and a generator of unique ids."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from random import Random
+from typing import ClassVar, Final
+
+from jepsen.checkers.foreign import counter, unique_ids
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.operation import OK, Op
+from jepsen.workloads.workload import Invocation
+
+ADDED_MAX: Final = 5
+
+
+class Counter:
+    """See `Workload`."""
+
+    client: ClassVar[str] = "counter"
+    checks: ClassVar[str] = "each read is within the bounds of the additions"
+    reads_last: ClassVar[bool] = True
+
+    def __init__(self) -> None:
+        self._read: set[int | str] = set()
+        """Processes that have completed a read."""
+
+    def next(self, process: int, random: Random) -> Invocation:
+        return ("read", None) if random.random() < 0.5 else ("add", random.randint(1, ADDED_MAX))
+
+    def last(self, process: int) -> Invocation | None:
+        return None if process in self._read else ("read", None)
+
+    def ended(self, op: Op) -> None:
+        if op.type == OK and op.f == "read":
+            self._read.add(op.process)
+
+    def judge(self, history: Iterable[Op]) -> Verdict:
+        return counter.judge(history)
+
+
+class UniqueIds:
+    """See `Workload`."""
+
+    client: ClassVar[str] = "unique-ids"
+    checks: ClassVar[str] = "no id is generated twice"
+
+    def next(self, process: int, random: Random) -> Invocation:
+        return "generate", None
+
+    def last(self, process: int) -> Invocation | None:
+        """There is nothing to read."""
+
+    def ended(self, op: Op) -> None:
+        """The operations do not depend on outcomes."""
+
+    def judge(self, history: Iterable[Op]) -> Verdict:
+        return unique_ids.judge(history)

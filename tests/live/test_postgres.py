@@ -1,0 +1,103 @@
+"""PostgreSQL shows the anomalies that its manual allows at each isolation level, and no others."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+from shutil import which
+
+import pytest
+
+from tests.live.cluster import ROOT
+
+IS_INSTALLED = which("initdb") or any(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
+pytestmark = [
+    pytest.mark.live,
+    pytest.mark.soak,
+    pytest.mark.skipif(not IS_INSTALLED, reason="apt-get install postgresql"),
+    pytest.mark.skipif(find_spec("psycopg") is None, reason="pip install 'psycopg[binary]'"),
+]
+
+WRITE_SKEW = {"G2-item"}
+READ_SKEW = {"G-single", "G-nonadjacent", "internal", "lost-update", "long-fork"}
+LEVELS = {
+    "read-uncommitted": ({"G-single", "G2-item", "internal"}, WRITE_SKEW | READ_SKEW),
+    "read-committed": ({"G-single", "G2-item", "internal"}, WRITE_SKEW | READ_SKEW),
+    "repeatable-read": (WRITE_SKEW, WRITE_SKEW),
+    "serializable": (set(), set()),
+}
+"""What must be seen, and what may be. "Nonrepeatable read" in table 13.1 is `internal` and
+`G-single`, "serialization anomaly" is `G2-item`; "dirty read", `G1`, is never possible."""
+BUSY = ("--clients=10", "--rate=500")
+FAULTS = ("--nemesis=kill,pause", "--pace=4", "--time-limit=8")
+
+
+def run(store, workload, *arguments):
+    command = [sys.executable, "-m", "cli.main", "jepsen", "run", "--system=postgres", "--seed=1"]
+    command += [f"--workload={workload}", *arguments, f"--store={store}", "--output=json"]
+    done = subprocess.run(command, capture_output=True, cwd=ROOT, timeout=240, check=False)
+    assert done.returncode in (0, 1), done.stdout + done.stderr
+    found = json.loads(done.stdout)
+    print(workload, *arguments, {key: found.get(key) for key in SHOWN})
+    return found
+
+
+SHOWN = ("verdict", "succeeded", "allowed", "anomalies", "faults")
+
+
+@pytest.mark.parametrize("level", LEVELS)
+@pytest.mark.parametrize("workload", ["append", "rw-register"])
+def test_a_level_has_the_anomalies_that_the_manual_allows(tmp_path, workload, level):
+    found = run(tmp_path, workload, f"-Oisolation={level}", *BUSY, *FAULTS)
+    allowed = found.get("allowed", ())
+    seen = {name.removesuffix("-realtime").removesuffix("-process") for name in allowed}
+    must, may = LEVELS[level]
+    assert (found["verdict"], found["anomalies"]) == ("valid", {})
+    assert must <= seen <= may
+    assert any(row["had_effect"] for row in found["effects"])
+
+
+@pytest.mark.parametrize(
+    ("workload", "level", "anomalies"),
+    [
+        ("bank", "read-committed", ["wrong-total"]),
+        ("bank", "repeatable-read", []),
+        ("bank", "serializable", []),
+        ("long-fork", "read-committed", ["long-fork"]),
+        ("long-fork", "repeatable-read", []),
+        ("long-fork", "serializable", []),
+    ],
+)
+def test_reads_have_one_snapshot_from_repeatable_read_on(tmp_path, workload, level, anomalies):
+    model = "--consistency-model=snapshot-isolation"
+    until = ("--nemesis=none", "--time-limit=120", "--fail-fast") if anomalies else FAULTS
+    found = run(tmp_path, workload, f"-Oisolation={level}", model, *BUSY, *until)
+    assert list(found["anomalies"]) == anomalies
+
+
+@pytest.mark.parametrize("workload", ["register", "set", "counter", "unique-ids"])
+def test_single_statements_are_atomic_at_read_committed(tmp_path, workload):
+    assert run(tmp_path, workload, "-Oisolation=read-committed", *FAULTS)["verdict"] == "valid"
+
+
+def test_a_kill_loses_commits_that_were_not_synchronous(tmp_path):
+    settings = "-Osettings=synchronous_commit=off wal_writer_delay=10s"
+    found = run(tmp_path, "set", settings, "--nemesis=kill", "--each=1")
+    assert "lost" in found["anomalies"]
+
+
+def test_each_fault_of_a_single_server_has_an_effect(tmp_path):
+    faults = [
+        "pause",
+        "pause-kill",
+        "restart",
+        "partition:clients",
+        *(["clock"] if which("cc") else []),
+    ]
+    found = run(tmp_path, "counter", f"--nemesis={','.join(faults)}", "--each=2", "--pace=2")
+    assert [(row["fault"], row["had_effect"]) for row in found["effects"]] == [
+        (fault.partition(":")[0], True) for fault in faults
+    ]
