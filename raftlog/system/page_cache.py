@@ -12,13 +12,16 @@ import mmap
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import cache
+from functools import cache, partial
 from io import BytesIO
 from typing import Final
 
 LARGE_BYTES: Final = 128 * 1024
-"""A larger read asks mincore first. One that misses with RWF_NOWAIT makes the kernel allocate all
-its pages and ask the disk for them, on the caller's thread."""
+"""A read that misses with RWF_NOWAIT makes the kernel allocate all its pages and ask the disk for
+them, on the caller's thread. So a larger one asks mincore first, which takes as long as copying
+half a megabyte..."""
+DOUBTS: Final = 32
+"""...if it is the first of its file, or one of so many after a miss."""
 _REFUSED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM)
 _RESIDENT: Final = bytes(byte & 1 for byte in range(256))
 
@@ -35,10 +38,11 @@ class CachedReader:
     page cache unnoticed, and nobody would drop it.
     """
 
-    __slots__ = ("_descriptor", "_has_nowait")
+    __slots__ = ("_descriptor", "_doubts", "_has_nowait")
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
+        self._doubts = 1
         self._has_nowait = hasattr(os, "RWF_NOWAIT") and hasattr(os, "preadv")
         _advise(descriptor, 0, 0, "RANDOM")
 
@@ -46,13 +50,17 @@ class CachedReader:
         """Up to `length` bytes, fewer only at the end; None unless all are in memory."""
         if self._has_nowait:
             try:
-                return self._read_nowait(length, offset)
+                data = self._read_nowait(length, offset)
             except NotImplementedError:
                 self._has_nowait = False
             except OSError as error:
                 if error.errno not in _REFUSED:
                     raise
                 self._has_nowait = False
+            else:
+                if data is None:
+                    self._doubts = DOUBTS
+                return data
         length = min(length, os.fstat(self._descriptor).st_size - offset)
         if length <= 0:
             return b""
@@ -63,12 +71,14 @@ class CachedReader:
 
     def _read_nowait(self, length: int, offset: int) -> bytes | None:
         descriptor, flag = self._descriptor, os.RWF_NOWAIT
-        if length > LARGE_BYTES:
+        if length > LARGE_BYTES and self._doubts:
+            self._doubts -= 1
             length = max(0, min(length, os.fstat(descriptor).st_size - offset))
             if length and not is_resident(descriptor, length, offset):
                 return None
         try:
-            data = BytesIO(bytes(length))  # the one way to fill a bytes object without a copy
+            # The one way to fill a bytes object without a copy.
+            data = BytesIO(_allocator()(length) if length > LARGE_BYTES else bytes(length))
             count = os.preadv(descriptor, (data.getbuffer(),), offset, flag)
         except BlockingIOError:
             return None if offset < os.fstat(descriptor).st_size else b""
@@ -77,6 +87,18 @@ class CachedReader:
                 return None
             data.truncate(count)
         return data.getvalue()
+
+
+@cache
+def _allocator() -> Callable[[int], bytes]:
+    """Makes bytes of a length, with any content: zeroing them takes half as long as the read."""
+    try:
+        import ctypes  # few processes need it
+
+        signature = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_char_p, ctypes.c_ssize_t)
+        return partial(signature(("PyBytes_FromStringAndSize", ctypes.pythonapi)), None)
+    except (ImportError, AttributeError):
+        return bytes
 
 
 def is_resident(descriptor: int, length: int, offset: int) -> bool:
