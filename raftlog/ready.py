@@ -7,14 +7,17 @@ A host loop is: feed events to a `Node`, take its `Ready`, and
   3. when that round is durable, call `node.stored(ready.number)`: the core then releases
      the acks and votes that waited for it, in its next Ready;
   4. apply the entries up to `commit`, answer `reads`. Steps 1, 2 and 4 need not wait for each
-     other, except that 4 never reads past `commit`.
+     other, except that 4 never reads past `commit`;
+  5. only if its `LogReader` raises WouldBlock: wait for each of `paused`, then call `node.resume`.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from raftlog.errors import WouldBlock
 from raftlog.messages import Message
 from raftlog.types import Configuration, Entry, HardState, ReplicaId, Role, SnapshotMeta
 
@@ -59,6 +62,15 @@ class SnapshotInstall(NamedTuple):
     done: bool
 
 
+class PausedRead(NamedTuple):
+    """A read of the log would have waited. Only the work that needs it is paused, until the host
+    calls `node.resume(follower)`: heartbeats, votes and other followers go on."""
+
+    follower: ReplicaId | None
+    """For whom the leader read; None: a follower read for itself, to commit or to truncate."""
+    error: WouldBlock
+
+
 @dataclass(slots=True)
 class Ready:
     """One batch of decisions; see the module's docstring for the order of use."""
@@ -81,3 +93,4 @@ class Ready:
     """Set if it has changed."""
     configuration: Configuration | None = None
     """The configuration in force, set if it has changed; not necessarily committed."""
+    paused: Sequence[PausedRead] = ()

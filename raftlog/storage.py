@@ -8,13 +8,18 @@ before the part of the write-ahead log that covers them is recycled.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
 from raftlog.types import Configuration, Entry, LogPosition, SnapshotMeta
 
 
 class LogReader(Protocol):
-    """Read access to the entries of earlier Readies, which the host has stored."""
+    """Read access to the entries of earlier Readies, which the host has stored.
+
+    `end_offset` and `read` may raise WouldBlock instead of waiting for the disk: see
+    `raftlog.ready.PausedRead`. The other methods answer from memory.
+    """
 
     def snapshot(self) -> SnapshotMeta:
         """The snapshot before the log; for a new group position zero and its first members."""
@@ -67,3 +72,13 @@ class GroupLog(LogReader, Protocol):
 
     def close(self) -> None:
         """Close the files."""
+
+
+class NonBlockingLog(GroupLog, Protocol):
+    """A GroupLog that may be larger than memory. The engine uses these methods if it finds them."""
+
+    def nowait(self) -> AbstractContextManager[object]:
+        """Within it, reads of entries and of the snapshot raise WouldBlock rather than wait."""
+
+    def prepare_truncate(self, first: int) -> None:
+        """Read what `truncate(first)` needs, which may follow in this pass. Raises WouldBlock."""

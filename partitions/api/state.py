@@ -17,6 +17,7 @@ from partitions.api.framework.coordinator_topic import (
 from partitions.api.framework.topic_creation import TopicCreation
 from partitions.api.share_groups.sessions import ShareSessions
 from partitions.api.streams_groups.internal_topics import StreamsTopics
+from raftlog.engine.pacing.write_back import Backlog
 from raftlog.types import ReplicaId
 
 
@@ -34,6 +35,8 @@ class HandlerState:
         self.has_ended: Callable[[ReplicaId], bool] = lambda replica: True
         """Is it known that the process of a broker that is not connected has ended?"""
         self.has_controller: Callable[[], bool] = lambda: True
+        self.disk_backlog = Backlog()
+        """Produce requests are not read while the disk is behind."""
         self.store_view: Callable[[], StoreView | None] = lambda: None
         self.auto_creation = TopicCreation("cannot create a topic that clients request")
         self.streams_topics = StreamsTopics()

@@ -274,6 +274,7 @@ class Broker:
             login_rules(self._settings, self._reactor, lambda: self.metadata.image),
         )
         services.state.store_view = self.store_copy.view
+        services.state.disk_backlog = self.engine.write_back.backlog
         services.state.has_ended = self._has_ended
         services.state.has_controller = lambda: self._client.controller() is not None
         return services

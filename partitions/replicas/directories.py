@@ -1,4 +1,4 @@
-"""Syncs and removes partition directories, and finds orphaned ones."""
+"""Syncs partition directories, and finds orphaned ones."""
 
 from __future__ import annotations
 
@@ -45,15 +45,6 @@ def _say(path: str, error: Exception) -> None:
     log.warning("an offline partition's file may not survive", path=path, reason=str(error))
 
 
-def remove_directory(fs: FileSystem, path: str) -> None:
-    """Remove a partition's directory. Errors are only logged: its name is never used again."""
-    try:
-        if fs.exists(path):
-            fs.rmtree(path)
-    except (OSError, CorruptLog) as error:
-        log.warning("cannot remove a partition's directory", path=path, reason=str(error))
-
-
 def partition_directories(fs: FileSystem) -> list[str]:
     """Names of partition directories. Other names are ignored."""
     if not fs.exists(PARTITIONS_DIRECTORY):
@@ -62,10 +53,11 @@ def partition_directories(fs: FileSystem) -> list[str]:
     return [name for name in names if name.partition("-")[0].isdigit()]
 
 
-def remove_orphans(fs: FileSystem, known: Iterable[int]) -> None:
-    """Remove directories of groups whose creation or removal a crash interrupted."""
+def orphans(fs: FileSystem, known: Iterable[int]) -> list[tuple[int, str]]:
+    """(group, path) of the directories whose creation or removal a crash interrupted."""
     groups = {str(group) for group in known}
-    for name in partition_directories(fs):
-        if name.partition("-")[0] not in groups:
-            log.info("removing an orphaned partition directory", name=name)
-            remove_directory(fs, f"{PARTITIONS_DIRECTORY}/{name}")
+    return [
+        (int(group), f"{PARTITIONS_DIRECTORY}/{name}")
+        for name in partition_directories(fs)
+        if (group := name.partition("-")[0]) not in groups and group.isdecimal()
+    ]

@@ -8,8 +8,9 @@ remove replicas.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 import structlog
@@ -27,7 +28,7 @@ from partitions.replicas.creation import (
     lacks_room,
     was_never_written,
 )
-from partitions.replicas.directories import remove_directory, remove_orphans, sync_files
+from partitions.replicas.directories import orphans, sync_files
 from partitions.replicas.disk_usage import disk_usage, segments_bytes
 from partitions.replicas.full_disk import DiskGuard
 from partitions.replicas.interface import DiskUsage
@@ -96,6 +97,8 @@ class ReplicaManager:
         self._file_limits = file_limits
         self._files = FileCache(fs, file_limits, self.readers)
         self._segment_bytes_max = file_limits.segment_bytes
+        self.remover = self._files.use_background(reactor)
+        engine.write_back.limit_bytes = file_limits.unsynced_bytes
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings
         self._guard = DiskGuard(
@@ -128,8 +131,8 @@ class ReplicaManager:
         """Called when the assignment of a partition that is led here has changed, and for every
         partition after `on_leadership`."""
         self._is_current, self._was_current = is_current, False
-        self._removing: set[int] = set()
-        """Groups whose removal is not durable yet. They cannot be created again before."""
+        self._removing: Counter[int] = Counter()
+        """Groups whose directories are not removed yet. They cannot be created again before."""
         self._guard.on_room = self._make_up
         self.former_traffic = Traffic()
         """Traffic of replicas that this broker no longer has."""
@@ -267,7 +270,9 @@ class ReplicaManager:
 
     def remove_orphans(self, known: Iterable[int]) -> None:
         """Remove directories of groups whose creation or removal was interrupted by a crash."""
-        remove_orphans(self._files.fs, known)
+        for group, path in orphans(self._files.fs, known):
+            log.info("removing an orphaned partition directory", name=path.rpartition("/")[2])
+            self._delete_later(group, path)
 
     @property
     def may_compact(self) -> bool:
@@ -443,12 +448,12 @@ class ReplicaManager:
     def _remove(self, group: int) -> None:
         if group in self.replicas or group in self.offline or group in self.postponed:
             self._delete(group)
-            self._removing.add(group)
-            self._engine.after_durable(lambda: self._removed(group))
 
     def _removed(self, group: int) -> None:
-        """The removal is durable. The partition may have been assigned to this broker again."""
-        self._removing.discard(group)
+        """Its directory is gone. The partition may have been assigned to this broker again."""
+        self._removing[group] -= 1
+        if not self._removing[group]:
+            del self._removing[group]
         image = self._image()
         found = image.group(group)
         if found is not None:
@@ -458,12 +463,12 @@ class ReplicaManager:
         postponed = self.postponed.pop(group, None)
         if postponed is not None:
             self._engine.remove_group(group)
-            self._delete_later(postponed.creation.path(group))
+            self._delete_later(group, postponed.creation.path(group))
             return
         offline = self.offline.pop(group, None)
         if offline is not None:
             self._engine.remove_group(group)
-            self._delete_later(offline.path)
+            self._delete_later(group, offline.path)
             return
         replica = self.replicas.pop(group)
         self._by_partition.pop((replica.topic_id, replica.partition), None)
@@ -471,11 +476,13 @@ class ReplicaManager:
         replica.retire()
         self.former_traffic.add(replica.traffic)
         replica.log.close()
-        self._delete_later(replica.log.path)
+        self._delete_later(group, replica.log.path)
 
-    def _delete_later(self, path: str) -> None:
-        """Remove a directory when the group's removal is durable."""
-        self._engine.after_durable(lambda: remove_directory(self._files.fs, path))
+    def _delete_later(self, group: int, path: str) -> None:
+        """Remove a directory in the background, when the group's removal is durable."""
+        self._removing[group] += 1
+        done = partial(self._removed, group)
+        self._engine.after_durable(partial(self.remover.add_directory, path, done))
 
     def checkpoint(self, replica: PartitionReplica) -> None:
         """Sync a replica's files soon."""
@@ -484,12 +491,9 @@ class ReplicaManager:
     def remove_again(self, replica: PartitionReplica) -> None:
         """A compaction has ended. If the topic was deleted meanwhile, it may have written files
         while its directory was removed."""
-        if replica.group not in self.offline and replica.group not in self.replicas:
-            self._engine.after_durable(lambda: self._remove_rest(replica))
-
-    def _remove_rest(self, replica: PartitionReplica) -> None:
-        if replica.group not in self.offline and replica.group not in self.replicas:
-            remove_directory(self._files.fs, replica.log.path)
+        group = replica.group
+        if not (group in self.replicas or group in self.offline or group in self.postponed):
+            self._delete_later(group, replica.log.path)
 
     def _configure(self, image: MetadataImage, topic: str) -> None:
         known = image.topic(topic)

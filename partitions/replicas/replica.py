@@ -48,7 +48,7 @@ from partitions.storage.states.controls import encode_clock, encode_trim
 from raftlog.core import ProgressState
 from raftlog.engine import Group, Outcome
 from raftlog.engine.group import SnapshotSink
-from raftlog.errors import Compacted, CorruptLog, GroupOffline, NotLeader, Overloaded
+from raftlog.errors import Compacted, CorruptLog, GroupOffline, NotLeader, Overloaded, WouldBlock
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor
 from raftlog.types import Buffer, Entry, EntryKind, Role, SnapshotMeta
@@ -130,8 +130,9 @@ class PartitionReplica:
         """The end offset of a log whose last entry is `index`; NO_OFFSET if it is far behind this
         one."""
         try:
-            return self.log.end_offset(index)
-        except Compacted:
+            with self.log.nowait():
+                return self.log.end_offset(index)
+        except (Compacted, WouldBlock):
             return NO_OFFSET
         except CorruptLog as error:
             raise self._distrusted(error) from error
@@ -544,4 +545,4 @@ class PartitionReplica:
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
         """Receive a leader's snapshot in place of this log."""
-        return self.log.receive_snapshot(meta, partial(self._reactor.offload, background=True))
+        return self.log.receive_snapshot(meta)

@@ -18,6 +18,8 @@ the host writes the result of `take_output` and reports it with `sent`. Rules:
   it, none.
 - A client that is over its quota is answered first, with the time that it has to wait. Its
   connection is not read for this time (`partitions.security.quotas`).
+- While the disk is behind (`raftlog.engine.pacing.write_back`), a Produce request is delayed before
+  it has a grant. TCP then slows the producer; other connections are served.
 - An invalid frame closes the connection with one log line; so does an unsupported API or version,
   except for ApiVersions, whose response tells clients the supported versions.
 - On listeners with SASL, a client must log in first (`partitions.security.sasl`): until then, and
@@ -85,6 +87,7 @@ class Session:
         "_all_apis",
         "_all_limits",
         "_apis",
+        "_backlog",
         "_bare",
         "_requested",
         "_consuming",
@@ -107,6 +110,7 @@ class Session:
         "_throttled",
         "_throttled_until_us",
         "_unwatch",
+        "_unwatch_disk",
         "address",
         "close_reason",
         "connection_id",
@@ -150,6 +154,9 @@ class Session:
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
         """Set while the budget of responses is exhausted for all."""
+        self._backlog = services.state.disk_backlog
+        self._unwatch_disk: Callable[[], object] | None = None
+        """Set while a Produce request waits for the disk."""
         self._consuming = False
         self._delayed = False
         """The next request is delayed until earlier ones are answered."""
@@ -177,9 +184,9 @@ class Session:
 
     @property
     def is_delayed(self) -> bool:
-        """Does the next request wait, until earlier ones are answered, or because the client is
-        over its quota? One that has been granted memory does not wait for the latter."""
-        if self._throttled is not None and not self._granted:
+        """Does the next request wait, until earlier ones are answered, or for the disk or the
+        client's quota? One that has been granted memory does not wait for the latter."""
+        if self._unwatch_disk is not None or (self._throttled is not None and not self._granted):
             return True
         return self._delayed and bool(self._slots)
 
@@ -237,7 +244,8 @@ class Session:
         if self._bare and self._slots and have:
             self._delayed = True  # the pending answer decides whether a token or a request follows
             return 0, 0
-        head = SIZE_BYTES + HEADER_BYTES_MIN if self._slots else SIZE_BYTES
+        is_behind = self._backlog.is_behind and not (self._granted or self._bare or self._abandoned)
+        head = SIZE_BYTES + HEADER_BYTES_MIN if self._slots or is_behind else SIZE_BYTES
         if have < head:
             return 0, head
         (size,) = _SIZE(data, at)
@@ -246,6 +254,9 @@ class Session:
             return 0, 0
         if self._slots and not self._may_overlap(data, at):
             self._delayed = True
+            return 0, 0
+        if is_behind and _KEY(data, at + SIZE_BYTES)[0] == _PRODUCE:
+            self._unwatch_disk = self._backlog.watch(self._disk_caught_up)
             return 0, 0
         needed = SIZE_BYTES + size
         if needed > have:
@@ -263,6 +274,10 @@ class Session:
 
     def _room_again(self) -> None:
         self._unwatch = None
+        self._wake()
+
+    def _disk_caught_up(self) -> None:
+        self._unwatch_disk = None
         self._wake()
 
     def _keep(self, size: int) -> None:
@@ -493,6 +508,9 @@ class Session:
         if self._throttled is not None:
             self._throttled.cancel()
             self._throttled = None
+        if self._unwatch_disk is not None:
+            self._unwatch_disk()
+            self._unwatch_disk = None
 
     def _resolved(self, slot: Slot, body: Any) -> None:
         slot.pending = None

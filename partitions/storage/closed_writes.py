@@ -92,7 +92,7 @@ class ClosedWrites:
             self._synced = written
 
     def _compare(self, file: File, start: _Mark, end: _Mark) -> None:
-        if _read(file, start, end.position) != end:
+        if _read(file, start, end.position) != end and not self._is_forgotten:
             text = f"bytes {start.position} to {end.position} differ from what was written"
             raise OSError(errno.EIO, text, self.path)
 
@@ -106,8 +106,7 @@ class ClosedWrites:
 
     def close(self) -> None:
         """The file is about to be removed, and another one may get its name."""
-        with self._lock:
-            self._is_forgotten = True
+        self._is_forgotten = True  # without the lock: the loop must not wait for a sync
 
 
 def _read(file: File, start: _Mark, end: int) -> _Mark:

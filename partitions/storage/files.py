@@ -17,15 +17,17 @@ import errno
 import sys
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TypeVar, cast
 
 from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.readers.pool import TRANSIENT, ReadLimits, ReadPool
 from partitions.storage.readers.turns import TURN_BYTES
+from partitions.storage.removal import Remover
+from raftlog.engine.pacing.write_back import UNSYNCED_BYTES
 from raftlog.errors import CorruptLog, WouldBlock
-from raftlog.seams import File, FileSystem
+from raftlog.seams import File, FileSystem, Reactor
 
 T = TypeVar("T")
 
@@ -187,6 +189,8 @@ class FileLimits:
     buffer_bytes: int = sys.maxsize
     """Memory for finished reads, whatever the settings allow."""
     chunk_bytes: int = ReadLimits().chunk_bytes
+    unsynced_bytes: int = UNSYNCED_BYTES
+    """Written bytes at which producers wait for the disk; read once, at the start."""
 
     def bound(self, reads: ReadLimits) -> ReadLimits:
         """The settings of the readers on this machine."""
@@ -236,6 +240,9 @@ class FileCache:
         """Without a `pool`, all reads wait for the disk."""
         self.fs = PartitionFileSystem(fs)
         self.pool = pool
+        self.reactor: Reactor | None = None
+        self.remover: Remover | None = None
+        """Without these two, whoever needs a scan or a removal waits for it."""
         self._nowait = _NoWait(pool)
         self._known: OrderedDict[str, None] = OrderedDict()
         if pool is not None:
@@ -254,8 +261,13 @@ class FileCache:
     @property
     def pinned(self) -> int:
         """Number of files with unsynced writes."""
-        self._settle()
+        self.settle()
         return len(self._pins)
+
+    def use_background(self, reactor: Reactor) -> Remover:
+        """Scan and remove files on the reactor's background lane from now on."""
+        self.reactor, self.remover = reactor, Remover(self.fs, reactor, self.settle)
+        return self.remover
 
     def get(self, path: str, *, create: bool = False) -> File:
         """The open file at `path`."""
@@ -264,7 +276,7 @@ class FileCache:
             file = self._keep(path, self.fs.open(path, create=create))
         elif id(file) in self._idle:
             self._idle.move_to_end(id(file))
-        self._settle()
+        self.settle()
         while len(self._idle) > self._limits.idle:
             self._close_oldest(file)
         return file
@@ -288,12 +300,20 @@ class FileCache:
         disk. Code in it changes nothing before its last read. Blocks may be nested."""
         return self._nowait
 
+    @property
+    def may_wait(self) -> bool:
+        """False inside `nowait`."""
+        return not self._nowait.depth
+
     def read(self, path: str, length: int, position: int) -> bytes:
         """Bytes of an existing file, as `File.pread`. Raises CorruptLog; see also `nowait`."""
         if length <= 0:
             return b""
         if self._nowait.depth and self.pool is not None:
             return self.pool.read(path, length, position, self._get_nowait)
+        if self.pool is not None and path in self.pool.buffer.files:
+            with self._nowait, suppress(WouldBlock):  # the caller may have prepared this read
+                return self.pool.read(path, length, position, self._get_nowait)
         return self.get(path).pread(length, position)
 
     def size(self, path: str) -> int:
@@ -377,7 +397,7 @@ class FileCache:
 
     def close(self, path: str) -> None:
         """Like `forget`, for a file that stays as it is until its syncs have ended."""
-        self._settle()
+        self.settle()
         self._decoded.pop(path, None)
         if self.pool is not None:
             self.pool.drop(path)
@@ -391,7 +411,8 @@ class FileCache:
             del self._idle[id(file)]
             file.close()
 
-    def _settle(self) -> None:
+    def settle(self) -> None:
+        """Carry out the calls of `release`."""
         while self._released:
             file = self._released.popleft()
             pin = self._pins[id(file)]

@@ -69,6 +69,21 @@ def create_log(files: FileCache, path: str, config: LogConfig, snapshot: Snapsho
     return Loaded(birth, snapshot, [segment], runs, position.offset, LogStates(config), [segment])
 
 
+def installed_log(files: FileCache, path: str, config: LogConfig, manifest: Manifest) -> Loaded:
+    """The empty log above a manifest that was just written. Nothing is read."""
+    meta, states = manifest.meta, LogStates(config)
+    segment = _fresh(files, path, config, manifest.birth, meta)
+    states.restore(manifest.states._replace(offset=meta.position.offset))
+    compacted = [CompactedFile(files, path, each) for each in manifest.segments]
+    for each in compacted:
+        each.unchecked_bytes = each.size
+    log_start = max(compacted[0].base if compacted else meta.position.offset, manifest.log_start)
+    runs = _runs(meta, manifest, {})
+    return Loaded(
+        manifest.birth, meta, [segment], runs, log_start, states, [segment], compacted=compacted
+    )
+
+
 def _fresh(
     files: FileCache, path: str, config: LogConfig, birth: tuple[int, int], meta: SnapshotMeta
 ) -> Segment:

@@ -276,6 +276,7 @@ class Segment(BatchFile):
 
     def cut(self, first: int, place: Place) -> None:
         """Remove the entries from `first` on, which starts at `place`."""
+        self.max_timestamp = self.latest_before(first, place)
         keep = first - self._tail_first + 1
         if keep > 0:
             del self._tail_position[keep:], self._tail_offset[keep:]
@@ -289,10 +290,13 @@ class Segment(BatchFile):
             self.aborted.pop()
         self.last_index = first - 1
         self.size, self.end_offset = place
-        point = self.points.point(len(self.points) - 1)
-        behind = self.headers(point.position, self.size)
-        self.max_timestamp = max([point.max_before, *(self.latest_of(*each) for each in behind)])
         self.unchecked_bytes = min(self.unchecked_bytes, self.size)
+
+    def latest_before(self, index: int, place: Place) -> int:
+        """The largest timestamp before entry `index`, which starts at `place`."""
+        point = self.points.floor_index(max(0, index - 1 - self.first_index))
+        behind = self.headers(point.position, place.position)
+        return max([point.max_before, *(self.latest_of(*each) for each in behind)])
 
     # --- finding
 
@@ -395,14 +399,14 @@ class Segment(BatchFile):
             )
             end = end if known is None else known
         length = min(end - position, max(max_bytes, 0))
-        return self.file.pread(length, position) if length > 0 else b""
+        return self.read(length, position) if length > 0 else b""
 
     def _whole_batch(self, position: int) -> bytes:
-        head = self.file.pread(HEADER_BYTES, position)
+        head = self.read(HEADER_BYTES, position)
         if len(head) == HEADER_BYTES:
             header = parse_header(head)
             if plausible(header) and position + header.size <= self.size:
-                return self.file.pread(header.size, position)
+                return self.read(header.size, position)
         raise self.corrupt(position, "a batch is missing")
 
     def _data_entry(self, index: int, header: BatchHeader, payload: bytes, offset: int) -> Entry:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from partitions.storage.compaction.part import CompactedPart
-from partitions.storage.compaction.receiving import FileReceiver, Offload
+from partitions.storage.compaction.receiving import FileReceiver
 from partitions.storage.snapshot_manifest import (
     MANIFEST_BYTES_MAX,
     Manifest,
@@ -27,20 +28,20 @@ class SnapshotReceiver:
         sync: SyncState,
         part: CompactedPart,
         meta: SnapshotMeta,
-        installed: Callable[[], None],
-        offload: Offload | None,
+        installed: Callable[[Manifest], None],
     ) -> None:
         self._sync = sync
         self._part = part
         self._meta = meta
         self._installed = installed
-        self._offload = offload
         self._generation = part.new_generation()
         self._received = 0
         self._data = bytearray()
         """The manifest, as far as it is there."""
         self._manifest: Manifest | None = None
         self._files: FileReceiver
+        self._own: Manifest | None = None
+        """The manifest of the new log, once a job writes it."""
 
     def write(self, cursor: int, data: bytes) -> int:
         """Add bytes of the stream from `cursor` on; returns the next expected cursor.
@@ -79,29 +80,28 @@ class SnapshotReceiver:
         if received.meta != self._meta:
             raise PeerFault(f"the snapshot is of {received.meta}, expected {self._meta}")
         self._manifest = received
-        self._files = FileReceiver(
-            self._sync.files,
-            self._sync.path,
-            self._generation,
-            received.segments,
-            received.epochs,
-            self._offload,
-        )
+        self._files = FileReceiver(self._sync, self._generation, received.segments, received.epochs)
         return received
 
-    def install(self) -> None:
-        """Replace the log, durably: a crash leaves the old one or the new one."""
+    def install_job(self) -> Callable[[], None]:
+        """A job that replaces the log on the disk: a crash leaves the old one or the new one. The
+        old one can be read until `install`, and must not be written."""
         received = self._begin_files()
         position = self._meta.position
-        manifest = received._replace(
+        self._own = received._replace(
             birth=(position.index, position.term), segments=self._files.finish()
         )
-        self._sync.install(encode_manifest(manifest))
         self._data.clear()
-        self._installed()
+        return self._sync.install_job(partial(encode_manifest, self._own))
+
+    def install(self) -> None:
+        """Use the new log. Without an `install_job` before it, this blocks."""
+        if self._own is None:
+            self.install_job()()
+        assert self._own is not None
+        self._installed(self._own)
 
     def discard(self) -> None:
         """Another snapshot, or an entry, came instead: remove the files."""
-        if self._manifest is not None:
-            self._files.discard()
-        self._part.discard(self._generation)
+        if self._own is None:
+            self._part.discard(self._generation)

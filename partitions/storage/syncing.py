@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from struct import Struct
 from struct import error as StructError
-from threading import Lock
 from typing import NamedTuple
 
 from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.files import FileCache
+from partitions.storage.removal import Garbage
 from partitions.storage.segment import Segment
 from partitions.storage.snapshot_manifest import MANIFEST_NAME, RECENT_NAME
 from raftlog.errors import CorruptLog
@@ -65,8 +65,8 @@ class _Work(NamedTuple):
     names: bool
     parent: bool
     producers: Callable[[], bytes] | None
-    manifest: bytes | None
-    removed: tuple[str, ...]
+    manifest: Callable[[], bytes] | None
+    removed: Garbage
     installs: int
 
 
@@ -82,8 +82,8 @@ class SyncState:
         "files",
         "path",
         "_closed",
-        "_directory",
         "_dirty",
+        "_installed",
         "_installs",
         "_names_dirty",
         "_parent_dirty",
@@ -95,10 +95,9 @@ class SyncState:
         self._dirty: dict[str, File] = {}
         self._names_dirty = False
         self._parent_dirty = True
-        self._directory = Lock()
-        """Held by a job while it uses names, so that an install or a removal waits for it."""
         self._closed = False
-        self._installs = 0
+        self._installs = self._installed = 0
+        """Snapshots that have replaced the log in memory, and on the disk."""
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
@@ -144,7 +143,10 @@ class SyncState:
 
     def forget(self, segment: Segment) -> None:
         """Close a segment's files."""
-        for path in segment.all_paths():
+        self._forget(segment.all_paths())
+
+    def _forget(self, paths: Sequence[str]) -> None:
+        for path in paths:
             file = self._dirty.pop(path, None)
             if file is not None:
                 self.files.release(file)
@@ -152,23 +154,26 @@ class SyncState:
 
     def job(
         self,
-        manifest: bytes | None = None,
+        manifest: Callable[[], bytes] | None = None,
         garbage: Sequence[str] = (),
         producers: Callable[[], bytes] | None = None,
     ) -> Job:
         """Make everything up to now durable; then, with a manifest, remove the files `garbage`.
 
-        `producers` makes a new `log.producers`, on the storage thread.
+        `manifest` and `producers` make the content of these files, on the storage thread.
         """
         for path in garbage:
             self.files.close(path)
+        removed = Garbage(garbage)
+        if self.files.remover is not None:
+            self.files.remover.add(removed)
         work = _Work(
             tuple(self._dirty.values()),
             self._names_dirty or self._parent_dirty or producers is not None,
             self._parent_dirty,
             producers,
             manifest,
-            tuple(garbage),
+            removed,
             self._installs,
         )
         self._dirty = {}
@@ -179,20 +184,15 @@ class SyncState:
         try:
             for file in work.files:
                 self._sync(file)
-            with self._directory:
-                if not self._closed:
-                    self._sync_names(work)
+            if not self._closed:
+                self._sync_names(work)
         finally:
             for file in work.files:
                 self.files.release(file)
 
     def _sync(self, file: File) -> None:
-        if not isinstance(file, ClosedWrites):
+        if not (self._closed and isinstance(file, ClosedWrites)):  # it is opened by its name
             file.sync()
-            return
-        with self._directory:  # it is opened by its name
-            if not self._closed:
-                file.sync()
 
     def _sync_names(self, work: _Work) -> None:
         if work.producers is not None:
@@ -202,28 +202,40 @@ class SyncState:
         if work.parent:
             self.files.fs.sync_directory(parent_of(self.path))
         # After an install the segments are removed, and so is the entry to record.
-        if work.manifest is not None and work.installs == self._installs:
-            self._write_manifest(work.manifest, "trim")
+        if work.manifest is not None and work.installs == self._installed:
+            self._write_manifest(work.manifest(), "trim")
             self._unlink(work.removed)
 
-    def _unlink(self, paths: Sequence[str]) -> None:
-        fs = self.files.fs
-        for path in paths:
-            if fs.exists(path):
-                fs.unlink(path)
+    def _unlink(self, garbage: Garbage) -> None:
+        garbage.may_go = True
+        if self.files.remover is None:
+            list(garbage.remove(self.files.fs))
 
     def close(self) -> None:
-        """Running jobs no longer change the directory: it may be removed."""
-        with self._directory:
-            self._closed = True
+        """Jobs that have not begun no longer change the directory. It may be removed after those
+        that have."""
+        self._closed = True
+        self._forget(list(self._dirty))
 
-    def install(self, manifest: bytes) -> None:
-        """Replace the log durably by `manifest`; its segments are no longer valid."""
-        with self._directory:
-            self._installs += 1
-            self._write_manifest(manifest, "install")
-            # the log may be so new that no job has made its own name durable yet
-            self.files.fs.sync_directory(parent_of(self.path))
+    def install_job(self, manifest: Callable[[], bytes]) -> Job:
+        """Sync what was received, then replace the log durably by `manifest`."""
+        self._names_dirty = True
+        return partial(self._install, self.job(), manifest)
+
+    def _install(self, sync: Job, manifest: Callable[[], bytes]) -> None:
+        sync()
+        if not self._closed:
+            self._installed += 1
+            self._write_manifest(manifest(), "install")
+
+    def installed(self, paths: Sequence[str]) -> None:
+        """The log that the install job has written is in use: remove these files of the old one."""
+        self._installs += 1
+        self._forget(paths)
+        garbage = Garbage(paths)
+        self._unlink(garbage)
+        if self.files.remover is not None:
+            self.files.remover.add(garbage)
 
     def _write_manifest(self, manifest: bytes, suffix: str) -> None:
         self._write_new(MANIFEST_NAME, suffix, manifest)

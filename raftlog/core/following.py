@@ -4,6 +4,7 @@
   of terms, so a late or repeated append never removes matching entries.
 - The commit index follows the leader's, but never past the entries that are known to match.
 - The ack is sent by `Node.ready` once what it claims is durable: see `ack`.
+- A truncation or a commit that has to read from the disk is put off, as if the message were late.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from raftlog.core.log import check_chain, check_offset
 from raftlog.core.membership import configuration_from_peer
 from raftlog.core.replica import Replica
 from raftlog.core.roles import Event, Follower, Leader
-from raftlog.errors import PeerFault
+from raftlog.errors import PeerFault, WouldBlock
 from raftlog.messages import AppendReply, AppendRequest, Heartbeat, HeartbeatReply
 from raftlog.types import Configuration, Entry, EntryKind, LogPosition, ReplicaId
 
@@ -56,7 +57,12 @@ def on_append(replica: Replica, state: Follower, sender: ReplicaId, request: App
         _reject(replica, sender, request)
         return
     if entries:
-        _store(replica, state, entries)
+        try:
+            _store(replica, state, entries)
+        except WouldBlock as error:
+            state.paused_append = request
+            replica.pause(state, error)
+            return
         if replica.inbound is not None and replica.is_learner:
             size = sum(len(entry.payload) for entry in entries)
             replica.inbound.take(replica.now_us, size, replica.group)
@@ -64,9 +70,18 @@ def on_append(replica: Replica, state: Follower, sender: ReplicaId, request: App
         state.matched = verified
     commit = min(request.commit, verified)
     if commit > log.commit:
-        replica.advance_commit(commit)
+        replica.learn_commit(state, commit)
     if log.stable >= verified:
         state.ack_due = True
+
+
+def resume(replica: Replica, state: Follower) -> None:
+    """The host's read has ended: try again what was put off."""
+    request, state.paused_append, state.paused = state.paused_append, None, False
+    if state.paused_commit > replica.log.commit and replica.installing is None:
+        replica.learn_commit(state, state.paused_commit)
+    if request is not None and request.term == replica.term and replica.leader is not None:
+        on_append(replica, state, replica.leader, request)
 
 
 def ack(replica: Replica, state: Follower) -> None:
@@ -103,7 +118,8 @@ def on_heartbeat(replica: Replica, sender: ReplicaId, heartbeat: Heartbeat) -> N
     log = replica.log
     commit = min(heartbeat.commit, log.last_index)
     if commit > log.commit and replica.installing is None:
-        replica.advance_commit(commit)
+        assert type(replica.state) is Follower
+        replica.learn_commit(replica.state, commit)
     replica.send(sender, HeartbeatReply(replica.term, heartbeat.context, log.commit))
 
 

@@ -80,7 +80,7 @@ class Log:
         return self.start.index <= index <= self.last_index and self.term(index) == term
 
     def entries(self, low: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries from `low` on, cut after `max_bytes` of payload but at least one."""
+        """Entries from `low` on, cut after `max_bytes` of payload but at least one. WouldBlock."""
         if low <= self._tail_base:
             high = min(self._tail_base + 1, low + MAX_APPEND_ENTRIES)
             return tuple(self._reader.read(low, high, max_bytes))
@@ -132,10 +132,17 @@ class Log:
         self._open.append((entry.index, end, size))
 
     def truncate(self, first: int) -> None:
-        """Cut off `first` and everything after it; a committed entry is never cut."""
+        """Cut off `first` and everything after it; a committed entry is never cut.
+
+        Raises WouldBlock before anything is changed.
+        """
         if first <= self.commit:
             raise AssertionError(f"cut at {first} although {self.commit} is committed")
         last = first - 1
+        if last < self.handed and (prepare := getattr(self._reader, "prepare_truncate", None)):
+            prepare(first)
+        is_open = bool(self._open) and self._open[0][0] <= last
+        end = self._open[last - self._open[0][0]][1] if is_open else self._end_offset(last)
         if last >= self._tail_base:
             del self._tail[last - self._tail_base :]
         else:
@@ -151,10 +158,13 @@ class Log:
         self.last_index = last
         while self._open and self._open[-1][0] > last:
             self.uncommitted_bytes -= self._open.pop()[2]
-        self.next_offset = self._open[-1][1] if self._open else self._end_offset(last)
+        self.next_offset = end
 
     def commit_to(self, index: int) -> None:
-        """Everything up to `index` is committed; `index` is above the present commit."""
+        """Everything up to `index` is committed; `index` is above the present commit.
+
+        For an entry that was stored before the start, it may raise WouldBlock and change nothing.
+        """
         if not self.commit < index <= self.last_index:
             raise AssertionError(f"commit {index} outside {self.commit}..{self.last_index}")
         end, count = -1, 0
@@ -206,6 +216,8 @@ class Log:
             return self.commit_offset
         if index == self.start.index:
             return self.start.offset
+        if index == self.last_index:
+            return self.next_offset
         return self._reader.end_offset(index)
 
 

@@ -220,6 +220,15 @@ class Node:
         elif type(state) is Follower:
             following.own_durable(self._replica, state)
 
+    def resume(self, follower: ReplicaId | None) -> None:
+        """The read of a `PausedRead` has ended or failed: try again. Harmless if it is outdated."""
+        replica = self._replica
+        state = replica.state
+        if type(state) is Leader and follower is not None and follower in state.peers:
+            replication.resume(replica, state, state.peers[follower])
+        elif type(state) is Follower and follower is None:
+            following.resume(replica, state)
+
     def renew_term(self, now_us: int) -> None:
         """Begin a new term, as the leader that is the only voter."""
         replica = self._replica
@@ -361,6 +370,7 @@ class Node:
             or replica.soft_dirty
             or replica.reads
             or replica.wanted
+            or replica.paused
             or replica.install is not None
             or log.truncate_from
             or log.commit != self._reported_commit
@@ -401,6 +411,8 @@ class Node:
         replica.outbox = []
         replica.wanted = []
         replica.reads = []
+        if replica.paused:
+            ready.paused, replica.paused = replica.paused, ()
         if replica.membership.active is not self._reported_configuration:
             ready.configuration = self._reported_configuration = replica.membership.active
         self._note_write(ready)

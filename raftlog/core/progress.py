@@ -34,6 +34,7 @@ class Progress:
         "known_commit",
         "match",
         "next",
+        "paused",
         "probe_sent",
         "progress_us",
         "read_round",
@@ -52,6 +53,8 @@ class Progress:
         """First index of the next append."""
         self.state = ProgressState.PROBE
         self.probe_sent = False
+        self.paused = False
+        """True while the host reads the entries at `next` from its disk."""
         self.inflight: list[tuple[int, int]] = []
         """Unanswered appends: (last index, payload bytes)."""
         self.inflight_bytes = 0
@@ -133,6 +136,6 @@ class Progress:
     def _enter(self, state: ProgressState, next_index: int) -> None:
         self.state = state
         self.next = next_index
-        self.probe_sent = False
+        self.probe_sent = self.paused = False
         self.inflight.clear()
         self.inflight_bytes = 0

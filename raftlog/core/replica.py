@@ -18,9 +18,9 @@ from raftlog.core.membership import Membership, voters_of
 from raftlog.core.roles import Candidate, Event, Follower, Leader, next_role
 from raftlog.core.throttle import Throttle
 from raftlog.core.timing import Randrange, Timing
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.messages import Message
-from raftlog.ready import ReadState, SnapshotInstall, SnapshotWanted
+from raftlog.ready import PausedRead, ReadState, SnapshotInstall, SnapshotWanted
 from raftlog.storage import LogReader
 from raftlog.types import MAX_TERM, HardState, ReplicaId, Role, SnapshotMeta
 
@@ -63,6 +63,7 @@ class Replica:
         "number",
         "outbound",
         "outbox",
+        "paused",
         "pledged_until_us",
         "terms_without_leader",
         "random",
@@ -112,6 +113,7 @@ class Replica:
         self.held: list[tuple[ReplicaId, Message]] = []
         self.reads: list[ReadState] = []
         self.wanted: list[SnapshotWanted] = []
+        self.paused: tuple[PausedRead, ...] = ()
         self.install: SnapshotInstall | None = None
         self.installing: SnapshotMeta | None = None
         self.soft_dirty = True
@@ -262,6 +264,20 @@ class Replica:
         self.log.commit_to(index)
         if not self.confirmed:
             self.check_confirmed()
+
+    def learn_commit(self, state: Follower, index: int) -> None:
+        """Like `advance_commit`, for a follower: later, if that would wait for the disk."""
+        try:
+            self.advance_commit(index)
+        except WouldBlock as error:
+            state.paused_commit = max(state.paused_commit, index)
+            self.pause(state, error)
+
+    def pause(self, state: Follower, error: WouldBlock) -> None:
+        """Ask the host to resume this follower, unless it was asked already."""
+        if not state.paused:
+            state.paused = True
+            self.paused += (PausedRead(None, error),)
 
     def check_confirmed(self) -> None:
         """A leader is confirmed once an entry of its own term is committed.

@@ -8,6 +8,8 @@
 - Lost appends are found by heartbeat replies: a follower that answers heartbeats but has not acked
   for an interval gets an empty append at the end of the entries sent to it. If it lacks entries, it
   rejects that and reports where its log ends.
+- A follower whose entries are not in memory is paused until the host has read them. Nothing is kept
+  of the attempt: the log may be compacted or the follower's position changed meanwhile.
 """
 
 from __future__ import annotations
@@ -19,8 +21,9 @@ from raftlog.core.progress import Progress, ProgressState
 from raftlog.core.quorum import agreed
 from raftlog.core.replica import Replica
 from raftlog.core.roles import Leader
-from raftlog.errors import Compacted, NotLeader, Overloaded, PeerFault
+from raftlog.errors import Compacted, NotLeader, Overloaded, PeerFault, WouldBlock
 from raftlog.messages import AppendReply, AppendRequest, HeartbeatReply
+from raftlog.ready import PausedRead
 from raftlog.types import Entry, EntryKind
 
 
@@ -105,12 +108,17 @@ def _feed(
     log, timing = replica.log, replica.timing
     sent = False
     limit = replica.limit_to(progress.replica)
-    while progress.next <= log.last_index and progress.may_send(timing):
+    while progress.next <= log.last_index and progress.may_send(timing) and not progress.paused:
         if limit is not None and not limit.allows(replica.now_us, progress):
             break  # until the next heartbeat
         item = built.get(progress.next)
         if item is None:
-            item = _build(replica, progress.next)
+            try:
+                item = _build(replica, progress.next)
+            except WouldBlock as error:
+                progress.paused = True
+                replica.paused += (PausedRead(progress.replica, error),)
+                break
             if item is None:
                 snapshots.begin(replica, progress)
                 return
@@ -126,6 +134,15 @@ def _feed(
     if timing.eager_commit and not sent:
         if progress.told_commit < min(log.commit, progress.match):
             heartbeats.beat(replica, leader, progress)
+
+
+def resume(replica: Replica, leader: Leader, progress: Progress) -> None:
+    """The host's read for this follower has ended, of entries or of a snapshot's chunk."""
+    progress.paused = False
+    if progress.state is ProgressState.SNAPSHOT:
+        snapshots.ask(replica, progress)
+    else:
+        leader.send_due = True
 
 
 def _build(replica: Replica, low: int) -> tuple[AppendRequest, int] | None:

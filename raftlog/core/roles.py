@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from raftlog.core.progress import Progress
+from raftlog.messages import AppendRequest
 from raftlog.types import ReplicaId, Role, SnapshotMeta
 
 
@@ -119,6 +120,12 @@ class Follower:
     """Largest index acknowledged to this leader."""
     ack_due: bool = False
     incoming: Incoming | None = None
+    paused: bool = False
+    """True while the host reads from its disk, for one of the next two."""
+    paused_commit: int = 0
+    """A committed index whose offset is not known yet."""
+    paused_append: AppendRequest | None = None
+    """The leader's last append that would truncate the log."""
 
 
 @dataclass(slots=True)

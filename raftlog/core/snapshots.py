@@ -26,7 +26,7 @@ from raftlog.types import ReplicaId, SnapshotMeta
 def begin(replica: Replica, progress: Progress) -> None:
     """The follower's next entry is gone: send it a snapshot instead."""
     progress.snapshot()
-    _ask(replica, progress)
+    ask(replica, progress)
 
 
 def ask_again(replica: Replica, leader: Leader) -> None:
@@ -38,7 +38,7 @@ def ask_again(replica: Replica, leader: Leader) -> None:
         slow = heartbeats.silent(replica, progress) or replica.limit_to(progress.replica)
         patience = replica.timing.election_max_us if slow else replica.timing.heartbeat_us
         if replica.now_us - progress.asked_us >= patience:
-            _ask(replica, progress)
+            ask(replica, progress)
 
 
 def send(replica: Replica, progress: Progress, chunk: SnapshotChunk) -> None:
@@ -69,10 +69,11 @@ def on_reply(replica: Replica, leader: Leader, progress: Progress, reply: Snapsh
     elif progress.state is ProgressState.SNAPSHOT and reply.index == progress.snapshot_index:
         if reply.cursor != progress.snapshot_cursor:  # else lost or repeated: wait for `ask_again`
             progress.snapshot_cursor = reply.cursor
-            _ask(replica, progress)
+            ask(replica, progress)
 
 
-def _ask(replica: Replica, progress: Progress) -> None:
+def ask(replica: Replica, progress: Progress) -> None:
+    """Request the chunk at the follower's cursor from the host."""
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
         progress.asked_us = 0  # ask at the next heartbeat
@@ -112,7 +113,7 @@ def on_chunk(replica: Replica, state: Follower, sender: ReplicaId, chunk: Snapsh
 
 def _not_needed(replica: Replica, state: Follower, sender: ReplicaId, index: int) -> None:
     if index > replica.log.commit:
-        replica.advance_commit(index)
+        replica.learn_commit(state, index)
     state.matched = max(state.matched, index)
     state.incoming = None
     if replica.log.stable >= index:  # else the ack of an append follows when it is durable

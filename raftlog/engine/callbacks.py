@@ -24,6 +24,8 @@ class GuardedReactor:
         self.random = reactor.random
         self.now_us = reactor.now_us
         self.wall_ms = reactor.wall_ms
+        self.background_jobs = 0
+        """Reads, and jobs of the background lane, that have not ended."""
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> Timer:
         """Run `callback` under the guard once `now_us() >= when_us`."""
@@ -41,13 +43,23 @@ class GuardedReactor:
         background: bool = False,
     ) -> None:
         """Run `job` on a storage thread, then `done` on the loop, under the guard."""
+        if background:
+            self.background_jobs += 1
+            done = partial(self._background_done, done)
         self._reactor.offload(job, partial(self.guard, done), background=background)
 
     def offload_read(
         self, job: Callable[[], object], done: Callable[[BaseException | None], None]
     ) -> None:
         """Run `job` on a thread for reads, then `done` on the loop, under the guard."""
-        self._reactor.offload_read(job, partial(self.guard, done))
+        self.background_jobs += 1
+        self._reactor.offload_read(job, partial(self.guard, self._background_done, done))
+
+    def _background_done(
+        self, done: Callable[[BaseException | None], None], error: BaseException | None
+    ) -> None:
+        self.background_jobs -= 1
+        done(error)
 
     def guard(self, callback: Callable[..., object], *args: object) -> None:
         """Call `callback`, and pass any exception to `broken`."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from raftlog.codec import decode
 from raftlog.core import Node, Timing
@@ -12,6 +13,8 @@ from raftlog.engine.network import frames
 from raftlog.engine.network.links import Links
 from raftlog.engine.network.transport import Transport
 from raftlog.engine.offline import OfflineGroups
+from raftlog.engine.pacing.log_reads import CoreReader, LogReads
+from raftlog.engine.pacing.write_back import WriteBack
 from raftlog.engine.reachability import Reachability
 from raftlog.engine.snapshot_transfer import SnapshotTransfer
 from raftlog.engine.statistics import EngineStatistics
@@ -21,7 +24,7 @@ from raftlog.engine.wal_sync import Round, WalSync
 from raftlog.errors import CorruptLog, DiskFailed, PeerFault
 from raftlog.framing import PREFIX_BYTES
 from raftlog.histogram import HistogramCounts
-from raftlog.messages import SnapshotChunk
+from raftlog.messages import AppendRequest, Message, SnapshotChunk
 from raftlog.ready import Ready, SoftState
 from raftlog.seams import Reactor
 from raftlog.storage import GroupLog
@@ -77,20 +80,37 @@ class Engine:
             inline_below_us=inline_sync_below_us,
         )
         self._durable_callbacks: list[Callable[[], None]] = []
-        self._recycler = WalRecycler(
-            wal,
-            reactor,
-            self.groups,
-            self.after_durable,
-            self._broken,
-            self.take_offline,
-        )
-        self._snapshot_transfer = SnapshotTransfer(wal, self._sync_now)
+        self.write_back = WriteBack(reactor, self.after_durable, self._checkpoint)
+        self._recycler = self._make_recycler()
+        self._reads = LogReads(reactor, timing.heartbeat_us)
+        self._snapshot_transfer = self._make_snapshot_transfer()
         self._turns = self._passes = self._in = self._unknown = 0
         self.reachability = Reachability(me, timing)
         self.links = self._make_links(transport)
         self._offline = self._make_offline()
         self._guard = self._offline.guard
+
+    def _make_recycler(self) -> WalRecycler:
+        return WalRecycler(
+            self.wal,
+            self.reactor,
+            self.groups,
+            self.after_durable,
+            self._broken,
+            self.take_offline,
+            self.write_back.counted,
+        )
+
+    def _make_snapshot_transfer(self) -> SnapshotTransfer:
+        return SnapshotTransfer(
+            self.wal,
+            self.reactor,
+            self._reads,
+            self._sync_now,
+            self.after_durable,
+            self._resume,
+            self._stored,
+        )
 
     def _make_links(self, transport: Transport) -> Links:
         return Links(
@@ -134,7 +154,7 @@ class Engine:
         node = self.node_type(
             group_id,
             self.me,
-            log,
+            CoreReader(self._reads, group_id, log),
             hard_state,
             timing or self.timing,
             self.reactor.random,
@@ -159,6 +179,7 @@ class Engine:
         else:
             self._schedule.forget(group)
             self.links.forget(group)
+            self.write_back.forget(group)
             group.abandon()
         self.request_flush()
 
@@ -185,7 +206,10 @@ class Engine:
 
     def checkpoint(self, group: Group) -> None:
         """Sync a group's own files soon, without waiting for the WAL to recycle a part."""
-        self.after_durable(lambda: self._recycler.checkpoint(group))
+        self.after_durable(lambda: self._checkpoint(group))
+
+    def _checkpoint(self, group: Group) -> None:
+        self._recycler.checkpoint(group)
 
     # --- events
 
@@ -224,13 +248,25 @@ class Engine:
         if group is None:
             self._unknown += 1
             return
-        if self._refusing and group_id != METADATA_GROUP and frames.has_data(message):
+        if (self._refusing or self.write_back.refuses) and self._drops(group_id, message):
             return  # as if lost: the leader continues with the other followers, and resends
         if type(message) is SnapshotChunk and self._snapshot_transfer.must_wait(group, message):
             return
         self._guard(group, group.node.receive, self.reactor.now_us(), replica, message)
         if not group.dirty:
             self._mark(group)
+
+    def _drops(self, group_id: int, message: Message) -> bool:
+        """While the disk is behind, also the empty appends that ask for lost ones: a rejection
+        would only bring the data again."""
+        is_question = type(message) is AppendRequest and not message.entries
+        return group_id != METADATA_GROUP and (
+            frames.has_data(message) or (is_question and self.write_back.refuses)
+        )
+
+    def _resume(self, group: Group, follower: ReplicaId | None) -> None:
+        if self.runs(group) and self._guard(group, group.node.resume, follower):
+            group.mark_dirty()
 
     def refuse_entries(self, refuse: bool) -> None:
         """Refuse data from leaders while the disk is nearly full, except for the metadata group.
@@ -295,6 +331,7 @@ class Engine:
             return
         self._passes += 1
         before, self._scheduled = self._scheduled, True  # later work is checked for below
+        self._reads.begin_pass()
         decided = self._take_readies()
         self._write_round(decided)
         self.links.flush()
@@ -350,6 +387,7 @@ class Engine:
 
     def _stage(self, group: Group, ready: Ready) -> None:
         wal = self.wal
+        self.write_back.staged(group, ready)
         if ready.hard_state is not None:
             wal.stage_hard_state(group.id, ready.hard_state)
         if ready.snapshot is not None:
@@ -383,14 +421,19 @@ class Engine:
         before, self._scheduled = self._scheduled, True
         for round_ in rounds:
             for group, number in round_.readies:
-                if self._guard(group, group.node.stored, number):
-                    if group.installing and group.installing <= number:
-                        group.installing = 0
-                    group.mark_dirty()
+                self._stored(group, number)
             for callback in round_.callbacks:
                 callback()
         self._scheduled = before
         self.flush()
+
+    def _stored(self, group: Group, number: int) -> None:
+        if group.replacing and group.replacing <= number:
+            group.replacing = number
+        elif self._guard(group, group.node.stored, number):
+            if group.installing and group.installing <= number:
+                group.installing = 0
+            group.mark_dirty()
 
     # --- effects of a Ready on the application and the peers
 
@@ -413,6 +456,8 @@ class Engine:
             group.resolve_reads(read.context, outcome)
         for wanted in ready.snapshot_wanted:
             self._snapshot_transfer.send_chunk(group, wanted)
+        for follower, error in ready.paused:
+            self._reads.wait(error, partial(self._resume, group, follower))
 
     def _leadership(self, group: Group, state: SoftState) -> None:
         self.links.leadership(group, state)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import Enum
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from raftlog import former_names
 from raftlog.core import Node
@@ -33,6 +33,15 @@ class SnapshotSink(Protocol):
         """Durably replace the group's log and state by what was received, atomically."""
 
 
+@runtime_checkable
+class BackgroundSink(SnapshotSink, Protocol):
+    """A SnapshotSink that never waits for the disk on the loop. The `sync_job` of the group's log
+    also syncs what it has written."""
+
+    def install_job(self) -> Callable[[], None]:
+        """A job that durably replaces the log's files. Then `install` only changes the memory."""
+
+
 class Application(Protocol):
     """The application of one group. All methods run on the loop thread and must not block."""
 
@@ -56,7 +65,10 @@ class Application(Protocol):
         """
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Part of the newest snapshot's stream from `cursor`, and whether it is the last."""
+        """Part of the newest snapshot's stream from `cursor`, and whether it is the last.
+
+        It may raise WouldBlock, and is then called again.
+        """
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
         """Begin to receive a snapshot; an unfinished earlier one is dropped."""
@@ -77,6 +89,7 @@ class Group:
         "node",
         "offline",
         "reads",
+        "replacing",
         "sink",
         "truncations",
         "new_reads",
@@ -107,6 +120,9 @@ class Group:
         self.installing = 0
         """Number of the Ready whose snapshot replaced the log, until it is stored. The commit index
         may refer to the old log meanwhile, so nothing is applied."""
+        self.replacing = 0
+        """While a snapshot is installed in the background: the newest Ready from `installing` on
+        whose round is durable. The core is told of it afterwards."""
         self.waiters: list[tuple[int, Callable[[Outcome], None]]] = []
         self.new_reads: list[Callable[[Outcome], None]] = []
         """Reads requested in this pass."""

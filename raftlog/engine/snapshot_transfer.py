@@ -6,12 +6,13 @@ from collections.abc import Callable
 from functools import partial
 
 from raftlog.disk.snapshot_file import SnapshotWriter
-from raftlog.engine.group import Group, SnapshotSink
-from raftlog.errors import CorruptLog, PeerFault
+from raftlog.engine.group import BackgroundSink, Group, SnapshotSink
+from raftlog.engine.pacing.log_reads import LogReads, nowait
+from raftlog.errors import CorruptLog, PeerFault, WouldBlock
 from raftlog.messages import SnapshotChunk
 from raftlog.ready import SnapshotInstall, SnapshotWanted
 from raftlog.seams import Reactor
-from raftlog.types import SnapshotMeta
+from raftlog.types import ReplicaId, SnapshotMeta
 from raftlog.wal.wal import Wal
 
 SNAPSHOT_CHUNK_BYTES = 256 * 1024
@@ -24,20 +25,51 @@ WAITING_BYTES_MAX = 8 * 1024 * 1024
 class SnapshotTransfer:
     """The engine's part of sending and receiving snapshots."""
 
-    def __init__(self, wal: Wal, sync_now: Callable[[], None]) -> None:
-        """`sync_now` blocks until all that is staged is durable."""
+    def __init__(
+        self,
+        wal: Wal,
+        reactor: Reactor,
+        reads: LogReads,
+        sync_now: Callable[[], None],
+        after_durable: Callable[[Callable[[], None]], None],
+        resume: Callable[[Group, ReplicaId], None],
+        stored: Callable[[Group, int], None],
+    ) -> None:
+        """`sync_now` blocks until all that is staged is durable. `resume` and `stored` call these
+        methods of a group's core."""
         self._wal = wal
+        self._reactor = reactor
+        self._reads = reads
         self._sync_now = sync_now
+        self._after_durable = after_durable
+        self._resume = resume
+        self._stored = stored
+        self._paused: set[tuple[Group, ReplicaId]] = set()
+        """The followers whose chunk is being read."""
 
     def send_chunk(self, group: Group, wanted: SnapshotWanted) -> None:
         """Read the chunk of the newest snapshot that a follower needs, for the core to send."""
-        meta, data, done = group.app.read_snapshot(wanted.cursor, SNAPSHOT_CHUNK_BYTES)
+        if (group, wanted.follower) in self._paused:
+            return
         cursor = wanted.cursor
-        if wanted.index not in (0, meta.position.index):
-            meta, data, done = group.app.read_snapshot(0, SNAPSHOT_CHUNK_BYTES)
-            cursor = 0
+        try:
+            self._reads.check_turn(group.id)
+            with nowait(group.log):
+                meta, data, done = group.app.read_snapshot(cursor, SNAPSHOT_CHUNK_BYTES)
+                if wanted.index not in (0, meta.position.index):
+                    meta, data, done = group.app.read_snapshot(0, SNAPSHOT_CHUNK_BYTES)
+                    cursor = 0
+        except WouldBlock as error:
+            self._paused.add((group, wanted.follower))
+            self._reads.wait(error, partial(self._has_read, group, wanted.follower))
+            return
+        self._reads.count(group.id, len(data))
         group.node.snapshot_chunk(wanted.follower, meta, cursor, data, done)
         group.mark_dirty()
+
+    def _has_read(self, group: Group, follower: ReplicaId) -> None:
+        self._paused.remove((group, follower))
+        self._resume(group, follower)
 
     @staticmethod
     def must_wait(group: Group, chunk: SnapshotChunk) -> bool:
@@ -83,10 +115,35 @@ class SnapshotTransfer:
         index = meta.position.index
         if self._wal.last_index(group.id) >= index:
             self._wal.stage_truncate(group.id, index)
+        group.truncations += 1
+        if isinstance(sink, BackgroundSink):
+            job, done = sink.install_job(), partial(self._replaced, group, sink, meta)
+            group.replacing = group.installing
+            self._after_durable(lambda: self._reactor.offload(job, done, background=True))
+            return
         self._sync_now()
         sink.install()
-        group.truncations += 1
         self._wal.stage_reset(group.id, meta)
+
+    def _replaced(
+        self, group: Group, sink: SnapshotSink, meta: SnapshotMeta, error: BaseException | None
+    ) -> None:
+        """The job of a BackgroundSink has ended."""
+        try:
+            if error is not None:
+                raise error
+            if group.closed or group.offline:
+                return
+            sink.install()
+        except CorruptLog as corrupt:
+            group.take_offline(str(corrupt))
+            return
+        self._wal.stage_reset(group.id, meta)
+        self._after_durable(partial(self._installed, group))
+
+    def _installed(self, group: Group) -> None:
+        number, group.replacing = group.replacing, 0
+        self._stored(group, number)
 
 
 class SpooledSnapshot:

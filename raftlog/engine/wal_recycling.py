@@ -35,7 +35,10 @@ class WalRecycler:
         after_durable: Callable[[Callable[[], None]], None],
         failed: Callable[[BaseException], None],
         take_offline: Callable[[Group, str], None],
+        counted: Callable[[Group, Callable[[], None]], Callable[[], None]] = lambda _, job: job,
     ) -> None:
+        """`counted` is `WriteBack.counted`."""
+        self._counted = counted
         self._wal = wal
         self._reactor = reactor
         self._groups = groups
@@ -92,12 +95,14 @@ class WalRecycler:
         self._reactor.offload(job, synced, background=True)
 
     def _capture(self, group: Group) -> tuple[_Capture, Callable[[], None]] | None:
+        if group.replacing:
+            return None  # the installation's record releases its entries
         try:
             checkpoint, job = group.log.checkpoint(), group.log.sync_job()
         except CorruptLog as error:
             self._take_offline(group, str(error))
             return None
-        return _Capture(group, checkpoint, group.truncations), job
+        return _Capture(group, checkpoint, group.truncations), self._counted(group, job)
 
     def _retire(self, part: RetirablePart) -> None:
         self._busy = True

@@ -4,7 +4,7 @@ One sync runs at a time; rounds written meanwhile share the next one (group comm
 runs on the storage thread, so that the loop can read acknowledgements. Passing a job to a thread
 and back costs about as much as a sync on a fast disk, so a small round on a fast disk is synced on
 the loop: with one request in flight there is nothing else to do anyway, and with many the rounds
-are not small.
+are not small. Not while a background job runs: the sync might have to queue behind it.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.group import Group
 from raftlog.histogram import Histogram
-from raftlog.seams import Reactor
 from raftlog.wal.wal import Wal
 
 INLINE_BYTES_MAX = 4096
@@ -38,7 +38,7 @@ class WalSync:
     def __init__(
         self,
         wal: Wal,
-        reactor: Reactor,
+        reactor: GuardedReactor,
         durable: Callable[[list[Round]], None],
         failed: Callable[[BaseException], None],
         *,
@@ -72,6 +72,7 @@ class WalSync:
             not self._syncing
             and 0 <= size <= INLINE_BYTES_MAX
             and self._average_us < self._inline_below_us
+            and not self._reactor.background_jobs
         )
 
     def begin(self) -> None:

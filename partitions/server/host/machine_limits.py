@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import resource
 import sys
 from collections.abc import Iterator
@@ -19,6 +20,10 @@ THREADS_ADDRESS_BYTES = 256 * MIB
 BUDGET_PARTS = 16
 """Each budget of requests or responses gets at most this part of the memory: their bytes are
 copied, and may be overdrawn."""
+UNSYNCED_PARTS = 32
+UNSYNCED_BYTES_MIN = 16 * MIB
+"""Producers wait when this part of the memory is not synced, and followers at twice that. By
+default, Linux makes writers sleep from 15% of the available memory on."""
 REPLICA_BYTES = 64 * 1024
 """Memory to allow for a replica. An idle one takes a third of that."""
 
@@ -49,6 +54,13 @@ def memory_limit(root: Path = Path("/")) -> MemoryLimit:
             f"{-((limit.size - MEMORY_MIN) // MIB)} MiB"
         )
     return limit
+
+
+def unsynced_bytes_max(root: Path = Path("/")) -> int:
+    """The limit of `raftlog.engine.pacing.write_back`, by the memory for the page cache."""
+    machine = os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()
+    size = min([machine, *(limit.size for limit in _of_cgroups(root))])
+    return max(UNSYNCED_BYTES_MIN, size // UNSYNCED_PARTS)
 
 
 def _of_cgroups(root: Path) -> Iterator[MemoryLimit]:

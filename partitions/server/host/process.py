@@ -37,7 +37,11 @@ from partitions.server.host.descriptors import Descriptors, ReserveFileSystem
 from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.login_threads import run_checks
-from partitions.server.host.machine_limits import memory_limit, segment_bytes_max
+from partitions.server.host.machine_limits import (
+    memory_limit,
+    segment_bytes_max,
+    unsynced_bytes_max,
+)
 from partitions.server.host.shutdown import end, end_at_next, unless_stopped
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import once_open, serve_store
@@ -80,7 +84,9 @@ def run_broker(settings: BrokerSettings) -> None:
             f"{root} was formatted for node.id {properties.node_id}, "
             f"the settings say {settings.integer('node.id')}"
         )
-    files = FileLimits(segment_bytes=segment_bytes_max(settings))
+    files = FileLimits(
+        segment_bytes=segment_bytes_max(settings), unsynced_bytes=unsynced_bytes_max()
+    )
     with (
         closing(Descriptors(settings, len(properties.voters), files)) as descriptors,
         DirectoryLock(root),

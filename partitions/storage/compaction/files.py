@@ -109,7 +109,7 @@ class CompactedFile(BatchFile):
         number = index.points.number_at(position)
         at = index.points.point(number).position
         begin = max(at, position - _NEAR_BYTES)
-        data = self.file.pread(end - begin + _NEAR_BYTES, begin)
+        data = self.files.read(self.log_path, end - begin + _NEAR_BYTES, begin)
         while at < end and count < _HEADERS_MAX:
             number += 1
             stop = index.points.point(number).position if number < len(index.points) else self.size
@@ -126,7 +126,7 @@ class CompactedFile(BatchFile):
             if 0 <= place <= last:
                 header = data[place : place + CHECKED_BYTES]
             else:
-                header = self.file.pread(CHECKED_BYTES, at)
+                header = self.files.read(self.log_path, CHECKED_BYTES, at)
             found = crc32c(header, found)
             at += int.from_bytes(header[8:12]) + LENGTH_PREFIX_BYTES
             count += 1

@@ -39,7 +39,7 @@ class CompactedPart:
         self._path = path
         self._garbage: list[str] = []
         """Paths of files that are not needed any more."""
-        names = files.fs.listdir(path)
+        names = () if generation else files.fs.listdir(path)
         self.generation = max([generation, *(generation_of(name) or 0 for name in names)])
         """The newest number in the names of files."""
         self._running = -1
@@ -122,10 +122,14 @@ class CompactedPart:
     def take_garbage(self) -> list[str]:
         """The files to remove once a manifest without them is durable."""
         taken = self.garbage()
-        self._garbage = [path for path in self._garbage if path not in taken]
+        self._garbage = sorted(set(self._garbage).difference(taken))
         return taken
+
+    def all_paths(self) -> list[str]:
+        """The files in use, and those that are to be removed."""
+        return [*self._garbage, *(path for each in self.files for path in each.all_paths())]
 
     def close(self) -> None:
         """Release the files."""
-        for path in [*self._garbage, *(path for each in self.files for path in each.all_paths())]:
+        for path in self.all_paths():
             self._cache.forget(path)

@@ -1,15 +1,12 @@
 """Receives the compacted files of a leader's snapshot.
 
-Bytes are written as they arrive, and synced in the background: installing the snapshot must not
-block the event loop for long. Every batch is checked, and anything else than the batches of the
-announced files is the peer's fault.
+Bytes are written as they arrive, and synced with the log's own files. Every batch is checked, and
+anything else than the batches of the announced files is the peer's fault.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from functools import partial
-from threading import Lock
+from collections.abc import Sequence
 
 from crc32c import crc32c
 
@@ -18,19 +15,10 @@ from partitions.records.header import ATTRIBUTES_AT, HEADER_BYTES
 from partitions.storage.compaction.files import compacted_name
 from partitions.storage.compaction.index import IndexBuilder, index_name
 from partitions.storage.compaction.job import CompactedSegment
-from partitions.storage.files import FileCache
 from partitions.storage.reading import epoch_at
 from partitions.storage.segment import plausible
+from partitions.storage.syncing import SyncState
 from raftlog.errors import PeerFault
-from raftlog.seams import File
-
-SYNC_BYTES = 8 * 1024 * 1024
-"""Bytes between two syncs."""
-SYNCS_MAX = 4
-"""Syncs in the background; if the disk is slower, the event loop has to wait for it."""
-
-Offload = Callable[[Callable[[], object], Callable[[BaseException | None], None]], None]
-"""`Reactor.offload`, in the background."""
 
 
 class FileReceiver:
@@ -38,32 +26,17 @@ class FileReceiver:
 
     def __init__(
         self,
-        cache: FileCache,
-        directory: str,
+        sync: SyncState,
         generation: int,
         segments: Sequence[CompactedSegment],
         epochs: Sequence[tuple[int, int]],
-        offload: Offload | None,
     ) -> None:
-        """`segments`: the leader's files; `epochs`: (leader epoch, start offset) of their batches.
-
-        Without `offload`, everything is synced by `finish`.
-        """
-        self._cache = cache
-        self._directory = directory
+        """`segments`: the leader's files; `epochs`: (leader epoch, start offset) of batches."""
+        self._sync = sync
         self._generation = generation
         self._missing = list(reversed(segments))
         """The files that are not complete, the next one last."""
         self._epochs = epochs
-        self._offload = offload
-        self._lock = Lock()
-        """Held during a sync, so that `finish` learns of a failed one in the background."""
-        self._error: OSError | None = None
-        self._syncing: list[Sequence[File]] = []
-        """The files of each sync in the background."""
-        self._unsynced_bytes = 0
-        self._dirty: dict[str, File] = {}
-        """Files written since the last sync was started."""
         self._complete: list[CompactedSegment] = []
         self._start()
 
@@ -92,16 +65,9 @@ class FileReceiver:
             if self._batches.received == size:
                 self._end()
                 self._start()
-        if self._unsynced_bytes >= SYNC_BYTES:
-            self._sync_soon()
 
     def _write(self, name: str, data: bytes | memoryview, position: int) -> None:
-        path = f"{self._directory}/{name}"
-        file = self._dirty.get(path)
-        if file is None:
-            file = self._dirty[path] = self._cache.pin(path)
-        file.pwrite([data], position)
-        self._unsynced_bytes += len(data)
+        self._sync.write(f"{self._sync.path}/{name}", [data], position)
 
     def _end(self) -> None:
         segment, index = self._missing.pop(), self._batches.index
@@ -110,58 +76,11 @@ class FileReceiver:
         self._write(index_name(self._name), index.encode(), 0)
         self._complete.append(segment._replace(name=self._name, max_timestamp=index.max_timestamp))
 
-    # --- durability
-
-    def _sync_soon(self) -> None:
-        files = list(self._dirty.values())
-        self._dirty, self._unsynced_bytes = {}, 0
-        if self._offload is None or len(self._syncing) >= SYNCS_MAX:
-            self._sync(files)
-            return
-        self._syncing.append(files)
-        self._offload(partial(self._sync, files), self._synced)
-
-    def _synced(self, error: BaseException | None) -> None:
-        """The oldest sync in the background has ended."""
-        del self._syncing[0]
-        if error is not None:
-            raise error
-
-    def _sync(self, files: Sequence[File]) -> None:
-        """On any thread."""
-        try:
-            self._make_durable(files)
-        finally:
-            for file in files:
-                self._cache.release(file)
-
-    def _make_durable(self, files: Sequence[File]) -> None:
-        with self._lock:
-            if self._error is not None:
-                raise self._error
-            try:
-                for file in files:
-                    file.sync()
-            except OSError as error:
-                self._error = error
-                raise
-
     def finish(self) -> tuple[CompactedSegment, ...]:
-        """All files, which are durable now. Raises PeerFault if some are missing."""
+        """All files. Raises PeerFault if some are missing."""
         if self._missing:
             raise PeerFault(f"{len(self._missing)} files of a partition snapshot are incomplete")
-        for files in self._syncing:
-            self._make_durable(files)
-        self._sync(list(self._dirty.values()))
-        self._dirty = {}
-        self._cache.fs.sync_directory(self._directory)
         return tuple(self._complete)
-
-    def discard(self) -> None:
-        """The snapshot is not needed any more: release the files, which the caller removes."""
-        for file in self._dirty.values():
-            self._cache.release(file)
-        self._dirty = {}
 
 
 class _Batches:

@@ -9,7 +9,6 @@ from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage.config import SPAN_MAX
 from partitions.storage.leader_epochs import TermRun
 from partitions.storage.log.entries import EntryLog
-from partitions.storage.recovery import states_at
 from partitions.storage.segment import Segment, plausible
 from partitions.storage.sidecar import (
     Aborted,
@@ -175,6 +174,16 @@ class GrowingLog(EntryLog):
 
     # --- truncate
 
+    def prepare_truncate(self, first: int) -> None:
+        """Read what `truncate(first)` needs, so that it finds it in memory."""
+        if self._meta.position.index < first <= self._segments[-1].last_index:
+            active = self._segment_of(max(first - 1, self._segments[0].first_index))
+            place = active.locate(first)
+            if first <= active.last_index:
+                active.latest_before(first, place)
+            if not self.states.can_revert(place.offset):
+                self._states_at(place.offset)
+
     def truncate(self, first: int) -> None:
         """Remove entries from `first` on. Beyond the end, it only reverts producer state of
         proposed batches that were never written.
@@ -191,8 +200,9 @@ class GrowingLog(EntryLog):
         active = self._segments[-1]
         if first <= active.last_index:
             place = active.locate(first)
-            self.sync.cut(active.log_path, place.position, active.size)
-            active.cut(first, place)
+            size = active.size
+            active.cut(first, place)  # first: cutting the file drops what was read of it
+            self.sync.cut(active.log_path, place.position, size)
             active.next_point = active.last_point + self.config.index_interval_bytes
         place = active.locate(first)
         self._write_sidecar(active, [Truncate(first, place.offset, place.position)])
@@ -200,6 +210,5 @@ class GrowingLog(EntryLog):
         while self._configurations and self._configurations[-1][0] >= first:
             self._configurations.pop()
         if not self.states.truncated(first, place.offset):
-            segments = [*self._garbage, *self._segments]
-            saved = states_at(self.files, self.path, self.config, segments, place.offset)
-            self.states.restore(saved, self.controls())
+            self.states.restore(self._states_at(place.offset), self.controls())
+        self._scan = None

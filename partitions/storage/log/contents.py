@@ -6,6 +6,7 @@ from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.config import LogConfig
 from partitions.storage.files import FileCache
 from partitions.storage.leader_epochs import end_of_epoch
+from partitions.storage.log.saved_states import StatesScan
 from partitions.storage.recovery import Loaded
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.snapshot_install import SnapshotReceiver
@@ -44,6 +45,7 @@ class LogContents:
         "_receiver",
         "_rolled_ms",
         "_runs",
+        "_scan",
         "_segments",
         "_unsaved_bytes",
     )
@@ -75,6 +77,8 @@ class LogContents:
         """A snapshot that is not installed yet."""
         self._garbage: list[Segment] = []
         self._manifest: bytes | None = None
+        self._scan: StatesScan | None = None
+        """The last one that was begun, until the log is cut or loses files."""
         self._unsaved_bytes = self._segments[-1].size
         for segment in loaded.unsynced:
             self.sync.touch(segment.raft_path)

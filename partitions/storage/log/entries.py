@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 
 from partitions.storage.log.fetching import FetchedLog
-from partitions.storage.segment import Segment
+from partitions.storage.log.saved_states import StatesScan
+from partitions.storage.segment import Place, Segment
+from partitions.storage.states.log_states import StatesSnapshot
 from raftlog.errors import Compacted
 from raftlog.types import (
     Configuration,
     Entry,
+    LogPosition,
 )
 
 
@@ -76,3 +80,26 @@ class EntryLog(FetchedLog):
             if index >= segment.first_index:
                 return segment
         raise Compacted(f"{self.path}: entry {index} is at or below the snapshot")
+
+    def nowait(self) -> AbstractContextManager[None]:
+        """See `FileCache.nowait`."""
+        return self.files.nowait()
+
+    def _states_at(self, offset: int) -> StatesSnapshot:
+        """The states as they were at `offset`; a read like any other under `nowait`."""
+        scan, reactor = self._scan, self.files.reactor
+        may_wait = reactor is None or self.files.may_wait
+        if scan is None or scan.offset != offset or (may_wait and scan.result is None):
+            segments = [*self._garbage, *self._segments]
+            scan = self._scan = StatesScan(self.files, self.path, self.config, segments, offset)
+        if reactor is None or may_wait:
+            return scan.result or scan.run()
+        return scan.get(reactor, self._place_after)
+
+    def _place_after(self, position: LogPosition) -> Place | None:
+        """See `StatesScan.get`."""
+        if not self._meta.position.index < position.index <= self._segments[-1].last_index:
+            return None
+        place = self._segment_of(position.index).locate(position.index + 1)
+        is_same = (self._runs.term(position.index), place.offset) == position[1:]
+        return place if is_same else None

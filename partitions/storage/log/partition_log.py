@@ -75,10 +75,7 @@ class PartitionLog(TrimmedLog):
         return Checkpoint(self.last(), detail)
 
     def close(self) -> None:
-        """Release files; nothing is synced. The directory may be removed afterwards.
-
-        Waits for a sync job that changes names in the directory.
-        """
+        """Release files; nothing is synced. The directory may be removed after running jobs."""
         self.sync.close()
         self._receive_no_more()
         for segment in [*self._garbage, *self._segments]:
@@ -90,10 +87,7 @@ class PartitionLog(TrimmedLog):
         producers = self._recent_producers()
         if not self.has_garbage:
             return self.sync.job(producers=producers)
-        manifest = self._manifest = self._encode_manifest(self._garbage)
-        removed = [path for segment in self._garbage for path in segment.all_paths()]
-        self._garbage = []
-        return self.sync.job(manifest, [*removed, *self.compacted.take_garbage()], producers)
+        return self.sync.job(*self._take_garbage(), producers)
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
         """Save the producer table if opening the log would otherwise need many batch headers."""

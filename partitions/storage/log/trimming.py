@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 
 from partitions.storage import reading, retention
 from partitions.storage.compaction.adoption import Compactable, find_compactable, matches
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
-from partitions.storage.compaction.receiving import Offload
 from partitions.storage.compaction.stream import SnapshotStream
 from partitions.storage.log.appending import GrowingLog
-from partitions.storage.recovery import load_log, states_at
+from partitions.storage.log.saved_states import StatesScan
+from partitions.storage.recovery import installed_log
 from partitions.storage.segment import Segment
 from partitions.storage.snapshot_install import SnapshotReceiver
 from partitions.storage.snapshot_manifest import (
     Manifest,
     encode_manifest,
 )
+from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.types import (
     LogPosition,
@@ -139,23 +141,22 @@ class TrimmedLog(GrowingLog):
     def manifest(self) -> bytes:
         """The snapshot at `snapshot().position`, see partitions.storage.snapshot_manifest."""
         if self._manifest is None:
-            self._manifest = self._encode_manifest(self._garbage)
+            self._manifest = self._encoder()(self._states_at(self._meta.position.offset))
         return self._manifest
 
-    def _encode_manifest(self, garbage: Sequence[Segment]) -> bytes:
-        offset = self._meta.position.offset
-        segments = [*garbage, *self._segments]
-        table = states_at(self.files, self.path, self.config, segments, offset)
-        return encode_manifest(
-            Manifest(
-                self._birth,
-                self._meta,
-                self.log_start_offset,
-                self._runs.epochs(self._meta.position.index),
-                table,
-                self.compacted.segments,
-            )
-        )
+    def _encoder(self) -> Callable[[StatesSnapshot], bytes]:
+        """Makes the manifest as of now from the states at its position, on any thread."""
+        epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
+        manifest = partial(Manifest, self._birth, self._meta, self.log_start_offset, epochs)
+        return lambda states: encode_manifest(manifest(states, segments))
+
+    def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
+        """For a sync job: what makes the manifest, and the files to remove after it."""
+        encode, segments = self._encoder(), [*self._garbage, self._segments[0]]
+        scan = StatesScan(self.files, self.path, self.config, segments, self._meta.position.offset)
+        removed = [path for segment in self._garbage for path in segment.all_paths()]
+        self._garbage, self._scan = [], None
+        return lambda: encode(scan.run()), [*removed, *self.compacted.take_garbage()]
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
         """(the snapshot's metadata, bytes from `cursor`, whether they are the last)."""
@@ -170,19 +171,21 @@ class TrimmedLog(GrowingLog):
         """No follower receives the snapshot any more."""
         self.compacted.stream = None
 
-    def receive_snapshot(
-        self, meta: SnapshotMeta, offload: Offload | None = None
-    ) -> SnapshotReceiver:
-        """Receive a leader's snapshot; its `install` replaces this log, in place.
-
-        With `offload`, its files are synced in the background while they arrive.
-        """
+    def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotReceiver:
+        """Receive a leader's snapshot; its `install` replaces this log, in place."""
         self._receive_no_more()
-        self._receiver = SnapshotReceiver(self.sync, self.compacted, meta, self._installed, offload)
+        self._receiver = SnapshotReceiver(self.sync, self.compacted, meta, self._installed)
         return self._receiver
 
-    def _installed(self) -> None:
+    def _installed(self, manifest: Manifest) -> None:
+        """Only segments from the snapshot's offset on, which were never committed, have names that
+        the new log may need."""
+        paths = self.compacted.all_paths()
         for segment in [*self._garbage, *self._segments]:
-            self.sync.remove(segment)
-        loaded = load_log(self.files, self.path, self.config, None, 0)
+            if segment.base >= manifest.meta.position.offset:
+                self.sync.remove(segment)
+            else:
+                paths += segment.all_paths()
+        self.sync.installed(paths)
+        loaded = installed_log(self.files, self.path, self.config, manifest)
         self._adopt(loaded, self.compacted.generation)

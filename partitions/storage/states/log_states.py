@@ -67,6 +67,10 @@ class LogStates:
         """The next entry has another term: what this replica proposed before was never written."""
         self.producers.forget_unwritten()
 
+    def can_revert(self, offset: int) -> bool:
+        """What `truncated` would return."""
+        return self.producers.can_revert(offset) and self.transactions.can_revert(offset)
+
     def truncated(self, index: int, offset: int) -> bool:
         """Entries from `index` on are removed, and the log ends at `offset`. False: that is too far
         back, so the state there must be restored."""

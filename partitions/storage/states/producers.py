@@ -247,12 +247,16 @@ class ProducerTable:
 
     # --- truncation
 
+    def can_revert(self, offset: int) -> bool:
+        """Are the batches from `offset` on recent enough for `truncate`?"""
+        return offset >= self._lost
+
     def truncate(self, offset: int) -> bool:
         """Revert the batches at or after `offset`.
 
         False if that is too far back: then the table must be rebuilt from the log.
         """
-        if offset < self._lost:
+        if not self.can_revert(offset):
             return False
         while self._undo and self._undo[-1].base >= offset:
             _take_back(self._states, self._undo.pop())

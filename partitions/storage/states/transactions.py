@@ -74,9 +74,13 @@ class Transactions:
             self._events.append(_Event(offset, producer, first, True))
         return first
 
+    def can_revert(self, offset: int) -> bool:
+        """Were the batches from `offset` on written since the state was restored?"""
+        return offset >= self._restored
+
     def truncated(self, offset: int) -> bool:
         """Batches from `offset` on are removed. False: restore the state at `offset`."""
-        if offset < self._restored:
+        if not self.can_revert(offset):
             return False
         while self._events and self._events[-1].offset >= offset:
             event = self._events.pop()

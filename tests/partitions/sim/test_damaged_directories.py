@@ -141,7 +141,7 @@ def test_a_sync_job_that_found_its_directory_gone_lets_the_others_retire_the_par
         parts = [name for name in victim.disk.listdir("wal") if name.endswith(".wal")]
         assert len(parts) <= 4, parts
         files = victim.broker.manager._files
-        files._settle()
+        files.settle()
         assert not [path for path in files._open if path.startswith(replica.log.path)]
         other = cluster.replicas(TOPIC, 1)[victim.node].log.sync
         assert set(files._pins) == {id(file) for file in other._dirty.values()}

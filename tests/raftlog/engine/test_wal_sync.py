@@ -21,7 +21,7 @@ class Reactor:
 
     def __init__(self) -> None:
         self.random = Random(1)
-        self.now = 0
+        self.now = self.background_jobs = 0
         self.cost_us = 100
         self.soon: list[Callable[[], None]] = []
         self.jobs: list[tuple[Callable[[], object], Callable[[BaseException | None], None]]] = []
@@ -116,6 +116,14 @@ def test_large_rounds_slow_disks_and_running_syncs_keep_to_the_thread() -> None:
     before = rig.sync.inline
     rig.write()
     assert rig.sync.inline == before
+
+
+def test_no_sync_runs_in_place_beside_a_background_job() -> None:
+    rig = Rig()
+    rig.settle()
+    before, rig.reactor.background_jobs = rig.sync.inline, 1
+    rig.write()
+    assert rig.sync.inline == before and len(rig.reactor.jobs) == 1
 
 
 def test_zero_never_syncs_in_place() -> None:

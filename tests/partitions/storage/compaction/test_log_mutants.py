@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -13,7 +13,6 @@ from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.log import trimming
 from partitions.storage.syncing import SyncState
 from raftlog.errors import CorruptLog
-from raftlog.seams import File
 from tests.partitions.storage.compaction import test_compacted_log as logs
 from tests.partitions.storage.compaction import test_snapshots as snapshots
 
@@ -61,11 +60,8 @@ def remove_files_that_are_sent(patch: Patch) -> None:
 
 
 def install_unsynced_files(patch: Patch) -> None:
-    def release(self: receiving.FileReceiver, files: Sequence[File]) -> None:
-        for file in files:
-            self._cache.release(file)
-
-    patch.setattr(receiving.FileReceiver, "_sync", release)
+    right = SyncState._install
+    patch.setattr(SyncState, "_install", lambda self, _, manifest: right(self, int, manifest))
 
 
 def install_unchecked_batches(patch: Patch) -> None:

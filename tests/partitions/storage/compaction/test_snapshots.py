@@ -8,7 +8,6 @@ from random import Random
 import pytest
 
 from partitions.storage import PartitionLog, decode_manifest
-from partitions.storage.compaction import receiving
 from partitions.storage.compaction.files import generation_of
 from partitions.storage.compaction.job import Compacted
 from partitions.storage.snapshot_manifest import encode_manifest
@@ -185,40 +184,16 @@ def test_a_crash_while_receiving_leaves_the_old_log_or_the_new() -> None:
     assert seen == {False, True}
 
 
-class Background:
-    """`Reactor.offload`: jobs run when the test wants."""
-
-    def __init__(self) -> None:
-        self.jobs: list[tuple[Callable[[], object], Callable[[BaseException | None], None]]] = []
-
-    def offload(
-        self, job: Callable[[], object], done: Callable[[BaseException | None], None]
-    ) -> None:
-        """Remember the job."""
-        self.jobs.append((job, done))
-
-    def run(self, count: int) -> None:
-        """Run the oldest ones."""
-        for job, done in self.jobs[:count]:
-            try:
-                job()
-            except OSError as error:
-                done(error)
-            else:
-                done(None)
-        del self.jobs[:count]
-
-
-def test_files_are_synced_while_they_arrive(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(receiving, "SYNC_BYTES", 100)
+def test_the_logs_syncs_cover_files_while_they_arrive() -> None:
     source = compacted()
-    for seed in range(20):
-        target, background, random = follower(), Background(), Random(seed)
-        sink, cursor = target.log.receive_snapshot(source.log.snapshot(), background.offload), 0
+    for seed in range(10):
+        target, random = follower(), Random(seed)
+        sink, cursor = target.log.receive_snapshot(source.log.snapshot()), 0
         for chunk in stream(source.log):
             cursor = sink.write(cursor, chunk)
-            assert len(background.jobs) <= receiving.SYNCS_MAX
-            background.run(random.randrange(3))
+            if random.random() < 0.3:
+                target.save()
+                assert not target.log.files.pinned
         sink.install()
         target.disk.crash()
         assert consume(reopened(target)) == [
@@ -226,21 +201,21 @@ def test_files_are_synced_while_they_arrive(monkeypatch: pytest.MonkeyPatch) -> 
         ]
 
 
-def test_a_sync_that_failed_in_the_background_is_not_forgotten(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(receiving, "SYNC_BYTES", 100)
-    source, target, background = compacted(), follower(), Background()
-    sink, cursor = target.log.receive_snapshot(source.log.snapshot(), background.offload), 0
-    for chunk in stream(source.log)[:-1]:
-        cursor = sink.write(cursor, chunk)
-    target.disk.fail_sync()
-    job, _ = background.jobs[0]
-    with pytest.raises(OSError, match="injected"):
-        job()
-    sink.write(cursor, stream(source.log)[-1])
-    with pytest.raises(OSError, match="injected"):
-        sink.install()
+def test_the_old_log_is_served_until_the_new_one_is_durable_and_in_use() -> None:
+    source, target = compacted(), follower()
+    old = consume(target.log)
+    target.log.apply_trim(1, target.last.index)
+    sink = target.log.receive_snapshot(source.log.snapshot())
+    sink.write(0, b"".join(stream(source.log)))
+    syncs = target.disk.syncs
+    job = sink.install_job()
+    assert target.disk.syncs == syncs
+    job()
+    assert consume(target.log) == [record for record in old if record.offset >= 1]
+    syncs = target.disk.syncs
+    sink.install()
+    assert target.disk.syncs == syncs
+    assert target.log.snapshot() == source.log.snapshot()
 
 
 def test_a_manifest_names_only_compacted_files() -> None:

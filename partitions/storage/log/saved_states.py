@@ -1,0 +1,190 @@
+"""The states of a running log at an earlier offset: for a truncation, and for a manifest.
+
+They follow from the nearest saved table and the batches after it, which may be a whole segment. So
+they are read on the background lane, in steps, through files of their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from typing import NamedTuple, TypeVar
+
+from partitions.records import crc_matches, parse_header
+from partitions.records.header import HEADER_BYTES
+from partitions.storage.config import LogConfig
+from partitions.storage.files import FileCache
+from partitions.storage.segment import ADVICE, Place, Segment, plausible
+from partitions.storage.snapshot_manifest import (
+    MANIFEST_NAME,
+    RECENT_NAME,
+    decode_manifest,
+    decode_recent,
+    decode_states,
+)
+from partitions.storage.states.log_states import LogStates, StatesSnapshot
+from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
+from raftlog.seams import File, Reactor
+from raftlog.types import LogPosition
+
+T = TypeVar("T")
+
+READ_BYTES = 32 * 1024
+"""The thread holds the interpreter between two reads: for a millisecond, with tiny batches."""
+READS_PER_STEP = 64
+
+
+class _Source(NamedTuple):
+    """A segment as it was when the scan began."""
+
+    path: str
+    base: int
+    end_offset: int
+
+
+class StatesScan:
+    """Finds the states at `offset`. The batches below it must stay as they are meanwhile."""
+
+    def __init__(
+        self,
+        files: FileCache,
+        path: str,
+        config: LogConfig,
+        segments: Sequence[Segment],
+        offset: int,
+    ) -> None:
+        self.offset = offset
+        self.result: StatesSnapshot | None = None
+        self._fs = files.fs
+        self._path = path
+        self._sources = [
+            _Source(each.path, each.base, each.end_offset)
+            for each in segments
+            if each.base <= offset
+        ]
+        self._states = LogStates(config)
+        self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
+        self._found = None
+        """The nearest table of a segment or of the manifest, and the log's recent one."""
+        self._next: Place | None = None
+        """The next batch."""
+        self._begin = 0
+        """Batches below this offset are in the table."""
+        self._error: CorruptLog | None = None
+
+    def run(self) -> StatesSnapshot:
+        """All at once, on any thread."""
+        self._start(self._nearest(), None)
+        while self.result is None:
+            self._step()
+        return self.result
+
+    def get(
+        self, reactor: Reactor, place_of: Callable[[LogPosition], Place | None]
+    ) -> StatesSnapshot:
+        """The result, or WouldBlock for the next step. `place_of` is where an entry ends in its
+        segment; None if it is not in the log."""
+        if self._error is not None:
+            raise self._error
+        if self.result is not None:
+            return self.result
+        if self._found is None:
+            raise WouldBlock(partial(self._offload, reactor, self._find))
+        if self._next is None:
+            saved, recent = self._found
+            place = None
+            if (
+                recent is not None
+                and (saved.offset if saved else 0) < recent[0].offset <= self.offset
+            ):
+                place = place_of(recent[0])
+                saved = saved if place is None else recent[1]
+            self._start(saved, place)
+        raise WouldBlock(partial(self._offload, reactor, self._step))
+
+    def _offload(self, reactor: Reactor, job: Callable[[], None], done: ReadDone, _: bool) -> None:
+        reactor.offload(job, partial(self._ended, done), background=True)
+
+    def _ended(self, done: ReadDone, error: BaseException | None) -> None:
+        if isinstance(error, CorruptLog):
+            self._error, error = error, None  # it counts if the log still wants this scan
+        elif error is not None and not isinstance(error, OSError):
+            raise error
+        done(None if error is None else ReadFailed(str(error)))
+
+    # --- the table to begin with
+
+    def _find(self) -> None:
+        self._found = self._nearest(), self._optional(f"{self._path}/{RECENT_NAME}", decode_recent)
+
+    def _nearest(self) -> StatesSnapshot | None:
+        """An unreadable table is skipped: the one before it and the batches have the same data."""
+        for source in reversed(self._sources):
+            saved = self._optional(f"{source.path}.producers", decode_states)
+            if saved is not None and saved.offset == source.base:
+                return saved
+        manifest = self._decoded(f"{self._path}/{MANIFEST_NAME}", decode_manifest)
+        return manifest.states if manifest and manifest.states.offset <= self.offset else None
+
+    def _optional(self, path: str, decode: Callable[[bytes, str], T]) -> T | None:
+        with suppress(CorruptLog):
+            return self._decoded(path, decode)
+        return None
+
+    def _decoded(self, path: str, decode: Callable[[bytes, str], T]) -> T | None:
+        if not self._fs.exists(path):
+            return None
+        with closing(self._fs.open(path)) as file:
+            return decode(file.pread(file.size(), 0), path)
+
+    def _start(self, saved: StatesSnapshot | None, place: Place | None) -> None:
+        if saved is not None:
+            self._states.restore(saved)
+            self._begin = saved.offset
+        self._sources = [each for each in self._sources if each.end_offset > self._begin]
+        if not self._sources:
+            place = Place(0, self.offset)
+        elif place is None or place.offset <= self._sources[0].base:
+            place = Place(0, self._sources[0].base)
+        self._next = place
+
+    # --- the batches
+
+    def _step(self) -> None:
+        assert self._next is not None
+        if max(self._next.offset, self._begin) >= self.offset:
+            self.result = self._states.snapshot(self.offset)
+            return
+        source = self._sources[0]
+        path, end = f"{source.path}.log", min(source.end_offset, self.offset)
+        with closing(self._fs.open(path)) as file:
+            for _ in range(READS_PER_STEP):
+                if self._next.offset < end:
+                    self._read(file, path, self._next, end)
+        if self._next.offset >= source.end_offset:
+            del self._sources[0]
+            self._next = Place(0, source.end_offset)
+
+    def _read(self, file: File, path: str, place: Place, end: int) -> None:
+        """Apply the batches below offset `end` whose headers are in one read."""
+        data, at, offset = file.pread(READ_BYTES, place.position), 0, place.offset
+        if len(data) < HEADER_BYTES:
+            raise _corrupt(path, place.position, offset)
+        while at + HEADER_BYTES <= len(data) and offset < end:
+            header, position = parse_header(data, at), place.position + at
+            if not plausible(header) or header.base_offset != offset:
+                raise _corrupt(path, position, offset)
+            batch = file.pread(header.size, position) if header.control else b""
+            if header.control and not crc_matches(batch, header):
+                raise _corrupt(path, position, offset)
+            if offset >= self._begin:
+                self._states.batch_appended(header, batch)
+            at, offset = at + header.size, header.next_offset
+            self._next = Place(place.position + at, offset)
+
+
+def _corrupt(path: str, position: int, offset: int) -> CorruptLog:
+    return CorruptLog(
+        f"{path} at byte {position}: this is not the batch of offset {offset}. {ADVICE}"
+    )

@@ -1,0 +1,132 @@
+"""Removes files and directories of partitions in the background.
+
+Freeing a file of a gigabyte takes the kernel tenths of a second, in the `unlink` or in the last
+`close`, whichever comes later. So the loop closes a file while it still has its name, and the
+background lane unlinks it. Each job is short, so that syncs on that lane get their turn. A removal
+begins after all jobs that were made before it, and their files are closed by then.
+
+Nothing of this is durable. What a crash leaves is no part of a log, and the next start removes it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from itertools import islice
+
+import structlog
+
+from raftlog.errors import CorruptLog
+from raftlog.seams import FileSystem, Reactor
+
+log = structlog.get_logger()
+
+STEP_US = 20_000
+STEP_FILES = 64
+"""A job ends after this time, or after so many files."""
+
+
+class Garbage:
+    """Files that a log no longer uses. Their names are never used again."""
+
+    __slots__ = ("may_go", "paths")
+
+    def __init__(self, paths: Sequence[str]) -> None:
+        self.paths = paths
+        self.may_go = False
+        """Is a manifest without them durable? Set by the job that writes it."""
+
+    def remove(self, fs: FileSystem) -> Iterator[None]:
+        """Unlink one file in each step. Blocks."""
+        for path in self.paths if self.may_go else ():
+            if fs.exists(path):
+                fs.unlink(path)
+            yield
+
+
+def _remove_directory(fs: FileSystem, path: str) -> Iterator[None]:
+    if not fs.exists(path):
+        return
+    for name in fs.listdir(path):
+        try:
+            fs.unlink(f"{path}/{name}")
+        except (OSError, CorruptLog):
+            continue  # a directory, or an error that `rmtree` reports
+        yield
+    fs.rmtree(path)
+    yield
+
+
+class Remover:
+    """The removals of one broker, in order. Errors are logged, and leave files behind."""
+
+    def __init__(
+        self, fs: FileSystem, reactor: Reactor, close_released: Callable[[], None]
+    ) -> None:
+        """`close_released` closes the files that only stayed open for jobs that have ended."""
+        self._fs = fs
+        self._reactor = reactor
+        self._close_released = close_released
+        self._waiting: list[tuple[str, Iterator[None], Callable[[], None] | None]] = []
+        self._ended: deque[Callable[[], None]] = deque()
+        self._steps: Iterator[None] | None = None
+        self.is_busy = False
+
+    def add(self, garbage: Garbage) -> None:
+        """Remove closed files. The job that allows it is offloaded before this callback ends."""
+        if garbage.paths:
+            self._add(garbage.paths[0], garbage.remove(self._fs), None)
+
+    def add_directory(self, path: str, done: Callable[[], None]) -> None:
+        """Remove the directory of a closed log. Its name must not be used before `done`."""
+        self._add(path, _remove_directory(self._fs, path), done)
+
+    def _add(self, path: str, steps: Iterator[None], done: Callable[[], None] | None) -> None:
+        self._waiting.append((path, steps, done))
+        if not self.is_busy:
+            self.is_busy = True
+            self._reactor.call_soon(self._begin)
+
+    def _begin(self) -> None:
+        """An empty job waits for the earlier ones."""
+        waiting, self._waiting = self._waiting, []
+        self._steps = self._all(waiting)
+        self._reactor.offload(_nothing, self._stepped, background=True)
+
+    def _all(
+        self, removals: Sequence[tuple[str, Iterator[None], Callable[[], None] | None]]
+    ) -> Iterator[None]:
+        for path, steps, done in removals:
+            try:
+                yield from steps
+            except (OSError, CorruptLog) as error:
+                text = "cannot remove a partition's files"
+                self._ended.append(partial(log.warning, text, path=path, reason=str(error)))
+            if done is not None:
+                self._ended.append(done)
+        self._steps = None
+
+    def _step(self, steps: Iterator[None]) -> None:
+        """On the background lane."""
+        until_us = self._reactor.now_us() + STEP_US
+        for _ in islice(steps, STEP_FILES):
+            if self._reactor.now_us() >= until_us:
+                return
+
+    def _stepped(self, error: BaseException | None) -> None:
+        if error is not None:
+            raise error
+        self._close_released()
+        while self._ended:
+            self._ended.popleft()()
+        if self._steps is not None:
+            self._reactor.offload(partial(self._step, self._steps), self._stepped, background=True)
+        elif self._waiting:
+            self._begin()
+        else:
+            self.is_busy = False
+
+
+def _nothing() -> None:
+    pass

@@ -1,0 +1,136 @@
+"""The core's reads of stored entries and of snapshots, which must not hold up the loop.
+
+Two things pause such a read (`raftlog.ready.PausedRead`): its data is not in memory, or the pass
+has read enough, because a broker that returns may be behind in thousands of groups. Groups then
+take turns. A read that fails or is too slow is repeated after a heartbeat interval, for as long as
+the core wants it: only CorruptLog takes a group offline.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
+
+from raftlog.engine.callbacks import GuardedReactor
+from raftlog.errors import ReadDone, ReadFailed, WouldBlock
+from raftlog.storage import GroupLog
+from raftlog.types import (
+    METADATA_GROUP,
+    Configuration,
+    Entry,
+    LogPosition,
+    SnapshotMeta,
+)
+
+TURN_BYTES = 2 * 1024 * 1024
+"""Once a pass has read this much, further reads wait for their turn."""
+ENTRY_BYTES = 2048
+"""What an entry counts beside its payload, for the time to check and encode it."""
+RESUMED_PER_TURN = 16
+
+
+class LogReads:
+    """The reads of all groups of one engine."""
+
+    def __init__(self, reactor: GuardedReactor, retry_us: int) -> None:
+        self._reactor = reactor
+        self._retry_us = retry_us
+        self._used_bytes = 0
+        self._waiting: deque[tuple[int, ReadDone]] = deque()
+        self._first: set[int] = set()
+        """Groups that were resumed in this turn and have not read yet: they keep their place."""
+
+    def begin_pass(self) -> None:
+        """While groups wait, only their turn allows more."""
+        if not self._waiting:
+            self._used_bytes = 0
+
+    def check_turn(self, group: int) -> None:
+        """Raises WouldBlock if the group may not read now."""
+        if self._used_bytes >= TURN_BYTES and group != METADATA_GROUP:
+            raise WouldBlock(lambda callback, urgent: self._queue(group, callback))
+
+    def count(self, group: int, size: int) -> None:
+        """The group has read `size` bytes."""
+        self._used_bytes += size
+        self._first.discard(group)
+
+    def _queue(self, group: int, callback: ReadDone) -> None:
+        """Call back in the group's turn."""
+        if not self._waiting:
+            self._next_turn()
+        if group in self._first:
+            self._waiting.appendleft((group, callback))
+        else:
+            self._waiting.append((group, callback))
+
+    def _next_turn(self) -> None:
+        # A timer, unlike `call_soon`, lets the sockets be read first.
+        self._reactor.call_at(self._reactor.now_us() + 1, self._turn)
+
+    def _turn(self) -> None:
+        waiting = self._waiting
+        resumed = [waiting.popleft() for _ in range(min(RESUMED_PER_TURN, len(waiting)))]
+        self._used_bytes, self._first = 0, {group for group, _ in resumed}
+        if waiting:
+            self._next_turn()
+        for _, callback in resumed:
+            callback(None)
+
+    def wait(self, error: WouldBlock, resume: Callable[[], None]) -> None:
+        """Call `resume` when the read that raised `error` is worth another attempt."""
+        error.with_traceback(None).wait(partial(self._ended, resume), urgent=True)
+
+    def _ended(self, resume: Callable[[], None], error: ReadFailed | None) -> None:
+        if error is None:
+            self._reactor.guard(resume)  # now: the data is only held until the end of this pass
+        else:
+            self._reactor.call_at(self._reactor.now_us() + self._retry_us, resume)
+
+
+def nowait(log: GroupLog) -> AbstractContextManager[object]:
+    """`NonBlockingLog.nowait`. Reads of another kind of log may block."""
+    context: AbstractContextManager[object] = getattr(log, "nowait", nullcontext)()
+    return context
+
+
+class CoreReader:
+    """A group's log as its core reads it; implements `raftlog.storage.LogReader`."""
+
+    __slots__ = ("_group", "_log", "_reads")
+
+    def __init__(self, reads: LogReads, group: int, log: GroupLog) -> None:
+        self._reads = reads
+        self._group = group
+        self._log = log
+
+    def snapshot(self) -> SnapshotMeta:
+        return self._log.snapshot()
+
+    def last(self) -> LogPosition:
+        return self._log.last()
+
+    def term(self, index: int) -> int:
+        return self._log.term(index)
+
+    def configurations(self) -> list[tuple[int, Configuration]]:
+        return self._log.configurations()
+
+    def end_offset(self, index: int) -> int:
+        with nowait(self._log):
+            return self._log.end_offset(index)
+
+    def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
+        self._reads.check_turn(self._group)
+        with nowait(self._log):
+            entries = self._log.read(low, high, max_bytes)
+        self._reads.count(self._group, sum([ENTRY_BYTES + len(each.payload) for each in entries]))
+        return entries
+
+    def prepare_truncate(self, first: int) -> None:
+        """See `NonBlockingLog.prepare_truncate`."""
+        if (prepare := getattr(self._log, "prepare_truncate", None)) is not None:
+            with nowait(self._log):
+                prepare(first)
