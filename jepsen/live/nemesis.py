@@ -107,20 +107,25 @@ class Nemesis:
         with trio.CancelScope(shield=True):
             writes, self._writes = self._writes(), int
             begun, self._begun = self._begun, {}
-            for name in begun:
-                await trio.to_thread.run_sync(self._faults[name].observe, self._system)
-            self._note(HEAL, None, await self._ended())
-            for fault in self._faults.values():
-                await trio.to_thread.run_sync(fault.end, self._system)
-            await trio.to_thread.run_sync(self._system.heal)
-            self.in_force.clear()
-            self._note(HEAL, "done", None)
+            try:
+                for name in begun:
+                    await trio.to_thread.run_sync(self._faults[name].observe, self._system)
+            finally:
+                await self._end_faults()
             for name, (whom, began_ns) in begun.items():
                 assert self._witness is not None
                 fault = self._faults[name]
                 evidence = await trio.to_thread.run_sync(fault.evidence, self._system)
                 evidence = despite_writes(evidence, writes if fault.halted() else 0)
                 self._witness.saw(name.partition(":")[0], whom, began_ns, evidence)
+
+    async def _end_faults(self) -> None:
+        self._note(HEAL, None, await self._ended())
+        for fault in self._faults.values():
+            await trio.to_thread.run_sync(fault.end, self._system)
+        await trio.to_thread.run_sync(self._system.heal)
+        self.in_force.clear()
+        self._note(HEAL, "done", None)
 
     async def _ended(self) -> list[tuple[int, str]] | None:
         return await trio.to_thread.run_sync(self._system.ended) or None
