@@ -22,6 +22,7 @@ from metadata.settings.definition import (
     Whole,
 )
 from metadata.settings.groups import GROUPS
+from metadata.settings.security import QUOTAS
 from metadata.settings.topics import INT32, INT64
 from metadata.settings.transactions import TRANSACTIONS
 from raftlog.addresses import normal
@@ -53,6 +54,10 @@ def _bootstrap(text: str) -> tuple[str, ...]:
 def _queued_bytes(text: str) -> int:
     """-1, Kafka's default, means no limit there. Here it means the default limit."""
     return _QUEUED_BYTES if text == "-1" else Whole(1024, INT64).parse(text)
+
+
+def _idle_ms(text: str) -> int:
+    return INT64 if text == "-1" else Whole(1, INT64).parse(text)
 
 
 def _peer_address(text: str) -> str:
@@ -386,8 +391,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         ConfigType.LONG,
         "600000",
         Scope.BROKER,
-        Whole(1, INT64),
-        "Idle client connections are closed after this long.",
+        Parsed(_idle_ms, f"a whole number from 1 to {INT64}, or -1"),
+        "Idle client connections are closed after this long; -1: never.",
         dynamic=True,
     ),
     ConfigDef(
@@ -524,43 +529,6 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
 )
 
-QUOTAS: tuple[ConfigDef, ...] = (
-    ConfigDef(
-        "quota.window.num",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(1, 10_000),
-        "A client that has used little of its quota may use that of so many windows at once. "
-        "Over a longer time, it never gets more than its quota.",
-        kafka_note="Kafka's default is 11: a client may send as much as in eleven seconds at once, "
-        "and then has to wait for as long.",
-    ),
-    ConfigDef(
-        "quota.window.size.seconds",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(1, INT32),
-        "The length of these windows.",
-    ),
-    ConfigDef(
-        "controller.quota.window.num",
-        ConfigType.INT,
-        "11",
-        Scope.BROKER,
-        Whole(1, 10_000),
-        "The same as quota.window.num, for quotas of created and deleted partitions.",
-    ),
-    ConfigDef(
-        "controller.quota.window.size.seconds",
-        ConfigType.INT,
-        "1",
-        Scope.BROKER,
-        Whole(1, INT32),
-        "The same as quota.window.size.seconds, for quotas of created and deleted partitions.",
-    ),
-)
 
 TOPICS_LIVES: tuple[ConfigDef, ...] = (
     ConfigDef(

@@ -1,4 +1,4 @@
-"""Settings of TLS, logins and access rules.
+"""Settings of TLS, logins, access rules and quotas.
 
 Those in `LISTENER_CONFIGS` can also be set for a single listener, with the prefix
 `listener.name.NAME.`, the name in lower case.
@@ -502,3 +502,42 @@ def listener_config(name: str) -> ConfigDef | None:
     if mechanism.upper() in MECHANISMS and own.startswith(("sasl.", "connections.")):
         rest = own
     return LISTENER_CONFIGS.get(rest)
+
+
+QUOTAS: tuple[ConfigDef, ...] = (
+    ConfigDef(
+        "quota.window.num",
+        ConfigType.INT,
+        "1",
+        Scope.BROKER,
+        Whole(1, 10_000),
+        "A client that has used little of its quota may use that of so many windows at once. "
+        "Over a longer time, it never gets more than its quota.",
+        kafka_note="Kafka's default is 11: a client may send as much as in eleven seconds at once, "
+        "and then has to wait for as long.",
+    ),
+    ConfigDef(
+        "quota.window.size.seconds",
+        ConfigType.INT,
+        "1",
+        Scope.BROKER,
+        Whole(1, INT32),
+        "The length of these windows.",
+    ),
+    ConfigDef(
+        "controller.quota.window.num",
+        ConfigType.INT,
+        "11",
+        Scope.BROKER,
+        Whole(1, 10_000),
+        "The same as quota.window.num, for quotas of created and deleted partitions.",
+    ),
+    ConfigDef(
+        "controller.quota.window.size.seconds",
+        ConfigType.INT,
+        "1",
+        Scope.BROKER,
+        Whole(1, INT32),
+        "The same as quota.window.size.seconds, for quotas of created and deleted partitions.",
+    ),
+)

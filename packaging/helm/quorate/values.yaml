@@ -79,6 +79,7 @@ topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+serviceAccountName: ""
 podAnnotations: {}
 podLabels: {}
 

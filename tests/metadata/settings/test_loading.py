@@ -193,3 +193,8 @@ def test_asking_for_the_wrong_type_is_a_mistake() -> None:
         settings.integer("log.dirs")
     with pytest.raises(KeyError):
         settings.integer("node.ids")
+
+
+def test_connections_may_be_idle_for_ever_as_in_kafka() -> None:
+    settings = load_settings("node.id = 1\nlog.dirs = '/data'\nconnections.max.idle.ms = -1\n")
+    assert settings.integer("connections.max.idle.ms") == 2**63 - 1

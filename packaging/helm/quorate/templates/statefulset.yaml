@@ -41,6 +41,9 @@ spec:
         - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
         {{- end }}
       {{- end }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
