@@ -16,7 +16,7 @@ A set may fulfil all this and still not be `linearizable`. Then the first imposs
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sized
 from itertools import filterfalse
 from math import inf
 from operator import attrgetter
@@ -38,6 +38,10 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
         if invoke.f == "add" and (end is None or end.type != FAIL)
     }
     adds = successes(calls, "add")
+    misplaced = _misplaced(added, adds, reads, history) if linearizable else ""
+    if linearizable and reads and not misplaced:  # no other anomaly is possible
+        last = set(reads[-1].value)
+        return _verdict(added, [x for x in added if x not in last], {}, linearizable=True)
     known = _known(adds, reads)
     there = _last(reads, added, set.intersection)
     missing = _last(reads, added, set.difference)
@@ -52,13 +56,18 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
         "duplicated": [f"{x!r} is repeated in {named(history[at])}" for x, at in twice.items()],
         "unexpected": [f"{x!r} is in {named(history[known[x]])}" for x in known if x not in added],
     }
-    if linearizable and not any(found.values()):
-        found["misplaced"] = list(filter(None, [_misplaced(added, adds, reads, history)]))
+    if misplaced and not any(found.values()):
+        found["misplaced"] = [misplaced]
+    return _verdict(added, fates["never-read"], found, linearizable=linearizable)
+
+
+def _verdict(
+    added: Sized, unread: list[Any], found: dict[str, list[str]], *, linearizable: bool
+) -> Verdict:
     anomalies, counts = collected((name, each) for name in found for each in found[name])
     wrong = anomalies.keys() - (set() if linearizable else {"stale"})
-    seen = len(fates["stable"]) + len(fates["stale"])
-    figures = {"added": len(added), "seen": seen, "never-read": fates["never-read"]}
-    figures["anomalies"] = counts
+    seen = len(added) - len(unread) - counts.get("lost", 0)
+    figures = {"added": len(added), "seen": seen, "never-read": unread, "anomalies": counts}
     return Verdict(False if wrong else True if seen else None, anomalies, figures)
 
 
@@ -116,6 +125,8 @@ def _misplaced(
     for read in sorted(reads, key=lambda read: (len(read.value), read.begun)):
         elements = set(read.value)
         gained, who = elements - before, history[read.begun]
+        if len(elements) < len(read.value) or not gained <= begun.keys():
+            return f"{named(who)} has an element more often than it was added"
         if len(elements) < len(before) + len(gained):
             new, old = min(gained, key=str), min(before - elements, key=str)
             said = f"has {new!r} without {old!r}, and another has {old!r} without {new!r}"
