@@ -14,7 +14,7 @@ from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.key_value import CLIENTS as KEY_VALUE_CLIENTS
 from jepsen.clients.key_value import Append, Bank, Counter, Keys, Register, Registers, Set
-from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
+from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls, named
 from jepsen.links.links import Links
 from jepsen.options import Option
 from jepsen.systems.processes import Processes
@@ -42,6 +42,7 @@ __all__ = [
     "Verdict",
     "Op",
     "calls",
+    "named",
     "INVOKE",
     "OK",
     "FAIL",

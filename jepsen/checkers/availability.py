@@ -60,8 +60,13 @@ def judge(history: Iterable[Op]) -> Verdict:
 def written(f: str, value: Any) -> list[Hashable]:
     """The keys that an operation writes."""
     if f in ("send", "txn"):
-        keys = [part[1] for part in value if part[0] in ("send", "append")]
-        return keys or [WHOLE for part in value if part[0] == "w"]  # their keys are short-lived
+        keys = []
+        for part in value:
+            if part[0] in ("send", "append"):
+                keys.append(part[1])
+            elif part[0] == "w":
+                keys.append(WHOLE)  # their keys are short-lived
+        return keys
     if f in ("write", "cas", "commit"):
         return [value[0]]
     return [WHOLE] if f in OF_WHOLE else []

@@ -223,12 +223,13 @@ class Search:
         """Execute an operation with an unknown outcome."""
         state, first, ahead, unsure, useless, _, _ = position
         end = self.ended[first].ended
-        for some, bits in self._guesses:
+        for number, (some, bits) in enumerate(self._guesses, 1):
             if some[0].begun > end:
                 return
             used = (unsure & bits).bit_count()
             task = some[used] if used < len(some) else None
             if task is None or task.begun > end or (useless and task.f in self.model.overwrites):
+                self.steps += not number % SKIPS_A_STEP
                 continue
             self.steps += 1
             after = self.model.step(state, task.f, task.argument, UNKNOWN)

@@ -11,10 +11,11 @@ import re
 from typing import Any, Final, NoReturn
 
 LEVELS_MAX: Final = 20
-_TEXT: Final = re.compile(
-    r"""[:"]( (?<=:) [^\s,;"\\()\[\]{}]++ (?!") | (?<=") (?:[^"\\]|\\.)*+ (?=") )"?""", re.VERBOSE
-)
-"""A keyword or a string, of which the group is the text."""
+CHARACTERS_MAX: Final = 1 << 22
+"""Longer texts are left to a parser that stops at their first error."""
+_TEXT: Final = re.compile(r'[:"]((?<=:)[^\s,;\\()\[\]{}]++|(?<=")(?:[^"\\]|\\.)*+)"?')
+"""A keyword or a string, of which the group is the text. It never has to search twice: a quote in
+a keyword is an error in the JSON, and a string without an end takes the rest."""
 _HOLE: Final = "\0"
 """Stands for a text."""
 _ONLY_BRACKETS: Final = bytes.maketrans(b"{}", b"[]"), bytes(set(range(256)) - set(b"[]{}"))
@@ -22,9 +23,11 @@ _ONLY_BRACKETS: Final = bytes.maketrans(b"{}", b"[]"), bytes(set(range(256)) - s
 
 def values(text: str) -> list[Any] | None:
     """The values in a text, or None unless it is plain, whole and correct."""
-    parts = _TEXT.split(text)
+    if len(text) > CHARACTERS_MAX or _HOLE in text:
+        return None
+    parts = _TEXT.split(text + " ")
     frame = _HOLE.join(parts[::2])
-    if _HOLE in text or '"' in frame or "null" in frame or not _is_flat(frame):
+    if not parts[-1] or "null" in frame or not _is_flat(frame):
         return None
     frame = frame.replace("#jepsen.history.Op{", "{").replace(",", " ").replace("nil", "null")
     frame = ",".join(frame.split()).replace("[,", "[").replace("{,", "{")

@@ -88,7 +88,7 @@ def test_a_service_of_ones_own(tmp_path: Path) -> None:
     faults = ("--nodes=1", "--nemesis=kill", "--time-limit=60", "--fail-fast")
     done = jepsen(tmp_path, "own-service.md", *names, *faults)
     assert done.returncode == 1, done.stdout + done.stderr
-    assert "  - invoice " in done.stderr
+    assert " s got invoice " in done.stderr
 
 
 @pytest.mark.skipif(which("nats-server") is None, reason="there is no nats-server")

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from jepsen.histories.foreign import Completed
 
 MODEL: Final = "consistency_model"
+LONG_BYTES: Final = 50_000_000
+"""Such a history takes long enough to say what is going on."""
 
 
 def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
@@ -84,6 +86,7 @@ def analyze(
         case.outcome = verdict
     report = None
     if not stored or options.model != stored.get(MODEL):
+        _progress("writing the report", path)
         try:
             report = analysis.save(store, path, found, options, verdict)
         except (OSError, TypeError, LookupError, OverflowError, ValueError) as error:
@@ -103,6 +106,7 @@ def _judge(
     if stored:
         from jepsen import runs  # takes a second, which a file does not wait for
     try:
+        _progress("checking the history", path)
         history = runs.history_of(path) if stored else files.read(path)
         if edn is not None:
             write(edn, history)
@@ -119,6 +123,12 @@ def _judge(
         verdict.doubt("the last line of the history is incomplete")
         note("the last line of the history is incomplete, and was ignored")
     return found, verdict
+
+
+def _progress(step: str, path: Path) -> None:
+    histories = path.glob("*.jsonl") if path.is_dir() else [path]
+    if (size := sum(each.stat().st_size for each in histories)) >= LONG_BYTES:
+        note(f"{step} ({size // 10**6:,} MB)")
 
 
 def _stored(directory: Path, workload: str | None) -> dict[str, Any]:

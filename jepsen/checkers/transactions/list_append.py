@@ -25,6 +25,8 @@ from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, OK, Op
 
 APPEND: Final = "append"
+SHORT: Final = 16
+"""The appends of transactions with so many parts are searched in the lists that they read."""
 
 
 @gc_disabled()
@@ -64,7 +66,7 @@ def _lists(txns: Transactions) -> tuple[list[List], list[Finding]]:
     lists: dict[Any, List] = {}
     found: list[Finding] = []
     for number, type_, txn in txns.read():
-        reads_again = False
+        may_contradict = False
         for f, key, value in txn:
             each = lists.get(key)
             if each is None:
@@ -73,15 +75,17 @@ def _lists(txns: Transactions) -> tuple[list[List], list[Finding]]:
                 if value in each.appended or value in each.failed:
                     raise ValueError(f"{value!r} is appended to {label(key)} twice")
                 (each.failed if type_ == FAIL else each.appended)[value] = number
-                if each.reader == number and (each.forks or value in each.values):
-                    reads_again = True
+                if each.reader == number and (
+                    each.forks or len(txn) > SHORT or value in each.values
+                ):
+                    may_contradict = True
             elif f != "r":
                 raise ValueError(f"a list has no {f}")
             elif type_ == OK:
-                reads_again = reads_again or each.last == number
+                may_contradict = may_contradict or each.last == number
                 each.read(number, value or [])
             each.last = number
-        if reads_again and type_ == OK:
+        if may_contradict and type_ == OK:
             found += _contradictions(number, txn)
     return list(lists.values()), found
 
@@ -91,6 +95,7 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Findi
     known: dict[Any, list[Any]] = {}
     own: dict[Any, list[Any]] = {}
     """Its appends to lists that it had not read before."""
+    seen: dict[Any, set[Any]] = {}
     for f, key, value in txn:
         if f != APPEND:
             values, tail = value or [], own.get(key)
@@ -98,14 +103,14 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Findi
                 read = around(values, first_difference(values, known.get(key, values)))
                 text = f"T1 read {read} from {label(key)}, unlike its own earlier reads or appends"
                 yield Finding("internal", text, (number,), key)
-            known[key] = values
+            known[key], seen[key] = list(values), set(values)
         elif key not in known:
             own.setdefault(key, []).append(value)
         else:
-            if value in known[key]:
+            if value in seen[key]:
                 text = f"T1 read {value!r} from {label(key)} before appending it"
                 yield Finding("future-read", text, (number,), key)
-            known[key] = [*known[key], value]
+            known[key].append(value)
 
 
 class List:

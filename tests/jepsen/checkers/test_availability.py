@@ -7,6 +7,7 @@ import pytest
 
 from jepsen.checkers.availability import Row, judge
 from jepsen.histories.operation import NEMESIS, Op
+from tests.jepsen.reports.links import assert_linked
 
 KILL = "2 nemesis info kill; 2 nemesis info kill [1]"
 HEAL = "6 nemesis info heal; 6 nemesis info heal done"
@@ -142,7 +143,9 @@ LONG_READ = "8 1 invoke read; 9 2 invoke read; 120 2 ok read"
     ],
 )
 def test_what_does_not_come_back_is_stuck(after: str, why: str) -> None:
-    verdict = judge(history(";".join([KILL, write(2, 3), HEAL, after])))
+    lines = list(history(";".join([KILL, write(2, 3), HEAL, after])))
+    verdict = judge(lines)
+    assert_linked(verdict, lines)
     assert verdict.valid is False
     assert [each[: len(why)] for each in verdict.anomalies["stuck"]] == [why]
 

@@ -135,3 +135,10 @@ def test_a_wrong_line_among_plain_ones_is_named(tmp_path: Path) -> None:
     good = f"{OPERATION % 1}\n" * 3000
     with pytest.raises(ValueError, match="line 3002: the type"):
         read(tmp_path / "history.edn", f"[\n{good}{{:type :okay :f :read}}\n{good}]")
+
+
+@pytest.mark.parametrize(
+    "text", ['"a', '[1] "a', '"' + '\\"' * 10**6, ":" * 10**6 + '"', '[:a"b"]'], ids=len
+)
+def test_texts_without_an_end_are_not_plain(text: str) -> None:
+    assert plain_edn.values(text) is None

@@ -8,14 +8,19 @@ import re
 import shutil
 import subprocess
 from http.client import HTTPConnection
+from random import Random
 
 import pytest
 
 from jepsen import analysis
 from jepsen.histories.foreign import completed
-from jepsen.histories.operation import INVOKE, OK, Op
+from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.reports.glossary import MEANINGS
+from jepsen.workloads import WORKLOADS
+from tests.jepsen import memory
 from tests.jepsen.checkers.transactions.store import Store
+from tests.jepsen.workloads import services
+from tests.jepsen.workloads.test_workloads import Loop
 
 pytestmark = [
     pytest.mark.soak,
@@ -108,3 +113,40 @@ def test_an_anomaly_is_explained_drawn_and_linked(browser, tmp_path):
         browser(f"element/{next(iter(link.values()))}/click")
         time, (title,) = script(TARGET)
         assert label == f"process {title.split()[1]} at {time} s"
+
+
+BROKEN = {
+    "queue": memory.Truncated,
+    "copy": memory.Skipping,
+    "register": memory.Stale,
+    "bank": memory.Torn,
+    "lock": memory.Forgotten,
+    "offsets": services.Careless,
+    "share": services.Losing,
+    "table": services.Leaky,
+    "watch": services.Partial,
+}
+FOLLOW = """return [...document.querySelectorAll('.example')].map(example => {
+    const link = example.querySelector('.moments a');
+    link.click();
+    const at = document.querySelector(':target').getBoundingClientRect();
+    return [link.textContent, document.elementFromPoint(at.left + 20, at.top + 8).textContent];
+})"""
+
+
+def test_every_example_of_a_sentence_leads_to_its_moment(browser, tmp_path):
+    for workload, state in BROKEN.items():
+        history = Loop(WORKLOADS[workload](), state()).run(Random(1))
+        history.append(Op(INFO, NEMESIS, HEAL, None, 1000 * len(history), [[2, "ended"]]))
+        found, options = completed(history), analysis.Options(workload)
+        verdict = analysis.judge(found, options)
+        assert {"ended"} < verdict.anomalies.keys()
+        browser(
+            "url", url=analysis.save(tmp_path, tmp_path / "h", found, options, verdict).as_uri()
+        )
+        text = browser("execute/sync", script="return document.body.innerText", args=[]).lower()
+        assert all(MEANINGS[name].lower() in text for name in verdict.anomalies)
+        followed = browser("execute/sync", script=FOLLOW, args=[])
+        assert len(followed) == sum(map(len, verdict.anomalies.values()))
+        for label, time in followed:
+            assert re.fullmatch(rf"(process \d+|the nemesis) at {time} s", label)

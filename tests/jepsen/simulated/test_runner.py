@@ -9,7 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from jepsen.histories.operation import INVOKE, Op
 from jepsen.simulated import run_seed
+from jepsen.simulated.runner import Run
+from tests.jepsen.reports.links import assert_linked
 from tests.soak import first
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -58,3 +61,16 @@ def test_the_trace_names_what_happened() -> None:
     words = {line.split()[2] for line in run_seed("queue", "rolling", 2).trace.splitlines()}
     assert {"start", "leader", "control", "bulk", "request", "response", "fault", "end"} <= words
     assert words & {"crash", "kill"}
+
+
+def test_an_exception_has_the_moment_of_the_last_operation(monkeypatch) -> None:
+    def run(self: Run) -> None:
+        self.context.history.append(Op(INVOKE, 3, "send", [["send", 0, 1]], 5000))
+        raise AssertionError("two leaders")
+
+    monkeypatch.setattr(Run, "run", run)
+    outcome = run_seed("queue", "quiet", 1)
+    assert outcome.verdict.anomalies == {
+        "AssertionError": ["two leaders\nafter process 3's send at 0.000005 s"]
+    }
+    assert_linked(outcome.verdict, outcome.history)

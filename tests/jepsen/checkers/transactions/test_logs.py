@@ -42,3 +42,12 @@ def test_cycles(name: str | None, valid: bool, steps: str) -> None:
     assert (verdict.valid, set(found)) == (valid, {name} if name else set())
     if name and not valid:
         assert "T1 comes before T2" in verdict.anomalies[name][0]["text"]
+
+
+def test_a_cycle_is_found_through_what_completes_between_a_poll_and_its_send() -> None:
+    """1 -> 2 by a poll, 2 -> 3 in real time, 3 -> 4 and 4 -> 1 by polls."""
+    steps = f"""6 ok txn [["send","z",[0,9]]]; 1 invoke txn []; {READS}; 4 invoke txn [];
+        3 ok txn [["send","x",[1,3]]]; 4 ok txn [["send","y",[1,4]],["poll",{{"x":[[1,3]]}}]];
+        1 ok txn [["send","x",[0,1]],["poll",%s]]"""
+    assert set(judge(history(steps % '{"y":[[1,4]]}')).anomalies) == {"G1c-realtime"}
+    assert judge(history(steps % "{}")).anomalies == {}
