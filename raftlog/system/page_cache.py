@@ -20,8 +20,9 @@ LARGE_BYTES: Final = 128 * 1024
 """A read that misses with RWF_NOWAIT makes the kernel allocate all its pages and ask the disk for
 them, on the caller's thread. So a larger one asks mincore first, which takes as long as copying
 half a megabyte..."""
-DOUBTS: Final = 32
-"""...if it is the first of its file, or one of so many after a miss."""
+DOUBTS: Final = 16
+"""...if it is one of so many after a miss, and once in so many otherwise: a fast disk may deliver
+the pages before the read can miss them."""
 _REFUSED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM)
 _RESIDENT: Final = bytes(byte & 1 for byte in range(256))
 
@@ -42,7 +43,7 @@ class CachedReader:
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        self._doubts = 1
+        self._doubts = 0
         self._has_nowait = hasattr(os, "RWF_NOWAIT") and hasattr(os, "preadv")
         _advise(descriptor, 0, 0, "RANDOM")
 
@@ -69,10 +70,13 @@ class CachedReader:
         data = os.pread(self._descriptor, length, offset)
         return data if len(data) == length else None
 
+    def _is_doubtful(self) -> bool:
+        doubts, self._doubts = self._doubts, self._doubts - 1
+        return doubts > 0 or not doubts % DOUBTS
+
     def _read_nowait(self, length: int, offset: int) -> bytes | None:
         descriptor, flag = self._descriptor, os.RWF_NOWAIT
-        if length > LARGE_BYTES and self._doubts:
-            self._doubts -= 1
+        if length > LARGE_BYTES and self._is_doubtful():
             length = max(0, min(length, os.fstat(descriptor).st_size - offset))
             if length and not is_resident(descriptor, length, offset):
                 return None

@@ -105,6 +105,11 @@ class FetchWait(CancellablePending):
             self._scheduled = True
             self._services.reactor.call_soon(self._read_again)
 
+    def check_in_turn(self) -> None:
+        """The same, after those who read much and came earlier."""
+        self._scheduled = True
+        self._services.readers.turns.later(self._read_again)
+
     def _read_again(self) -> None:
         self._scheduled = False
         if not self.done:
@@ -173,7 +178,7 @@ class FetchWait(CancellablePending):
         self._expired = True
         if self._reading is not None:
             self._reading.hurry()
-        elif not self.done:
+        elif not self.done and not self._scheduled:
             self._when_sure(self._read)
 
     def _finish(self, answers: list[Any]) -> None:

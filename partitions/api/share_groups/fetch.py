@@ -334,12 +334,16 @@ def _fetch(
 ) -> Answer:
     plan = SharePlan(services, context, request, session)
     address = context.peer.rpartition(":")[0]
-    answers, total, failed = plan.read()
     is_short = services.poll_budget.is_short(address) or _acknowledged(request)
-    wait_ms = 0 if is_short else _wait_ms(request)
-    if total or failed or not wait_ms or not request.max_records:
-        return plan.body(answers)
+    wait_ms = 0 if is_short or not request.max_records else _wait_ms(request)
     until_us = context.received_us + 1000 * wait_ms
+    if services.readers.turns.is_over:
+        wait = FetchWait(services, plan, 1, until_us, address)
+        wait.check_in_turn()
+        return wait
+    answers, total, failed = plan.read()
+    if total or failed or not wait_ms:
+        return plan.body(answers)
     return FetchWait(services, plan, 1, until_us, address)
 
 
