@@ -243,8 +243,8 @@ MEANINGS: dict[E, Meaning] = {
         "Abort the transaction, and repeat it.",
     ),
     E.KAFKA_STORAGE_ERROR: Meaning(
-        "The disk is nearly full (`log.dirs.free.bytes.min`), or the replica on this broker is "
-        "offline.",
+        "The disk is nearly full (`log.dirs.free.bytes.min`), the replica on this broker is "
+        "offline, or a read took longer than `log.read.timeout.ms`.",
         "Free disk space; `quorate log dirs` and the broker's log name offline replicas.",
     ),
     E.NON_EMPTY_GROUP: Meaning(
@@ -364,7 +364,8 @@ MEANINGS: dict[E, Meaning] = {
         "shows the quota.",
     ),
     E.OFFSET_NOT_AVAILABLE: Meaning(
-        "A consumer reads from the follower in its rack, which does not have the offset yet.",
+        "A consumer reads from the follower in its rack, which does not have the offset yet; or "
+        "the look-ups by time of one request took 20 seconds.",
         _CLIENT,
     ),
     E.MISMATCHED_ENDPOINT_TYPE: Meaning(

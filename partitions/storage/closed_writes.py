@@ -10,6 +10,7 @@ is a failed sync either way.
 from __future__ import annotations
 
 import errno
+from collections import deque
 from collections.abc import Callable, Sequence
 from threading import Lock
 from typing import NamedTuple
@@ -21,6 +22,7 @@ from raftlog.seams import File, FileSystem
 from raftlog.types import Buffer
 
 READ_BYTES = 1024 * 1024
+ENDS_MAX = 256
 
 
 class _Mark(NamedTuple):
@@ -33,7 +35,7 @@ class _Mark(NamedTuple):
 class ClosedWrites:
     """A File that has no descriptor of its own. `sync` may run on any thread."""
 
-    __slots__ = ("_borrow", "_fs", "_is_forgotten", "_lock", "_synced", "_written", "path")
+    __slots__ = ("_borrow", "_ends", "_fs", "_is_forgotten", "_lock", "_synced", "_written", "path")
 
     def __init__(
         self, fs: FileSystem, path: str, borrow: Callable[[str], File], recent_bytes: int
@@ -50,24 +52,33 @@ class ClosedWrites:
         size = file.size()
         self._synced = _Mark(max(0, size - recent_bytes), 0)
         self._written = _read(file, self._synced, size)
+        self._ends = deque([self._written], ENDS_MAX)
+        """After the last buffers: a truncation to one of these needs no read."""
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         if offset != self._written.position:  # the checksum is of one run of bytes
             self.sync()
             with self._lock:
                 self._synced = self._written = _Mark(offset, 0)
+            self._ends.clear()
         self._borrow(self.path).pwrite(buffers, offset)
         crc = self._written.crc
         for buffer in buffers:
             crc = crc32c(buffer, crc)
             offset += len(buffer)
+            self._ends.append(_Mark(offset, crc))
         self._written = _Mark(offset, crc)
 
     def truncate(self, size: int) -> None:
         file = self._borrow(self.path)
+        while self._ends and self._ends[-1].position > size:
+            self._ends.pop()
         with self._lock:
             if size <= self._synced.position:
                 self._synced = self._written = _Mark(size, 0)
+                self._ends.clear()
+            elif self._ends and self._ends[-1].position == size:
+                self._written = self._ends[-1]
             elif size < self._written.position:
                 kept = _read(file, self._synced, size)
                 self._compare(file, kept, self._written)

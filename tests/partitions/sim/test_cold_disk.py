@@ -97,8 +97,9 @@ def test_a_loop_that_waits_for_the_disk_is_noticed():
         ],
     ),
 )
-def test_cold_reads_under_faults(case):
+def test_no_loop_waits_for_the_disk_under_faults(case):
     run = Run(Plan(*case, 1))
     with quiet_logs():
         run.run()
     assert all(broker.disk.cold_reads for broker in run.cluster.brokers.values())
+    check_loops(run.cluster)
