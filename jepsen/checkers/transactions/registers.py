@@ -16,7 +16,7 @@ anomaly is certain, but lists (`list_append`) reveal more of them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, count
+from itertools import chain
 from typing import Any, Final
 
 from jepsen.checkers.transactions import cycles
@@ -66,7 +66,7 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
 class Register:
     """The writes and reads of one key."""
 
-    __slots__ = ("key", "later", "observed", "readers", "unfit", "updater", "writer")
+    __slots__ = ("key", "later", "newest", "observed", "readers", "unfit", "updater", "writer")
 
     def __init__(self, key: Any) -> None:
         self.key = key
@@ -81,6 +81,8 @@ class Register:
         """Values that were written after each one."""
         self.observed: dict[tuple[Any, Any], int] = {}
         """Pairs of values in their order, with a transaction that read the second one later."""
+        self.newest: dict[int | str | None, tuple[Any, ...]] = {}
+        """While the history is followed: the last values, of each process or of all."""
 
     def write(self, number: int, value: Any, previous: Any, *, failed: bool) -> None:
         """Add a write of a transaction, which may replace its `previous` one."""
@@ -169,8 +171,19 @@ class Register:
                     yield reader, writer[new], RW, key, old, new
 
 
-_Use = tuple[Register, bool, Any, Any]
-"""A register in a transaction: whether it is read first, its first value, and its last one."""
+class _Use:
+    """A register in a transaction."""
+
+    __slots__ = ("is_read", "known", "olds", "read", "register", "wrote")
+    register: Register
+    is_read: bool
+    """It is read first."""
+    read: Any
+    wrote: Any
+    known: Any
+    """The values of its first read, of its last write, and of the last of either."""
+    olds: tuple[Any, ...]
+    """The newest values of the transactions that had completed."""
 
 
 class _Registers:
@@ -181,40 +194,41 @@ class _Registers:
         self.findings: list[Finding] = []
         self.reads = 0
         self._writes_follow_reads = writes_follow_reads
-        self._uses = {
-            number: self._add(number, type_, parts) for number, type_, parts in txns.read()
-        }
+        self._uses: dict[int, list[_Use]] = {}
+        for number, type_, parts in txns.read():
+            uses = self._uses[number] = self._add(number, type_, parts)
+            for use in uses:
+                if use.is_read and use.wrote is not None:
+                    self._update(number, use.register, use.read, use.wrote)
 
     def _add(self, number: int, type_: str, parts: Any) -> list[_Use]:
-        read: dict[Any, Any] = {}
-        wrote: dict[Any, Any] = {}
-        known: dict[Any, Any] = {}
+        uses: dict[Any, _Use] = {}
         for f, key, value in parts:
             register = self.by_key.get(key) or self.by_key.setdefault(key, Register(key))
+            use = uses.get(key)
             if f == WRITE:
-                register.write(number, value, wrote.get(key), failed=type_ == FAIL)
-                if type_ != FAIL:
-                    known[key] = wrote[key] = value
+                register.write(number, value, use and use.wrote, failed=type_ == FAIL)
+                if type_ == FAIL:
+                    continue
             elif f != READ:
                 raise ValueError(f"a register has no {f}")
             elif type_ == OK:
                 self.reads += 1
-                if key not in known:
-                    read[key] = value
-                elif known[key] == value:
-                    continue
-                else:
-                    text = f"T1 read {value!r} from {label(key)} after it had {known[key]!r} there"
+                if use is not None:
+                    if use.known == value:
+                        continue
+                    text = f"T1 read {value!r} from {label(key)} after it had {use.known!r} there"
                     self.findings.append(Finding("internal", text, (number,), key))
                 register.readers.setdefault(value, []).append(number)
-                known[key] = value
-        for key, value in wrote.items():
-            if key in read:
-                self._update(number, self.by_key[key], read[key], value)
-        return [
-            (self.by_key[key], key in read, read.get(key, wrote.get(key)), wrote.get(key, last))
-            for key, last in known.items()
-        ]
+            else:
+                continue
+            if use is None:
+                use = uses[key] = _Use()
+                use.register, use.is_read, use.read, use.wrote = register, f == READ, value, None
+            use.known = value
+            if f == WRITE:
+                use.wrote = value
+        return list(uses.values())
 
     def _update(self, number: int, register: Register, old: Any, new: Any) -> None:
         key = register.key
@@ -230,25 +244,32 @@ class _Registers:
 
     def follow(self, history: Iterable[Op], *, each_process: bool) -> None:
         """Order the values of each transaction after the newest of those that had completed."""
-        newest: dict[Any, tuple[Any, ...]] = {}
-        running: dict[int | str, tuple[list[_Use], list[tuple[Any, ...]]]] = {}
-        numbers = count()
+        running: dict[int | str, list[_Use]] = {}
+        number = 0
         for op in history:
             scope = op.process if each_process else None
             if op.type == INVOKE:
-                number = next(numbers)
-                own = self._uses.pop(number, [])
-                before = [newest.get((use[0], scope), ()) for use in own]
-                running[op.process] = own, before
-                for (register, is_read, first, _), olds in zip(own, before, strict=True):
-                    for old in olds:
-                        if not is_read:
-                            register.later.setdefault(old, set()).add(first)
-                        elif old != first and first is not None:
-                            register.observed.setdefault((old, first), number)
+                own = running[op.process] = self._uses.pop(number, [])
+                for use in own:
+                    register = use.register
+                    use.olds = register.newest.get(scope, ())
+                    for old in use.olds:
+                        if not use.is_read:
+                            register.later.setdefault(old, set()).add(use.wrote)
+                        elif old != use.read and use.read is not None:
+                            register.observed.setdefault((old, use.read), number)
+                number += 1
             elif op.type == OK:
-                for (register, _, _, last), olds in zip(*running[op.process], strict=True):
-                    if last in register.writer:
-                        now = newest.get((register, scope), ())
-                        others = [x for x in now if x != last and x not in olds]
-                        newest[register, scope] = (*others, last)
+                for use in running[op.process]:
+                    last, newest = (
+                        use.known if use.wrote is None else use.wrote,
+                        use.register.newest,
+                    )
+                    if last in use.register.writer:
+                        now = newest.get(scope, ())
+                        others = () if now is use.olds else _without(now, (last, *use.olds))
+                        newest[scope] = (*others, last)
+
+
+def _without(values: Iterable[Any], others: Sequence[Any]) -> list[Any]:
+    return [value for value in values if value not in others]
