@@ -10,6 +10,7 @@ from __future__ import annotations
 from types import MappingProxyType
 
 from partitions.ops.disk_reads import DISK_READS
+from partitions.ops.disk_writes import DISK_WRITES
 from partitions.ops.group_metrics import GROUPS, SHARE_GROUPS
 from raftlog.metrics.metric import PARTITION as _PARTITION
 from raftlog.metrics.metric import Kind, Metric, Section
@@ -577,6 +578,7 @@ SECTIONS = (
     PARTITIONS,
     COMPACTION,
     DISK_READS,
+    DISK_WRITES,
     GROUPS,
     SHARE_GROUPS,
     TRANSACTIONS,

@@ -19,6 +19,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
+from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -201,11 +202,21 @@ class Compactions:
     def _compact(self, each: CompactedPartition) -> None:
         replica, settings, now_ms = each.replica, self.settings, self._reactor.wall_ms()
         sources = each.found.sources
+        try:
+            with replica.nowait():
+                aborted = replica.log.aborted_between(sources[0].base, sources[-1].end)
+        except WouldBlock as error:
+            self._at_work.add(replica.group)
+            error.wait(partial(self._has_read, each))
+            return
+        except CorruptLog as error:
+            replica.group_handle.take_offline(str(error))
+            return
         job = CompactionJob(
             directory=replica.log.path,
             sources=sources,
             dirty_from=each.found.dirty_from,
-            aborted=replica.log.aborted_between(sources[0].base, sources[-1].end),
+            aborted=aborted,
             generation=replica.log.compacted.begin(now_ms),
             now_ms=now_ms,
             delete_retention_ms=replica.config.delete_retention_ms,
@@ -216,6 +227,13 @@ class Compactions:
         )
         self._at_work.add(replica.group)
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))
+
+    def _has_read(self, each: CompactedPartition, error: ReadFailed | None) -> None:
+        """After an error, the next check tries again."""
+        self._at_work.remove(each.replica.group)
+        if error is None:
+            self._due.append(each)
+        self._start()
 
     def _done(
         self,

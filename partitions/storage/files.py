@@ -22,9 +22,10 @@ from dataclasses import dataclass
 from typing import TypeVar, cast
 
 from partitions.storage.closed_writes import ClosedWrites
-from partitions.storage.readers.pool import TRANSIENT, ReadLimits, ReadPool
+from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.readers.turns import TURN_BYTES
 from partitions.storage.removal import Remover
+from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.engine.pacing.write_back import UNSYNCED_BYTES
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.seams import File, FileSystem, Reactor

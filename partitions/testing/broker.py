@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import traceback
 from collections.abc import Callable
 from random import Random
@@ -48,6 +49,7 @@ SETTINGS = {
 """Short sessions, so that a dead broker is fenced after little virtual time."""
 CHUNK_BYTES = 1024
 """Files are small: reads from the disk are too, so that an operation needs several."""
+_SEGMENT = re.compile(r"partitions/(\d+)-.*/(\d+)\.log")
 DRAIN_LIMIT_US = 5_000_000
 _CLOCK_SPREAD_US = 3_600_000_000
 
@@ -65,7 +67,9 @@ class SimBroker:
         self.read_latency: Callable[[Random], int] = steady_reads
         """The same for the reads of cold pages."""
         self.waits_for_disk: list[str] = []
-        """The places at which the event loop has read a cold page, after a start had ended."""
+        """The places at which the event loop has read a cold page or freed committed batches,
+        after a start had ended."""
+        self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
         """Type of the process at the next start."""
@@ -168,16 +172,31 @@ class SimBroker:
         mesh.set_peers(_nodes(broker))
         world.streams.listen(self.node, KAFKA_PORT, process, self._accept)
         broker.start()
-        self.disk.on_cold_read = self._read_cold
+        self.disk.on_cold_read = self._waited
+        self.disk.on_unlink, self.disk.on_last_close = self._unlinked, self._freed
 
     def _read_latency(self, random: Random) -> int:
         return self.read_latency(random)
 
-    def _read_cold(self, path: str) -> None:
+    def _waited(self, path: str) -> None:
         if self.process is not None and not self.process.in_job:
             self.disk.faults.pending.pop("read", None)  # they are meant for the pool
             callers = [frame.name for frame in traceback.extract_stack(limit=16)[:-2]]
             self.waits_for_disk.append(f"{path} in {' > '.join(callers)}")
+
+    def _unlinked(self, path: str) -> None:
+        """The loop may only remove segments that were never committed: their size has a bound."""
+        found = _SEGMENT.fullmatch(path)
+        replica = found and self.broker.manager.replicas.get(int(found[1]))
+        if found and replica and int(found[2]) >= replica.high_watermark:
+            self._truncated.add(path)
+        else:
+            self._truncated.discard(path)
+            self._freed(path)
+
+    def _freed(self, path: str) -> None:
+        if path.endswith(".log") and path not in self._truncated:
+            self._waited(path)
 
     def _limit_descriptors(self, settings: BrokerSettings, peers: int) -> FileLimits:
         """The disk refuses more open files than the budget has for them; there is no reserve."""
@@ -210,7 +229,7 @@ class SimBroker:
         await drained
         if self.process is not stopping:
             return  # it was killed meanwhile
-        self.disk.on_cold_read = len
+        self.disk.on_cold_read = self.disk.on_unlink = self.disk.on_last_close = len
         self.broker.close()
         process = self._end("stopped")
         self.disk.kill()
@@ -229,7 +248,7 @@ class SimBroker:
         self.process = None
         self._world.note(self.node, how, self.starts)
         self.disk.wall_ms = int  # a copy of the disk must not take the world with it
-        self.disk.on_cold_read = len
+        self.disk.on_cold_read = self.disk.on_unlink = self.disk.on_last_close = len
         return process
 
     def _failed(self, reason: str, cause: Exception | None = None) -> None:

@@ -14,12 +14,13 @@ from __future__ import annotations
 import struct
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, closing, suppress
 from functools import partial
 from typing import Final
 
 from raftlog import former_names
 from raftlog.core.membership import configuration_from_disk
+from raftlog.disk.cold_reads import ColdReads, pread_nowait
 from raftlog.disk.segment_tail import Tail
 from raftlog.disk.segments import Segment, list_segments, segment_path
 from raftlog.disk.snapshot_file import (
@@ -31,11 +32,13 @@ from raftlog.disk.snapshot_file import (
     remove_unfinished,
 )
 from raftlog.errors import Compacted, CorruptLog, DiskFailed
-from raftlog.seams import File, FileSystem
+from raftlog.seams import File, FileSystem, Reactor
 from raftlog.storage import Checkpoint
 from raftlog.types import Configuration, Entry, EntryKind, LogPosition, SnapshotMeta
 
 SEGMENT_BYTES: Final = 16 * 1024 * 1024
+AHEAD_BYTES: Final = 2 * 1024 * 1024
+"""A read that had to wait brings this much more into the page cache."""
 _DETAIL: Final = struct.Struct("<QQ")
 
 
@@ -57,6 +60,7 @@ class SegmentLog:
         """(first index, term) of each run of equal terms in the log, rising."""
         self._configurations: list[tuple[int, Configuration]] = []
         self._tail = Tail()
+        self._cold = ColdReads()
         self._jobs: list[object] = []
         """One token per unfinished sync job; storage threads remove theirs."""
         self._removed: list[File] = []
@@ -211,6 +215,8 @@ class SegmentLog:
             return []
         if self._tail.reaches(low):
             return _within(self._tail.read(low, high), max_bytes)
+        if not self._cold.may_wait:
+            return _within(self._read_nowait(low, high, max_bytes), max_bytes)
         entries: list[Entry] = []
         room = max_bytes
         while low < high and (room > 0 or not entries):
@@ -219,6 +225,29 @@ class SegmentLog:
             room -= sum(len(entry.payload) for entry in found)
             low += len(found)
         return _within(entries, max_bytes)
+
+    def _read_nowait(self, low: int, high: int, max_bytes: int) -> list[Entry]:
+        """Entries of one file."""
+        segment = self._segment_of(low)
+        start, end, stop = segment.extent(low, high, max_bytes)
+
+        def at_once() -> list[Entry] | None:
+            data = pread_nowait(segment.file, end - start, start)
+            return None if data is None else segment.decode(data, low, stop)
+
+        def job() -> list[Entry]:
+            with closing(self._fs.open(segment.path)) as file:
+                return segment.decode(file.pread(end - start + AHEAD_BYTES, start), low, stop)
+
+        return self._cold.read(low, at_once, job)[: high - low]
+
+    def use_background(self, reactor: Reactor) -> None:
+        """Let `nowait` take effect."""
+        self._cold.reactor = reactor
+
+    def nowait(self) -> AbstractContextManager[None]:
+        """Within it, `read` and `read_snapshot` raise WouldBlock rather than wait for the disk."""
+        return self._cold
 
     def configurations(self) -> list[tuple[int, Configuration]]:
         """The CONFIG entries of the log, oldest first."""
@@ -263,6 +292,7 @@ class SegmentLog:
             raise ValueError(f"{self._path}: cannot cut at {first}, the snapshot is at {base}")
         if first > self._last.index:
             return
+        self._cold.forget()
         term, offset = self.term(first - 1), self.end_offset(first - 1)
         while self._segments and self._segments[-1].first >= first:
             self._remove(self._segments.pop())
@@ -371,7 +401,21 @@ class SegmentLog:
 
         Raises CorruptLog if the file has changed, at the latest instead of the last bytes.
         """
-        part, done = self._reader.read(cursor, max_bytes)
+        reader = self._reader
+
+        def at_once() -> tuple[bytes, bool] | None:
+            return (
+                reader.read(cursor, max_bytes) if reader.is_in_memory(cursor, max_bytes) else None
+            )
+
+        def job() -> tuple[bytes, bool]:
+            reader.read_ahead(cursor, AHEAD_BYTES)
+            return reader.read(cursor, max_bytes)
+
+        if self._cold.may_wait:
+            part, done = reader.read(cursor, max_bytes)
+        else:
+            part, done = self._cold.read((cursor, max_bytes), at_once, job)
         return self._meta, part, done
 
     def read_ahead_job(self, cursor: int, size: int) -> Callable[[], None]:
@@ -405,6 +449,7 @@ class SegmentLog:
             return
         self._removed += put_in_place(self._fs, self._path, TAKEN)
         self._reader = SnapshotReader(self._fs, self._path)
+        self._cold.forget()
         self._renames += 1
         term = self.term(index + 1) if index < self._last.index else None
         while self._segments and self._segments[0].last <= index:
@@ -425,6 +470,7 @@ class SegmentLog:
             self.snapshot_writer(meta, received=True).write([data], last=True)
         self._removed += put_in_place(self._fs, self._path, RECEIVED)
         self._reader = SnapshotReader(self._fs, self._path)
+        self._cold.forget()
         self._fs.sync_directory(self._path)
         while self._segments:
             self._remove(self._segments.pop(0))

@@ -80,13 +80,21 @@ class Segment:
 
     def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
         """The entries low..high-1 of this file, up to `max_bytes` of frames but at least one."""
+        start, end, stop = self.extent(low, high, max_bytes)
+        return self.decode(self.file.pread(end - start, start), low, stop)
+
+    def extent(self, low: int, high: int, max_bytes: int) -> tuple[int, int, int]:
+        """For `read`: the first byte, the end, and the index after the last entry."""
         start = self.positions[low - self.first]
         stop = low + 1
         end = self._end_of(low)
         while stop < high and stop <= self.last and self._end_of(stop) - start <= max_bytes:
             end = self._end_of(stop)
             stop += 1
-        data = self.file.pread(end - start, start)
+        return start, end, stop
+
+    def decode(self, data: bytes, low: int, stop: int) -> list[Entry]:
+        """The entries low..stop-1 from their bytes. Raises CorruptLog."""
         entries = []
         at = 0
         for index in range(low, stop):

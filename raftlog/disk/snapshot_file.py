@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from typing import Final
 
 from crc32c import crc32c
 
 from raftlog.core.membership import decode_configuration, encode_configuration
+from raftlog.disk.cold_reads import pread_nowait
 from raftlog.disk.segment_format import (
     SNAPSHOT_HEADER_BYTES,
     SnapshotHeader,
@@ -157,6 +158,20 @@ class SnapshotReader:
         if crc != (header.crc if done else self._crcs.setdefault(cursor + wanted, crc)):
             raise content_has_changed(self._path)
         return part, done
+
+    def is_in_memory(self, cursor: int, max_bytes: int) -> bool:
+        """Would `read` end soon? At an unknown cursor, it checks all bytes before it."""
+        first = cursor if cursor in self._crcs else 0
+        if cursor - first > _PIECE_BYTES:
+            return False
+        with closing(self._fs.open(self._path)) as file:
+            head = pread_nowait(file, SNAPSHOT_HEADER_BYTES, 0)
+            if head is None:
+                return False
+            size = (
+                decode_snapshot_header(self._path, head).config_bytes + cursor + max_bytes - first
+            )
+            return pread_nowait(file, size, SNAPSHOT_HEADER_BYTES + first) is not None
 
     def read_ahead(self, cursor: int, size: int) -> None:
         """Bring bytes into the page cache; for any thread. Errors are left for `read` to find."""

@@ -132,6 +132,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         timing = timing._replace(eager_commit=timing.eager_commit or self._eager_commit)
         self._group = engine.add_group(group_id, self.log, self, hard_state, timing)
         self._engine = engine
+        self.log.use_background(engine.reactor)
         self._snapshots.start(engine, self._group)
         if self._stepper is not None:
             self._stepper.start(engine, self._group)

@@ -15,13 +15,15 @@ from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group
 from raftlog.engine.snapshot_transfer import SNAPSHOT_CHUNK_BYTES
 from raftlog.engine.snapshots import PAUSE_US, Snapshots
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.types import Entry
 
 SLICE_US: Final = 8_000
 SLICE_STEPS: Final = 16
 """A slice also ends after so many steps, so that simulations have slices too."""
 READ_BYTES: Final = 256 * 1024
+CHUNKS_AHEAD: Final = 8
+"""A step takes the chunks of a snapshot that it needs, and cannot wait. So they are read before."""
 
 
 @runtime_checkable
@@ -61,6 +63,9 @@ class Stepper:
         self._applied = self._commit = self._installed = 0
         self._entries: deque[Entry] = deque()
         """Committed entries that were read from the log."""
+        self._ahead: deque[bytes] = deque()
+        self._cursor: int | None = None
+        """The snapshot that is being loaded: chunks that were read, and where the next one is."""
         self._scheduled = False
         self._log: SegmentLog
         self._engine: Engine
@@ -94,17 +99,47 @@ class Stepper:
         self.committed(self.working)
 
     def _chunks(self) -> Iterator[bytes]:
-        cursor, done = 0, False
-        while not done:
-            _, chunk, done = self._log.read_snapshot(cursor, SNAPSHOT_CHUNK_BYTES)
-            cursor += len(chunk)
-            yield chunk
+        self._ahead.clear()
+        self._cursor = 0
+        return iter(self._next_chunk, None)
+
+    def _next_chunk(self) -> bytes | None:
+        self._read_chunks(1)
+        return self._ahead.popleft() if self._ahead else None
+
+    def _read_chunks(self, count: int) -> None:
+        while self._cursor is not None and len(self._ahead) < count:
+            _, chunk, done = self._log.read_snapshot(self._cursor, SNAPSHOT_CHUNK_BYTES)
+            self._cursor = None if done else self._cursor + len(chunk)
+            self._ahead.append(chunk)
+
+    def _has_input(self) -> bool:
+        """Read what the next step needs. If that takes the disk, `_continue` follows."""
+        try:
+            with self._log.nowait():
+                if self.working:
+                    self._read_chunks(CHUNKS_AHEAD)
+                else:
+                    self._entries += self._log.read(self._applied + 1, self._commit + 1, READ_BYTES)
+        except WouldBlock as error:
+            self._scheduled = True
+            error.wait(self._has_read)
+            return False
+        return True
+
+    def _has_read(self, error: ReadFailed | None) -> None:
+        reactor = self._engine.reactor
+        pause_us = 0 if error is None else self._engine.timing.heartbeat_us
+        reactor.call_at(reactor.now_us() + pause_us, self._continue)
 
     def _slice(self) -> None:
         reactor = self._engine.reactor
         until_us, steps, resumed = reactor.now_us() + SLICE_US, 0, self.working
         pause_us = 1
         while self._applied < self._commit:
+            lacks_input = self._cursor is not None if self.working else not self._entries
+            if lacks_input and not self._has_input():
+                break
             if not self.working:
                 if self._snapshots.lags:
                     pause_us = PAUSE_US
@@ -118,7 +153,7 @@ class Stepper:
                     break  # the next entry may be as long: let those who wait have this state
             if steps >= SLICE_STEPS or reactor.now_us() >= until_us:
                 break
-        if self._applied < self._commit:
+        if self._applied < self._commit and not self._scheduled:
             self._scheduled = True
             reactor.call_at(reactor.now_us() + pause_us, self._continue)
         if not self.working:
@@ -133,8 +168,7 @@ class Stepper:
             raise CorruptLog(f"the leader's snapshot cannot be used: {error}") from error
 
     def _begin_entry(self) -> None:
-        if not self._entries:
-            self._entries += self._log.read(self._applied + 1, self._commit + 1, READ_BYTES)
+        self._cursor = None  # a machine need not read a snapshot to its end
         entry = self._entries.popleft()
         self.working = entry.index
         self._execute(entry)

@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import errno
 import os
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from random import Random
@@ -78,6 +79,7 @@ class VirtualFile:
         self._incarnation = disk.incarnation
         self._open = True
         disk.open_files += 1
+        disk.handles[inode] += 1
 
     def _check(self) -> None:
         if not self._open or self._incarnation != self._disk.incarnation:
@@ -181,6 +183,7 @@ class VirtualFile:
         """Close the file without a sync."""
         if self._open and self._incarnation == self._disk.incarnation:
             self._disk.open_files -= 1
+            self._disk.closed(self._inode, self.path)
         self._open = False
 
 
@@ -212,6 +215,13 @@ class VirtualDisk:
         self.cold_reads = 0
         self.on_cold_read: Callable[[str], object] = len
         """Called with the path whenever a read waits for the disk."""
+        self.handles: Counter[Inode] = Counter()
+        self._unlinked: set[Inode] = set()
+        """Open files without a name."""
+        self.on_unlink: Callable[[str], object] = len
+        self.on_last_close: Callable[[str], object] = len
+        """Called with the path when a file loses its name, and when such a file is closed for the
+        last time. The later of the two frees its space, which takes long."""
         self.cut_at_call: int | None = None
         """Raise PowerCut in this call (counted in `calls`); the test then calls `crash()`."""
 
@@ -270,6 +280,8 @@ class VirtualDisk:
         """Kill the process only: the page cache is kept, and all files are closed."""
         self.incarnation += 1
         self.open_files = 0
+        self.handles.clear()
+        self._unlinked.clear()
         self.cut_at_call = None
 
     def count(self, kind: str) -> None:
@@ -283,6 +295,24 @@ class VirtualDisk:
     def cut(self, kind: str) -> NoReturn:
         """Let the power fail in this call."""
         raise PowerCut(f"power lost in call {self.calls} ({kind})")
+
+    def closed(self, inode: Inode, path: str) -> None:
+        """A file was closed."""
+        self.handles[inode] -= 1
+        if not self.handles[inode]:
+            del self.handles[inode]
+            if inode in self._unlinked:
+                self._unlinked.remove(inode)
+                self.on_last_close(path)
+
+    def _unlinking(self, node: Inode | Directory, path: str) -> None:
+        if isinstance(node, Directory):
+            for name, below in node.entries.items():
+                self._unlinking(below, f"{path}/{name}")
+            return
+        self.on_unlink(path)
+        if node in self.handles:
+            self._unlinked.add(node)
 
     def _need_descriptor(self, path: str) -> None:
         if self.descriptors_max is not None and self.open_files >= self.descriptors_max:
@@ -359,7 +389,7 @@ class VirtualDisk:
     def unlink(self, path: str) -> None:
         """Remove a file."""
         parent, name = self._parent(path)
-        self._inode(path)
+        self._unlinking(self._inode(path), path)
         parent.change(Change({name: None}))
         self.count("unlink")
 
@@ -367,7 +397,7 @@ class VirtualDisk:
         """Remove a directory and all below it, as one change of its parent."""
         self._need_descriptor(path)
         parent, name = self._parent(path)
-        self._directory(path)
+        self._unlinking(self._directory(path), path)
         parent.change(Change({name: None}))
         self.count("rmtree")
 

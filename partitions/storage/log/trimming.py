@@ -142,6 +142,7 @@ class TrimmedLog(GrowingLog):
         """The snapshot at `snapshot().position`, see partitions.storage.snapshot_manifest."""
         if self._manifest is None:
             self._manifest = self._encoder()(self._states_at(self._meta.position.offset))
+            self._scan = None
         return self._manifest
 
     def _encoder(self) -> Callable[[StatesSnapshot], bytes]:

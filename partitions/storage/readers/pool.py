@@ -7,7 +7,6 @@ is never closed under it. Everything but `_Job` runs on the event loop.
 
 from __future__ import annotations
 
-import errno
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from typing import NamedTuple
 
 from partitions.storage.readers.buffer import Block, ReadBuffer
 from partitions.storage.readers.turns import Turns
+from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
 from raftlog.logs import get_logger
 from raftlog.seams import File, FileSystem, Reactor
@@ -36,10 +36,6 @@ SWEEP_US = 250_000
 FAILURE_US = 100_000
 """A failure is reported after this time, so that nobody repeats a read in a tight loop."""
 WARNING_US = 60_000_000
-TRANSIENT = frozenset(
-    {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.ETIMEDOUT}
-)
-"""Errors that say nothing about the file."""
 
 
 class ReadLimits(NamedTuple):

@@ -6,15 +6,20 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
+from random import Random
 
 import pytest
 
+from raftlog.engine.pacing.log_reads import CoreReader
+from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.testing.__main__ import main
 from raftlog.testing.simulation.cluster import SimCluster
 from raftlog.testing.simulation.options import Options
 from raftlog.testing.simulation.probes import missing
 from raftlog.testing.simulation.runner import Failure, Summary, run_many, run_seed
+from tests.soak import first
 
 ROOT = Path(__file__).resolve().parents[3]
 ROLLS_BACK, FILLS_A_DISK = 121, 184
@@ -111,3 +116,26 @@ def test_a_sweep_goes_on_where_it_was_interrupted(
         main(["--seeds", "6", "--seconds", "1", *kept])
     assert refused.value.code == 2
     assert "another sweep" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("seed", first(2, range(6001, 6041)))
+def test_every_invariant_holds_while_reads_of_the_log_are_paused(
+    seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    random = Random(seed)
+
+    def slow(right: Callable[..., object]) -> Callable[..., object]:
+        def read(self: CoreReader, *arguments: int) -> object:
+            if random.random() < 0.5:
+                return right(self, *arguments)
+            reactor, error = self._reads._reactor, random.choice([None, None, ReadFailed()])
+            end_us = reactor.now_us() + random.choice([100, 5_000, 200_000])
+            raise WouldBlock(lambda done, urgent: reactor.call_at(end_us, lambda: done(error)))
+
+        return read
+
+    for name in ("read", "end_offset", "prepare_truncate"):
+        monkeypatch.setattr(CoreReader, name, slow(getattr(CoreReader, name)))
+    outcome = run_seed(Options.draw(seed, seconds=3))
+    assert not isinstance(outcome, Failure), outcome.report
+    assert outcome.operations["write ok"] > 0

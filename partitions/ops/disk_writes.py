@@ -1,0 +1,36 @@
+"""The metrics of writes that are not on the disk yet, and their rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from raftlog.engine.pacing.write_back import WriteBack
+from raftlog.metrics.exposition import Rows, one
+from raftlog.metrics.metric import Kind, Metric, Section
+
+_UNSYNCED = Metric(
+    "quorate_disk_unsynced_bytes",
+    Kind.GAUGE,
+    (),
+    "Bytes that were written to the partitions' files since these were last synced.",
+)
+_LIMIT = Metric(
+    "quorate_disk_unsynced_limit_bytes",
+    Kind.GAUGE,
+    (),
+    "The unsynced bytes at which producers wait: a 32nd of the memory.",
+)
+_BEHIND = Metric(
+    "quorate_disk_behind_seconds_total",
+    Kind.COUNTER,
+    (),
+    "Time in which Produce requests were not read, because the disk was behind.",
+)
+DISK_WRITES = Section("Writes to the disk", (_UNSYNCED, _LIMIT, _BEHIND))
+
+
+def rows(write_back: WriteBack) -> Iterator[Rows]:
+    """The metrics of one broker."""
+    yield one(_UNSYNCED.name, write_back.unsynced_bytes)
+    yield one(_LIMIT.name, write_back.limit_bytes)
+    yield one(_BEHIND.name, write_back.behind_us / 1e6)
