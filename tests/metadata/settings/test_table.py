@@ -32,6 +32,7 @@ OURS = (
     "broker.workers",
     "compaction.",
     "follower.catch.up.",
+    "log.read.",
     "log.dirs.free.",
     "log.dirs.sync.",
     "peer.",
