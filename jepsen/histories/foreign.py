@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, Op, new
+from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, RUN, Op, new
 
 TICK: Final = 1000
 """Nanoseconds per line in a history without times."""
@@ -53,6 +53,8 @@ def completed(history: Iterable[Op]) -> Completed:
             faults.add(op.f)
         elif op.type == INVOKE:
             has_invocations = True
+            if has_times and RUN in faults:
+                return Completed(history)
     has_other_faults = any(name.startswith(("start", *_ENDS)) for name in faults)
     if has_other_faults:
         history = list(_healed(history))

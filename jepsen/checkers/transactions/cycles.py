@@ -101,7 +101,8 @@ def find(
         for later in followers[number]
     )
     steps = chain(repeat(STEPS_MAX, THOROUGH_MAX), repeat(STEPS_MAX // 100))
-    for inside in _inside(found, chain(data(), txns.of_processes() if process else (), in_time)):
+    # Of several edges between two transactions the first counts, and those of time can be merged.
+    for inside in _inside(found, chain(txns.of_processes() if process else (), in_time, data())):
         yield from _worst(inside, steps)
 
 

@@ -192,3 +192,9 @@ def _replays(order: Iterable[Call]) -> bool:
             elif end and end.type == OK and value != lists[key]:
                 return False
     return True
+
+
+def test_a_cycle_leaves_out_what_only_happened_in_between() -> None:
+    history = written("ax1", "ay1", "ay2", "rx", "rx1 ry12")
+    (found,) = judge(history).anomalies["G-single-realtime"]
+    assert [edge["kind"] for edge in found["edges"]] == ["rw", "realtime"]
