@@ -9,6 +9,7 @@ from jepsen.simulated.runner import Run
 from partitions.api.data.list_offsets import MAX_TIMESTAMP
 from partitions.records import split_batches
 from partitions.testing import SimCluster
+from partitions.testing import client as sim_client
 from partitions.testing.copies import Violation, check_loops
 from partitions.testing.logs import quiet_logs
 from raftlog.testing.reactor import steady_reads
@@ -74,6 +75,44 @@ def test_a_topic_may_be_deleted_under_a_read():
 
     cluster.run(story())
     assert (pool.running, pool.buffer.size, cluster.offline("t", 0)) == (0, 0, set())
+
+
+@pytest.mark.soak
+def test_a_thousand_consumers_of_old_data_take_turns_within_the_budgets(monkeypatch):
+    count, rounds, limit = 1000, 3, 64 * 1024
+    monkeypatch.setattr(sim_client, "FETCH_BYTES", 2000)
+    settings = {"log.read.buffer.bytes": str(limit), "log.read.timeout.ms": "10000"}
+    cluster = SimCluster(1, 1, settings=settings, whole_trace=False)
+    cluster.start()
+    client, broker, served, sizes = cluster.client(), cluster.brokers[1], [], []
+    pool, responses = broker.broker.manager.readers, broker.broker.services.response_budget
+
+    def latency(random):
+        sizes.append((pool.buffer.size, responses.used))
+        return 300
+
+    async def consume(number):
+        consumer = cluster.client()
+        for turn in range(rounds):
+            while not (await consumer.fetch("t", 0, (turn * 331 + number) % count))[0]:
+                pass
+            served.append(turn)
+
+    async def story():
+        await client.create_topic("t", 1, 1)
+        for _ in range(count):
+            await client.produce("t", 0, batch(-1, -1, value=bytes(16_000)))
+        broker.disk.evict("partitions")
+        broker.disk.keeps_pages, broker.read_latency, responses.limit = False, latency, limit
+        for consuming in [cluster.spawn(consume(number)) for number in range(count)]:
+            await consuming
+
+    cluster.run(story())
+    assert max(buffered for buffered, _ in sizes) <= 2 * limit
+    assert max(unsent for _, unsent in sizes) <= 2 * limit
+    assert served[:count].count(0) > 0.7 * count
+    assert pool.counters.read_bytes < 2 * rounds * count * 16_000
+    check_loops(cluster)
 
 
 def test_a_loop_that_waits_for_the_disk_is_noticed():
