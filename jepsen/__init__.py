@@ -10,6 +10,7 @@ reads all data again, and checks the history of the clients. Start reading at `r
 - `workers`: the life of a client during a run.
 - `systems`: how to start, kill and stop the systems under test.
 - `adapter`: the public names for adapters of other systems; `options` has their options.
+- `remote`: nodes on other machines, over SSH.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
 - `faults`: the faults, and their schedule.
 - `live`: runs with real processes.

@@ -17,6 +17,7 @@ from jepsen.clients.key_value import Append, Bank, Counter, Keys, Register, Regi
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls, named
 from jepsen.links.links import Links
 from jepsen.options import Option
+from jepsen.systems.hosts import Host
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
 from jepsen.workloads.workload import Workload
@@ -26,6 +27,7 @@ __all__ = [
     "System",
     "Option",
     "Links",
+    "Host",
     "Unsuitable",
     "Client",
     "Failed",

@@ -3,4 +3,5 @@
 Links have one direction: messages from node 1 to node 2 may be lost while the replies arrive.
 `links` has the interface. `namespaces` implements it for root, `proxies` for all users.
 `kinds` selects the implementation. `relay` is how a proxy can modify the data of a connection.
+`jepsen.remote` has the links between other machines.
 """

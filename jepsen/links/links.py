@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from pathlib import Path
 from threading import Lock
-from typing import ClassVar, Final, Literal
+from typing import TYPE_CHECKING, ClassVar, Final, Literal
 
 from jepsen.links.relay import PassThrough, Relay
 from raftlog.addresses import join
+
+if TYPE_CHECKING:
+    from jepsen.systems.hosts import Host
 
 CLIENT: Final = 254
 """The number of the test itself, for all clients."""
@@ -29,6 +33,8 @@ class Links:
 
     kind: ClassVar[str | None] = None
     """The name in `kinds`."""
+    is_local: ClassVar[bool] = True
+    """The nodes are on this machine."""
 
     def __init__(self, reason: str = "") -> None:
         """`reason`: why faults are not possible."""
@@ -61,6 +67,13 @@ class Links:
     def enter(self, node: int) -> Sequence[str]:
         """The prefix for commands that run on the node's host."""
         return ()
+
+    def host(self, node: int, directory: Path) -> Host | None:
+        """The node's machine, for a run in this directory; None if it is this one."""
+        return None
+
+    def check(self) -> None:
+        """Raise Unsuitable if a machine is lost. It does not block."""
 
     def started(self, node: int, pid: int) -> None:
         """Register the process of a node. Its children belong to the node too."""

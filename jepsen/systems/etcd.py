@@ -48,7 +48,15 @@ class Etcd(Processes):
             "initial-cluster": ",".join(f"{each}={url}" for each, url in peers.items()),
             "initial-cluster-state": "existing" if node in self._replaced else "new",
         }
-        return [str(program()), *(f"--{name}={value}" for name, value in settings.items())]
+        return [self._program(node), *(f"--{name}={value}" for name, value in settings.items())]
+
+    def _program(self, node: int) -> str:
+        """Another machine gets ours, unless it has its own."""
+        host = self.host_of(node)
+        if not host.is_local and host.has("etcd"):
+            return "etcd"
+        host.upload(program())
+        return str(program())
 
     def start(self) -> None:
         self.heal()

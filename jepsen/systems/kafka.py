@@ -59,6 +59,7 @@ class Kafka(Brokers):
         """Start time of the first process (`time.perf_counter`), after the formatting."""
 
     def command(self, node: int) -> list[str]:
+        self.host_of(node).upload(jars.JARS)
         heap = (f"-Xmx{self._heap}", f"-Xms{self._heap}")
         logging = f"-Dlog4j2.configurationFile={self.directory / 'log4j2.properties'}"
         program = ["-cp", f"{jars.JARS}/*", "kafka.Kafka", str(self._settings(node))]

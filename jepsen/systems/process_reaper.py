@@ -17,6 +17,7 @@ while read -r what pids; do
   case $what in
     also) nodes="$nodes $pids" ;;
     only) nodes=$pids ;;
+    gone) nodes=$(for node in $nodes; do [ "$node" = "$pids" ] || echo "$node"; done) ;;
   esac
 done
 [ -z "$nodes" ] || "$@" $nodes || for node in $nodes; do kill -9 "-$node"; done
@@ -66,8 +67,15 @@ class Reaper:
 
     def keep(self, nodes: Iterable[int]) -> None:
         """Set the nodes that are still running."""
+        self._tell(" ".join(["only", *map(str, nodes)]))
+
+    def forget(self, node: int) -> None:
+        """The node has ended, and another process may get its id."""
+        self._tell(f"gone {node}")
+
+    def _tell(self, line: str) -> None:
         assert self._process.stdin is not None
-        self._process.stdin.write(" ".join(["only", *map(str, nodes)]) + "\n")
+        self._process.stdin.write(f"{line}\n")
         self._process.stdin.flush()
 
     def close(self) -> None:

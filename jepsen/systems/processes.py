@@ -1,10 +1,8 @@
-"""The base class of systems whose nodes are processes on this machine."""
+"""The base class of systems whose nodes are processes, here or on other machines."""
 
 from __future__ import annotations
 
-import os
 import signal
-import subprocess
 import time
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from contextlib import suppress
@@ -19,6 +17,7 @@ from jepsen.disks.disks import Disks
 from jepsen.links.links import Links
 from jepsen.links.relay import PassThrough, Relay
 from jepsen.systems.clocks import Clocks
+from jepsen.systems.hosts import Host, LocalHost, Process
 from jepsen.systems.process_reaper import Reaper
 from jepsen.systems.process_tree import State
 from jepsen.systems.system import NODES
@@ -63,14 +62,24 @@ class Processes:
         self.directory = directory.resolve()
         self.links = links or Links()
         self.nodes = nodes
-        self._running: dict[int, subprocess.Popen[bytes]] = {}
+        self._running: dict[int, Process] = {}
         self._stopped: set[int] = set()
         self._lost: set[int] = set()
         """Nodes whose replacement is not complete."""
         self.client_processes: list[SubprocessClient] = []
-        self.clocks = Clocks(self.directory, self.no_clock_faults)
-        self.disks = Disks(self.directory, nodes, self.no_disk_faults)
+        elsewhere = "" if self.links.is_local else "only on this machine"
+        self.clocks = Clocks(self.directory, self.no_clock_faults or elsewhere)
+        self.disks = Disks(self.directory, nodes, self.no_disk_faults or elsewhere)
         self._reaper = Reaper()
+        self.__hosts: dict[int, Host] = {}
+
+    def host_of(self, node: int) -> Host:
+        """The machine on which the node runs."""
+        if node not in self.__hosts:
+            log = self.directory / f"{node}.log"
+            local = LocalHost(self._reaper, self.directory, log, self.links.enter(node))
+            self.__hosts[node] = self.links.host(node, self.directory) or local
+        return self.__hosts[node]
 
     @cached_property
     def clients(self) -> dict[int, int]:
@@ -105,20 +114,15 @@ class Processes:
 
     def _start(self, node: int) -> None:
         if node in self._running:  # its first process has ended, but children may be left
-            self._reaper.tree(self._running[node].pid).kill()
-        with (self.directory / f"{node}.log").open("ab") as log:
-            self._running[node] = self._reaper.start(
-                [*self.links.enter(node), *self.command(node)],
-                log,
-                self.directory,
-                {**os.environ, "PYTHONUNBUFFERED": "1", **self.clocks.environment(node)},
-            )
+            self._running[node].kill()
+        environment = self.clocks.environment(node)
+        self._running[node] = self.host_of(node).launch(self.command(node), environment)
         self.links.started(node, self._running[node].pid)
 
     @property
     def pids(self) -> tuple[int, ...]:
-        """The processes of all running nodes."""
-        return tuple(process.pid for process in self._running.values())
+        """The processes of all running nodes, if they are on this machine."""
+        return tuple(process.pid for process in self._running.values() if self.links.is_local)
 
     def running(self) -> list[int]:
         """The nodes that are neither down nor paused."""
@@ -158,7 +162,7 @@ class Processes:
     def process_state(self, node: int) -> State | None:
         """See `System`."""
         process = self._running.get(node)
-        return "down" if process is None else self._reaper.tree(process.pid).state()
+        return "down" if process is None else process.state()
 
     def ended(self) -> list[tuple[int, str]]:
         codes = [(node, process.poll()) for node, process in self._running.items()]
@@ -167,37 +171,32 @@ class Processes:
     def kill(self, node: int) -> None:
         if node in self._running:
             process = self._running.pop(node)
-            tree = self._reaper.tree(process.pid)
-            tree.kill()
-            if tree.state() != "down":  # another user's, or hung in the kernel
+            if not process.kill():
                 self._running[node] = process
                 return
-            process.wait()
-            self._reaper.keep(self.pids)
         self._stopped.discard(node)
 
     def terminate(self, node: int) -> None:
         if self._runs(node):
             self._go_on()
             self._signal(node, self.stop_signal)
-            with suppress(subprocess.TimeoutExpired):
-                self._running[node].wait(STOP_S)
+            self._running[node].wait(STOP_S)
         self.kill(node)
 
     def pause(self, node: int) -> None:
         if node in self._running:
-            self._reaper.tree(self._running[node].pid).pause()
+            self._running[node].pause()
             self._stopped.add(node)
 
     def resume(self, node: int) -> None:
         if node in self._running:
-            self._reaper.tree(self._running[node].pid).resume()
+            self._running[node].resume()
         self._stopped.discard(node)
 
     def _signal(self, node: int, number: signal.Signals) -> None:
         """Send a signal to the node's process group."""
         if self._runs(node):
-            os.killpg(self._running[node].pid, number)
+            self._running[node].signal(number.name)
 
     def hand_over(self, node: int | None) -> None:
         """See `System`. Only called if leadership transfers are possible."""
@@ -211,6 +210,7 @@ class Processes:
             self.kill(node)
         self.change_members(node)
         self.disks.erase(node)
+        self.host_of(node).erase(self.directory / str(node))
         self._lost.remove(node)
         self.start_empty(node)
 
@@ -264,14 +264,15 @@ class Processes:
             self._signal(node, signal.SIGQUIT)
 
     def stop(self) -> None:
-        self._go_on()
-        for node in self._running:
-            self._signal(node, self.stop_signal)
-        deadline = time.monotonic() + STOP_S
-        for node, process in list(self._running.items()):
-            try:
+        try:
+            self._go_on()
+            for node in self._running:
+                self._signal(node, self.stop_signal)
+            deadline = time.monotonic() + STOP_S
+            for node, process in list(self._running.items()):
                 process.wait(max(0.0, deadline - time.monotonic()))
-            except subprocess.TimeoutExpired:
-                pass
-            self.kill(node)
-        self._reaper.close()
+                self.kill(node)
+        finally:
+            self._reaper.close()
+            for host in self.__hosts.values():
+                host.close()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Mapping
 from importlib.util import find_spec
 from typing import ClassVar, Final
@@ -30,8 +29,12 @@ class Redis(Processes):
         return ["sh", "-c", f"{server} & {sentinel} & wait"]
 
     def start(self) -> None:
-        if shutil.which(SERVER) is None:
-            raise Unsuitable("Redis is not installed: apt-get install redis-server, or conda-forge")
+        for node in self.nodes:
+            if not self.host_of(node).has(SERVER):
+                where = "" if self.links.is_local else f" on {self.links.address(node)}"
+                raise Unsuitable(
+                    f"Redis is not installed{where}: apt-get install redis-server, or conda-forge"
+                )
         if find_spec("redis") is None:
             raise Unsuitable("Redis's client is not installed: pip install redis")
         for node in self.nodes:

@@ -1,0 +1,133 @@
+"""Another machine as the `Host` of a node."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from threading import Event, Lock, Thread
+from typing import Any, Final
+
+from jepsen.clients.client import Unsuitable
+from jepsen.remote.connection import Connection, Refused
+from jepsen.remote.files import Files
+from jepsen.remote.node.agent import PART_BYTES, unpacked
+from jepsen.systems.process_tree import State
+
+LOOK_S: Final = 0.25
+PARTS_MAX: Final = 200
+"""Of the output, in one look: the node may write faster than we read."""
+
+
+class RemoteHost:
+    """A thread copies the node's output into its log here, and notices its end."""
+
+    is_local = False
+
+    def __init__(
+        self, connection: Connection, node: int, directory: Path, others: Collection[str]
+    ) -> None:
+        """`others`: names in the directory that belong to other nodes."""
+        self.connection = connection
+        self.exit_code: int | None = None
+        self._node, self._directory, self._others = node, directory, others
+        self._files = Files(
+            connection.call, connection.name, directory, connection.facts["directory"]
+        )
+        self._patterns = ["*.log"]
+        self._position = 0
+        self._looking = Lock()
+        self._closed = Event()
+        Thread(target=self._follow, name=f"log of {node}", daemon=True).start()
+
+    def has(self, program: str) -> bool:
+        return self.connection.call("which", [program]) is not None
+
+    def upload(self, path: Path) -> None:
+        self._files.upload(path)
+
+    def collect(self, pattern: str) -> None:
+        if (there := self._files.translate(pattern)) not in self._patterns:
+            self._patterns.append(there)
+
+    def execute(self, command: Sequence[str]) -> tuple[int, str]:
+        code, output = self.connection.call("execute", self._prepared(command))
+        return code, output
+
+    def launch(self, command: Sequence[str], environment: Mapping[str, str]) -> RemoteProcess:
+        words = self._prepared(command)
+        variables = {name: self._files.translate(value) for name, value in environment.items()}
+        with self._looking:
+            self.exit_code = None
+            return RemoteProcess(self, self.connection.call("launch", words, variables))
+
+    def _prepared(self, command: Sequence[str]) -> list[str]:
+        self._files.update(self._others)
+        return self._files.command([str(word) for word in command])
+
+    def erase(self, path: Path) -> None:
+        self._files.erase(path)
+
+    def _follow(self) -> None:
+        with suppress(Unsuitable):  # the run is told when it asks
+            while not self._closed.wait(LOOK_S):
+                self.look()
+
+    def look(self) -> None:
+        """Update the log, and then the exit code."""
+        with self._looking:
+            for _ in range(PARTS_MAX):
+                code, text = self.connection.call("look", self._position)
+                if data := unpacked(text):
+                    with (self._directory / f"{self._node}.log").open("ab") as log:
+                        self._position += log.write(data)
+                if len(data) < PART_BYTES:
+                    break
+            self.exit_code = code
+
+    def close(self) -> None:
+        """Fetch the logs, if the machine can still be asked."""
+        self._closed.set()
+        with suppress(Unsuitable):
+            self.look()
+            for path, size in self.connection.call("sizes", self._patterns).items():
+                name = f"{self._node}-{path.strip('/').replace('/', '-')}"
+                with suppress(Refused), (self._directory / name).open("wb") as file:
+                    for position in range(0, size, PART_BYTES):
+                        file.write(unpacked(self.connection.call("read", path, position)))
+
+
+class RemoteProcess:
+    """A `Process` there. Methods raise Unsuitable if the machine is lost."""
+
+    def __init__(self, host: RemoteHost, pid: int) -> None:
+        self._host, self.pid = host, pid
+
+    def _call(self, *arguments: Any) -> Any:
+        return self._host.connection.call("process", *arguments)
+
+    def poll(self) -> int | None:
+        self._host.connection.check()
+        return self._host.exit_code
+
+    def wait(self, seconds: float) -> None:
+        self._call("wait", seconds)
+        self._host.look()
+
+    def signal(self, name: str) -> None:
+        self._call("signal", name)
+
+    def pause(self) -> None:
+        self._call("pause")
+
+    def resume(self) -> None:
+        self._call("resume")
+
+    def kill(self) -> bool:
+        return bool(self._call("kill"))
+
+    def state(self) -> State | None:
+        with suppress(Unsuitable):
+            state: State = self._call("state")
+            return state
+        return None

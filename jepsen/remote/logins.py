@@ -1,0 +1,74 @@
+"""The machines of a run, and how to log in to them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from metadata.input.files import SETTINGS, InvalidFile, read_text
+
+TIMEOUT_S: Final = 30.0
+DIRECTORY: Final = "/var/tmp"
+_LOGIN: Final = re.compile(
+    r"(?:(?P<user>[^\s:]+)@)?(?P<host>\w[\w.-]{0,252})(?::(?P<port>[0-9]{1,5}))?", re.ASCII
+)
+
+
+class Login(NamedTuple):
+    """A machine. What is None comes from `Ssh`, or else from the configuration of `ssh`."""
+
+    host: str
+    user: str | None = None
+    port: int | None = None
+
+    def __str__(self) -> str:
+        return self.host if self.port is None else f"{self.host}:{self.port}"
+
+
+class Ssh(NamedTuple):
+    """The machines of nodes 1, 2..., and the options for all of them."""
+
+    logins: Sequence[Login]
+    user: str | None = None
+    port: int | None = None
+    key: Path | None = None
+    """None: the keys of the SSH agent, and those that `ssh` would use."""
+    known_hosts: Path | None = None
+    checks_host_keys: bool = True
+    sudo: bool = False
+    """The nodes run as root."""
+    timeout_s: float = TIMEOUT_S
+    """After this long a silence, each side gives the other up."""
+    uploads: Sequence[Path] = ()
+    """Files and directories that are copied to each machine."""
+    directory: str = DIRECTORY
+    """Where each machine gets a new directory for the run."""
+    keeps_data: bool = False
+
+
+def parse(text: str) -> Login:
+    """Raises ValueError."""
+    match = _LOGIN.fullmatch(text.strip())
+    port = int(match["port"]) if match and match["port"] else None
+    if match is None or match["host"].isdigit() or not (port is None or 0 < port < 65_536):
+        raise ValueError(
+            f"{text[:80]!r} is not a machine: write [USER@]HOST[:PORT], with a name or an IPv4 "
+            "address"
+        )
+    return Login(match["host"], match["user"], port)
+
+
+def read(path: Path) -> list[Login]:
+    """A file with one machine on each line, and comments after `#`. Raises InvalidFile."""
+    found = []
+    for number, line in enumerate(read_text(path, SETTINGS).split("\n"), start=1):
+        if text := line.partition("#")[0].strip():
+            try:
+                found.append(parse(text))
+            except ValueError:
+                raise InvalidFile(path, "write one [USER@]HOST[:PORT] a line", number) from None
+    if not found:
+        raise InvalidFile(path, "it names no machine")
+    return found
