@@ -7,7 +7,7 @@ import logging
 import re
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -27,6 +27,7 @@ from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
 from jepsen.live.runner import Plan, Run, Watch
 from jepsen.options import configured, recorded
+from jepsen.remote.logins import Ssh
 from jepsen.reports.report import report
 from jepsen.systems import SYSTEMS
 from jepsen.systems.quorate_nodes import QuorateNodes
@@ -66,6 +67,8 @@ class RunOptions(NamedTuple):
     """A name in `isolation.MODELS`; None is the workload's own."""
     system_options: Mapping[str, str] = MappingProxyType({})
     """See `jepsen.options`."""
+    ssh: Ssh | None = None
+    """The machines of the nodes; None if they run here."""
 
 
 def adapter_of(system: str, system_options: Mapping[str, str]) -> type[System]:
@@ -131,15 +134,13 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     Raises Unsuitable.
     """
     write_results(directory, options, None)
-    wanted = set(filter(None, (kind_of(name).effect for name in options.plan.faults)))
-    needed = open_links(options.links, options.nodes, wanted) if wanted else nullcontext(Links())
-    with needed as links:
-        options = options._replace(links=links.kind)
-        try:
+    try:
+        with _links(options) as links:
+            options = options._replace(links=links.kind)
             left_out, effects = _run(options, directory, links, watch)
-        except BaseException as error:
-            write_results(directory, options, None, str(error) or type(error).__name__)
-            raise
+    except BaseException as error:
+        write_results(directory, options, None, str(error) or type(error).__name__)
+        raise
     verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
         verdict.figures["not injectable"] = left_out
@@ -154,6 +155,17 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     if verdict.valid:
         _forget_disks(directory)
     return verdict
+
+
+def _links(options: RunOptions) -> AbstractContextManager[Links]:
+    wanted = set(filter(None, (kind_of(name).effect for name in options.plan.faults)))
+    if options.ssh is None:
+        return open_links(options.links, options.nodes, wanted) if wanted else nullcontext(Links())
+    from jepsen.remote.machines import open_machines  # it needs an extra
+
+    if len(options.ssh.logins) != options.nodes:
+        raise Unsuitable(f"{options.system} needs {options.nodes} machines, one for each node")
+    return open_machines(options.ssh, wanted)
 
 
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
@@ -261,6 +273,7 @@ def write_results(
         "consistency_model": options.consistency_model,
         "nodes": options.nodes,
         "links": options.links,
+        "ssh": options.ssh and options.ssh.arguments(),
         "mutants": options.mutants,
         **asdict(options.plan),
         "ended": verdict is not None,

@@ -16,7 +16,7 @@ from typing import Any, Final
 import trio
 
 from jepsen.checkers.availability import written
-from jepsen.clients.client import AsyncClient, Client, Unknown
+from jepsen.clients.client import AsyncClient, Client, Unknown, Unsuitable
 from jepsen.faults import evidence
 from jepsen.faults.schedule import at_pace, fault_sets, in_turn
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
@@ -105,9 +105,14 @@ class Run(RunContext):
         try:
             trio.run(self._watched, watch)
         except BaseExceptionGroup as error:  # `Nemesis` has healed all faults
-            if error.subgroup(KeyboardInterrupt) is None:
+            if error.subgroup(KeyboardInterrupt) is not None:
+                raise KeyboardInterrupt from None
+            reason: BaseException | None = error.subgroup(Unsuitable)  # a lost machine, say
+            while isinstance(reason, BaseExceptionGroup):
+                reason = reason.exceptions[0]
+            if reason is None:
                 raise
-            raise KeyboardInterrupt from None
+            raise reason from None
 
     async def _watched(self, watch: Watch) -> None:
         async with trio.open_nursery() as nursery:
@@ -123,6 +128,7 @@ class Run(RunContext):
     async def _show(self, watch: Watch) -> None:
         while True:
             await trio.sleep(WATCH_S)
+            self._system.links.check()
             watch(self.progress)
 
     def _found(self, anomalies: Mapping[str, int]) -> None:

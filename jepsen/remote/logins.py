@@ -47,6 +47,27 @@ class Ssh(NamedTuple):
     """Where each machine gets a new directory for the run."""
     keeps_data: bool = False
 
+    def arguments(self) -> list[str]:
+        """Those of `quorate jepsen run` that give these machines and options."""
+        nodes = (f"{each.user}@{each}" if each.user else str(each) for each in self.logins)
+        values = [
+            ("nodes", ",".join(nodes)),
+            ("username", self.user),
+            ("ssh-port", self.port),
+            ("ssh-private-key", self.key),
+            ("known-hosts", self.known_hosts),
+            ("ssh-timeout", self.timeout_s != TIMEOUT_S and f"{self.timeout_s:g}"),
+            ("remote-directory", self.directory != DIRECTORY and self.directory),
+            *(("upload", path) for path in self.uploads),
+        ]
+        flags = {
+            "no-strict-host-key-checking": not self.checks_host_keys,
+            "sudo": self.sudo,
+            "keep-data": self.keeps_data,
+        }
+        words = [word for name, value in values if value for word in (f"--{name}", str(value))]
+        return words + [f"--{name}" for name, is_set in flags.items() if is_set]
+
 
 def parse(text: str) -> Login:
     """Raises ValueError."""

@@ -58,10 +58,12 @@ def command(results: Mapping[str, Any]) -> str:
         "clients": results["clients"],
         "rate": f"{results['rate']:g}",
     }
+    if machines := results.get("ssh") or ():
+        options = {name: value for name, value in options.items() if name not in ("nodes", "links")}
     given = [*options.items(), *(("mutant", name) for name in results.get("mutants", ()))]
     given += [("system-option", f"{k}={v}") for k, v in results.get("system_options", {}).items()]
     words = (word for name, value in given for word in (f"--{name}", str(value)))
-    return shlex.join(["quorate", "jepsen", "run", *words])
+    return shlex.join(["quorate", "jepsen", "run", *words, *machines])
 
 
 def _length(results: Mapping[str, Any]) -> dict[str, str]:

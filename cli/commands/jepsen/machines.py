@@ -21,11 +21,9 @@ NODES_MAX: Final = 9
 _NODES: Final = (
     click.option(
         "--nodes",
-        default="3",
-        show_default=True,
         metavar="COUNT|HOSTS",
         help=f"The number of nodes on this machine, up to {NODES_MAX}; or other machines, reached "
-        "over SSH: [USER@]HOST[:PORT], separated by commas.",
+        "over SSH: [USER@]HOST[:PORT], separated by commas. [default: 3, or the system's own]",
     ),
     click.option(
         "--nodes-file", type=InputFile(), help="A file with such machines, one on each line."
@@ -90,18 +88,18 @@ _SSH: Final = {
 
 
 def machine_options(command: Callable[..., None]) -> Callable[..., None]:
-    """The command gets `nodes`, their number, and `ssh`, which is None if they are here."""
+    """The command gets `nodes`, their number if it is given, and `ssh`, None if they are here."""
 
     @wraps(command)
-    def with_machines(nodes: str, nodes_file: Path | None, **others: Any) -> None:
+    def with_machines(nodes: str | None, nodes_file: Path | None, **others: Any) -> None:
         from jepsen.remote.logins import Ssh
 
         options = {name: others.pop(name) for name in _SSH}
-        if nodes_file is None and nodes.lstrip("+-").isdecimal():
+        if nodes_file is None and (nodes is None or nodes.strip().lstrip("+-").isdecimal()):
             _refuse(_SSH, "needs other machines: add --nodes HOST,HOST,... or --nodes-file")
-            command(nodes=_count(nodes), ssh=None, **others)
+            command(nodes=None if nodes is None else _count(nodes.strip()), ssh=None, **others)
             return
-        logins = _logins(nodes, nodes_file)
+        logins = _logins(nodes or "", nodes_file)
         _refuse(["links"], "is for nodes on this machine")
         if find_spec("asyncssh") is None:
             raise click.UsageError(

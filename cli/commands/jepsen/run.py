@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from cli.commands.jepsen.junit import JUnitFile, junit_option
+from cli.commands.jepsen.machines import machine_options
 from cli.commands.jepsen.suite import (
     CODES,
     check_model,
@@ -28,6 +29,7 @@ from cli.terminal.output import emit_rows, note
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
     from jepsen.live.runner import Plan, Progress, Watch
+    from jepsen.remote.logins import Ssh
     from jepsen.runs import RunOptions
 
 WEEK_S: Final = 604_800
@@ -103,9 +105,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     help="How network links are broken: `namespaces` need root, `proxies` do not. [default: "
     "what can do most of the faults here, `namespaces` if both can]",
 )
-@click.option(
-    "--nodes", type=click.IntRange(1, 9), help="Number of nodes. [default: 3, or the system's own]"
-)
+@machine_options
 @time_limit_option(help="Seconds of random faults.")
 @click.option(
     "--each",
@@ -143,6 +143,7 @@ def run(
     nemeses: str,
     links: str | None,
     nodes: int | None,
+    ssh: Ssh | None,
     time_limit: float,
     each_s: float | None,
     pace: float,
@@ -170,7 +171,7 @@ def run(
         raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
     check_model(workload, model)
     model = model or options.consistency_model
-    options = options._replace(links=links, mutants=mutants, consistency_model=model)
+    options = options._replace(links=links, mutants=mutants, consistency_model=model, ssh=ssh)
     results = JUnitFile(junit)
     try:
         directory = runs.new_directory(store, options)
@@ -258,6 +259,7 @@ def _named(anomalies: Mapping[str, int]) -> str:
     help="A system to test. May be repeated. [default: quorate and its store]",
 )
 @system_option
+@machine_options
 @time_limit_option(help="Seconds for each run.")
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
@@ -268,6 +270,8 @@ def _named(anomalies: Mapping[str, int]) -> str:
 def test_all(
     systems: Sequence[str],
     system_options: Mapping[str, str],
+    nodes: int | None,
+    ssh: Ssh | None,
     time_limit: float,
     seed: int | None,
     junit: Path | None,
@@ -281,9 +285,9 @@ def test_all(
 
     seed = random.getrandbits(32) if seed is None else seed
     rows, verdicts, results = [], [], JUnitFile(junit)
-    for options in _all_runs(systems, system_options, time_limit, seed):
+    for options in _all_runs(systems, system_options, nodes, time_limit, seed):
         directory = runs.new_directory(store, options)
-        verdict = _make(options, directory, lambda progress: None, results)
+        verdict = _make(options._replace(ssh=ssh), directory, lambda progress: None, results)
         row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}
         note(f"{row['system']}, {row['workload']}, seed {row['seed']}: {WORDS[verdict.valid]}")
         tell_no_effect(verdict)
@@ -296,7 +300,11 @@ def test_all(
 
 
 def _all_runs(
-    systems: Sequence[str], given: Mapping[str, str], time_limit: float, seed: int
+    systems: Sequence[str],
+    given: Mapping[str, str],
+    nodes: int | None,
+    time_limit: float,
+    seed: int,
 ) -> list[RunOptions]:
     """Each system gets the options that it has, and all get those that none has."""
     from jepsen import runs
@@ -312,7 +320,7 @@ def _all_runs(
         own = {name: text for name, text in given.items() if name in {*known[system], *unknown}}
         for workload in runs.workloads_of(system):
             plan = Plan(list(FAULTS), time_limit, seed + len(found))
-            options = _options(system, own, workload, plan)
+            options = _options(system, own, workload, plan, nodes)
             if reason := _too_strict(options):
                 note(f"left out: {reason}")
             else:

@@ -25,9 +25,3 @@ def machine(home):
 def pair(home):
     with open_cluster(home, 2) as opened:
         yield opened
-
-
-@pytest.fixture
-def three(home):
-    with open_cluster(home, 3) as opened:
-        yield opened
