@@ -18,6 +18,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 COMMAND_S: Final = 20.0
+LASTS: Final = 1.5
+"""An address lasts this many timeouts, so a cut outlasts any silence that the run survives."""
 VERDICTS: Final = {"cut": "{} drop", "loss": "numgen random mod 10 < 3 {} drop"}
 FROM_CLIENTS: Final = "from_clients"
 TO_CLIENTS: Final = "to_clients"
@@ -59,7 +61,7 @@ class Firewall:
         lines = [f"flush set inet {self._table} {rule}" for rule in {*self._active, *rules}]
         for rule in rules:
             for address in self._links[rule.partition("_")[2]]:
-                element = f"{address} timeout {math.ceil(self._timeout_s)}s"
+                element = f"{address} timeout {math.ceil(LASTS * self._timeout_s)}s"
                 lines.append(f"add element inet {self._table} {rule} {{ {element} }}")
         self._run(lines)
         self._active, self._renewed = rules, time.monotonic()

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import signal
 import subprocess
+import time
 from contextlib import contextmanager
+from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -12,9 +14,19 @@ import pytest
 from jepsen.links.links import CLIENT
 from raftlog import launcher
 from tests.jepsen.remote.sshd import PATIENCE_S
-from tests.live.waiting import wait_for
+from tests.live import waiting
 
 pytestmark = pytest.mark.soak
+
+
+def wait_for(look, timeout_s, what):
+    """Each look starts several processes."""
+
+    def seldom():
+        time.sleep(0.3)  # between two looks
+        return look()
+
+    waiting.wait_for(seldom, timeout_s, what)
 
 
 def is_cut(cluster, node):
@@ -100,16 +112,17 @@ def test_a_killed_agent_leaves_only_its_directory(pair):
 
 
 def test_the_kernel_ends_the_cut_of_an_agent_that_hangs(pair):
-    with frozen(pair, "--ssh-timeout=10"):
+    with frozen(pair, "--ssh-timeout=10") as run:
         pid = agent(pair, 1)
         pair.run(1, f"kill -STOP {pid}")
         wait_for(lambda: not is_cut(pair, 1), PATIENCE_S, "the end of the cut")
+        assert run.wait(PATIENCE_S) == 255
         pair.run(1, f"kill -CONT {pid}")
         wait_until_clean(pair)
 
 
 def test_a_cut_lasts_longer_than_the_timeout(pair):
     with frozen(pair, "--ssh-timeout=10") as run:
-        for _ in range(8):  # a line of progress every two seconds
-            run.stdout.readline()
+        progress = (line for line in run.stdout if "[freeze" in line)  # every two seconds
+        assert len(list(islice(progress, 11))) == 11
         assert run.poll() is None and is_cut(pair, 1) and is_cut(pair, 2)
