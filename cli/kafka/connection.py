@@ -16,7 +16,7 @@ from cli.kafka.error_codes import code_name
 from cli.kafka.security import Refused
 from cli.kafka.security.logins import log_in, why_silent
 from cli.kafka.security.settings import Security, current
-from cli.kafka.security.tls import advice, encrypted
+from cli.kafka.security.tls import CLOSED, advice, encrypted
 from cli.shared_options import Address, Target
 from partitions import wire
 from partitions.client_connection import Connection
@@ -99,7 +99,7 @@ def _work(connection: Connection, security: Security, work: Callable[[Connection
         if security.login is not None:
             log_in(connection, security.login)
         return work(connection)
-    except (ConnectionError, ssl.SSLEOFError, wire.MalformedFrame) as error:
+    except (*CLOSED, wire.MalformedFrame) as error:
         if connection.answered:
             raise
         closed = not isinstance(error, wire.MalformedFrame)

@@ -10,6 +10,8 @@ from typing import Final
 
 from cli.kafka.security import Refused
 
+CLOSED: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
+"""Errors at the end of a connection. Early releases of Python 3.11 raise the last one."""
 _UNKNOWN_AUTHORITY: Final = (2, 18, 19, 20, 21)
 """OpenSSL's codes for certificates whose issuer is not trusted."""
 _OTHER_NAME: Final = (62, 64)
@@ -37,7 +39,7 @@ def encrypted(
         return
     try:
         secure = context.wrap_socket(plain, server_hostname=host)
-    except (ssl.SSLEOFError, ConnectionError) as error:
+    except CLOSED as error:
         raise Refused(_NO_TLS) from error
     except ssl.SSLError as error:
         raise Refused(_NO_TLS if error.reason in _NOT_TLS else advice(error)) from error
