@@ -16,6 +16,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer
 from cli.input.client_files import read_client_file
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Result, command
+from tests.soak import first
 
 pytestmark = pytest.mark.live
 
@@ -94,7 +95,7 @@ def test_commands_with_their_own_connections(secure: Cluster) -> None:
     assert (denied.code, "AUTHORIZATION_FAILED" in denied.err) == (1, True), denied
 
 
-@pytest.mark.parametrize("command", [("quota", "list"), ("topic", "list")], ids=" ".join)
+@pytest.mark.parametrize("command", first(1, [("topic", "list"), ("quota", "list")]), ids=" ".join)
 @pytest.mark.parametrize(
     ("setting", "advice"),
     [

@@ -42,13 +42,19 @@ def _call(file: str, name: str) -> None:
         target(**arguments)
 
 
+def _values(row: Any, count: int) -> Any:
+    if isinstance(row, type(pytest.param())):
+        return row.values
+    return row if count > 1 else (row,)
+
+
 def _parameters(test: Any) -> Iterator[dict[str, Any]]:
     marks = [mark for mark in getattr(test, "pytestmark", ()) if mark.name == "parametrize"]
     choices = []
     for mark in marks:
         names = mark.args[0]
         names = [part.strip() for part in names.split(",")] if isinstance(names, str) else names
-        rows = [row if len(names) > 1 else (row,) for row in mark.args[1]]
+        rows = [_values(row, len(names)) for row in mark.args[1]]
         choices.append([dict(zip(names, row, strict=True)) for row in rows])
     for chosen in product(*choices):
         yield {name: value for part in chosen for name, value in part.items()}
