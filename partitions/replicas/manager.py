@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import structlog
 
-from metadata.cluster.feature_levels import COMPACTION, LEADER_CLOCK
+from metadata.cluster.feature_levels import COMPACTION, LARGE_DATA, LEADER_CLOCK
 from metadata.cluster.image import ImageDelta, MetadataImage, Partition, Topic
 from metadata.cluster.records import ResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
@@ -96,6 +96,7 @@ class ReplicaManager:
         self.readers = ReadPool(fs, reactor, file_limits.bound(settings.reads))
         self._file_limits = file_limits
         self._files = FileCache(fs, file_limits, self.readers)
+        self._files.tables.has_catalogs = lambda: image().feature_level >= LARGE_DATA
         self._segment_bytes_max = file_limits.segment_bytes
         self.remover = self._files.use_background(reactor)
         engine.write_back.limit_bytes = file_limits.unsynced_bytes

@@ -19,7 +19,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.time_check import TimeCheck
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
@@ -116,7 +116,19 @@ class Times:
             return
         if error is not None:
             raise error
-        check.apply()
+        self._apply(check)
+
+    def _apply(self, check: TimeCheck, _: ReadFailed | None = None) -> None:
+        replica = self._waiting[0]
+        try:
+            if self._next_file(replica) is not check.file:
+                self._later(self._next)
+                return
+            with _offline_if_corrupt(replica), replica.log.files.nowait():
+                check.apply()
+        except WouldBlock as blocked:
+            blocked.wait(partial(self._apply, check))
+            return
         if check.is_over:
             self._waiting.rotate(-1)
         self._later(self._next if check.is_over else partial(self._step, check))

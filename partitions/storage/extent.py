@@ -20,24 +20,35 @@ from partitions.storage.sidecar import (
     Truncate,
     ZeroEntry,
 )
+from partitions.storage.tables.catalog import Row
 from raftlog.errors import CorruptLog
+
+Terms = dict[int, tuple[int, int]]
+"""Index -> (term, offset) of entries that may start a term."""
 
 
 class Replayed(NamedTuple):
     """The contents of a sidecar that are not stored in the Segment."""
 
     seal: Seal | None
-    terms: dict[int, tuple[int, int]]
-    """Index -> (term, offset) of entries that may start a term."""
+    terms: Terms
 
 
-def replay(segment: Segment, strict: int) -> Replayed:
-    """Load the sidecar up to its first invalid byte; raises CorruptLog if that is below
-    `strict`."""
-    data = segment.sidecar.pread(segment.sidecar.size(), 0)
-    end = len(sidecar.MAGIC) if data.startswith(sidecar.MAGIC) else 0
-    seal: Seal | None = None
-    terms: dict[int, tuple[int, int]] = {}
+def restore(segment: Segment, row: Row) -> Replayed:
+    """Take the catalog's word for the first part of the sidecar; reads nothing."""
+    segment.tables.restore(row.pages, row.kept)
+    segment.side_size = segment.described = segment.tables.paged_end
+    segment.times_saved, segment.first_timestamp = row.times_saved, row.first_timestamp
+    return Replayed(row.seal, {index: (term, offset) for index, term, offset in row.terms})
+
+
+def replay(segment: Segment, strict: int, row: Row | None = None) -> Replayed:
+    """Load the sidecar after the part that `row` describes, up to its first invalid byte; raises
+    CorruptLog if that is below `strict`."""
+    seal, terms = restore(segment, row) if row else Replayed(None, {})
+    begin, size = segment.side_size, segment.sidecar.size()
+    data = segment.files.read(segment.raft_path, size - begin, begin)
+    end = len(sidecar.MAGIC) if not begin and data.startswith(sidecar.MAGIC) else 0
     for after, record in sidecar.decode(data, segment.salt, end):
         if not _take(segment, record, terms):
             break
@@ -45,31 +56,34 @@ def replay(segment: Segment, strict: int) -> Replayed:
             seal = record if isinstance(record, Seal) else None
         elif isinstance(record, Times) and seal is not None:
             seal = seal._replace(max_timestamp=record.max_timestamp)
+        segment.tables.written(record, data, end)
         end = after
-    if end < strict:
+        segment.tables.grown(begin + end)
+    valid, durable = min(size, begin + end), max(strict, begin)
+    if valid < durable:
         raise CorruptLog(
-            f"{segment.raft_path} at byte {end}: damaged, and durable up to byte {strict}. This "
+            f"{segment.raft_path} at byte {valid}: damaged, and durable up to byte {durable}. This "
             "replica must not vote"
         )
-    segment.side_size = end
-    segment.points_saved = len(segment.points)
+    segment.side_size = valid
     return Replayed(seal, terms)
 
 
-def _take(segment: Segment, record: Record, terms: dict[int, tuple[int, int]]) -> bool:
+def _take(segment: Segment, record: Record, terms: Terms) -> bool:
     """Apply a record; False if it is invalid at this position."""
     match record:
-        case ZeroEntry():
-            segment.zeros[record.index] = record
-            terms[record.index] = (record.term, record.base)
-        case Term(index, term, offset):
-            terms[index] = (term, offset)
         case Points() | Times():
             return _take_index(segment, record)
+        case ZeroEntry():
+            segment.tables.add(record)
+            if not terms or next(reversed(terms.values()))[0] != record.term:
+                terms[record.index] = (record.term, record.base)
+        case Term(index, term, offset):
+            terms[index] = (term, offset)
         case Aborted():
-            segment.aborted.append(record)
+            segment.tables.add(record)
         case Truncate(first, _, _):
-            drop_from(segment, first)
+            segment.tables.cut(first)
             _drop(terms, first)
         case Start():
             return record == segment.start
@@ -79,81 +93,74 @@ def _take(segment: Segment, record: Record, terms: dict[int, tuple[int, int]]) -
 
 
 def _take_index(segment: Segment, record: Points | Times) -> bool:
+    tables = segment.tables
     try:
         if isinstance(record, Points):
-            segment.points.extend(record.columns)
+            tables.fresh.points.extend(record.columns)
+            tables.points_saved = len(tables.fresh.points)
         else:
-            segment.points.replace_times(record.max_before)
+            if record.max_before:
+                tables.keep_in_memory()
+                tables.fresh.points.replace_times(record.max_before)
             segment.times_saved = True
     except ValueError:
         return False
     return True
 
 
-def drop_from(segment: Segment, first: int) -> bool:
-    """Drop the sidecar's data on entries from `first` on; returns whether there was any."""
-    before = _records(segment)
-    segment.points.cut(max(0, first - segment.first_index))
-    _drop(segment.zeros, first)
-    while segment.aborted and segment.aborted[-1].index >= first:
-        segment.aborted.pop()
-    return before != _records(segment)
+def _drop(terms: Terms, first: int) -> bool:
+    """Drop the terms of entries from `first` on; returns whether there were any."""
+    dropped = [index for index in terms if index >= first]
+    for index in dropped:
+        del terms[index]
+    return bool(dropped)
 
 
-def _records(segment: Segment) -> int:
-    return len(segment.points) + len(segment.zeros) + len(segment.aborted)
-
-
-def _drop(by_index: dict[int, ZeroEntry] | dict[int, tuple[int, int]], first: int) -> None:
-    for index in [index for index in by_index if index >= first]:
-        del by_index[index]
-
-
-def settle(segment: Segment, said: Replayed, upto: int | None, interval: int) -> bool:
+def settle(
+    segment: Segment, said: Replayed, upto: int | None, interval: int, file_size: int
+) -> bool:
     """Find the segment's end: entry `upto`, or the last well-formed one.
 
     The end may be before `upto`; the caller must check that. Returns True if the sidecar has
     records beyond the end, so that it needs a TRUNCATE before the next append.
     """
-    file_size = segment.file.size() if segment.files.fs.exists(segment.log_path) else 0
-    seal = said.seal
-    claims = seal is not None
-    if seal is not None and is_sealed(segment, said, upto):
-        segment.last_index, segment.end_offset = seal.last_index, seal.end_offset
-        segment.size, segment.max_timestamp = seal.size, seal.max_timestamp
+    claims = said.seal is not None
+    if said.seal is not None and is_sealed(said, upto, file_size):
+        end_at(segment, said.seal)
     else:
         if upto is not None:
-            claims |= drop_from(segment, upto + 1)
+            claims |= segment.tables.cut(upto + 1)
         walk(segment, upto, file_size, interval)
-        claims |= drop_from(segment, segment.last_index + 1)
-        _drop(said.terms, segment.last_index + 1)
-    segment.points_saved = min(segment.points_saved, len(segment.points))
-    segment.next_point = segment.last_point + interval
-    segment.reset_tail(segment.last_index + 1, Place(segment.size, segment.end_offset))
+        claims |= segment.tables.cut(segment.last_index + 1)
+        claims |= _drop(said.terms, segment.last_index + 1)
+        segment.forget_tail()
     first = next(_batches(segment, 0, segment.size), None)
     segment.first_timestamp = _latest(segment, *first) if first else -1
     segment.unchecked_bytes = 0 if segment.times_saved else segment.size
     return claims
 
 
-def is_sealed(segment: Segment, said: Replayed, upto: int | None) -> bool:
+def end_at(segment: Segment, seal: Seal) -> None:
+    """The segment ends as its seal says."""
+    segment.last_index, segment.end_offset, segment.size, segment.max_timestamp = seal
+    segment.reset_tail(seal.last_index + 1, Place(seal.size, seal.end_offset))
+
+
+def is_sealed(said: Replayed, upto: int | None, file_size: int) -> bool:
     """Is the segment complete, ending with entry `upto` (if given)?"""
     seal = said.seal
-    if seal is None or upto not in (None, seal.last_index):
-        return False
-    exists = segment.files.fs.exists(segment.log_path)
-    return (segment.file.size() if exists else 0) >= seal.size
+    return seal is not None and upto in (None, seal.last_index) and file_size >= seal.size
 
 
 def walk(segment: Segment, upto: int | None, file_size: int, interval: int) -> None:
     """Read batch headers from the last point of the index on; extends the index."""
-    point = segment.points.point(len(segment.points) - 1)
+    point = segment.tables.last_point()
     position, offset = point.position, segment.base + point.offset
     index, latest = segment.first_index + point.index, point.max_before
-    next_point = segment.last_point + interval
-    batches = _batches(segment, position, file_size)
+    next_point = position + interval
+    batches, zeros = _batches(segment, position, file_size), segment.tables.zeros(index)
     while upto is None or index <= upto:
-        zero = segment.zeros.get(index)
+        zero = next(zeros)
         if zero is None:
             found = next(batches, None)
             if found is None or found[1].base_offset != offset:
@@ -162,7 +169,7 @@ def walk(segment: Segment, upto: int | None, file_size: int, interval: int) -> N
             if (upto is None or index == upto) and not _intact(segment, position, header):
                 break  # no later batch confirms its length
             if position >= next_point:
-                segment.points.add(
+                segment.tables.fresh.points.add(
                     index - segment.first_index, offset - segment.base, position, latest
                 )
                 next_point = position + interval
@@ -185,7 +192,7 @@ def _latest(segment: Segment, position: int, header: BatchHeader) -> int:
 
 
 def _intact(segment: Segment, position: int, header: BatchHeader) -> bool:
-    return crc_matches(segment.file.pread(header.size, position), header)
+    return crc_matches(segment.read(header.size, position), header)
 
 
 def _batches(segment: Segment, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:

@@ -19,23 +19,19 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
-from typing import TypeVar, cast
 
 from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.readers.turns import TURN_BYTES
 from partitions.storage.removal import Remover
+from partitions.storage.tables.cache import TableCache
 from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.engine.pacing.write_back import UNSYNCED_BYTES
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.seams import File, FileSystem, Reactor
 
-T = TypeVar("T")
-
 OPEN_FILES_MAX = 8
 """Enough for one log; a shared cache should get a limit that suits the process."""
-DECODED_MAX = 32
-"""Limit of small files whose decoded content is kept."""
 KNOWN_MAX = 16_384
 """Files that were opened lately. Opening any other may have to wait for the disk."""
 _NOT_AS_LEFT = frozenset(
@@ -257,7 +253,7 @@ class FileCache:
         """The pinned files that do not stay open, by path."""
         self._pinned_open = 0
         self._released: deque[File] = deque()
-        self._decoded: OrderedDict[str, object] = OrderedDict()
+        self.tables = TableCache()
 
     @property
     def pinned(self) -> int:
@@ -297,7 +293,7 @@ class FileCache:
             self._known.popitem(last=False)
 
     def nowait(self) -> AbstractContextManager[None]:
-        """In this block, `read`, `size` and `decoded` raise WouldBlock instead of waiting for the
+        """In this block, `read` and `size` raise WouldBlock instead of waiting for the
         disk. Code in it changes nothing before its last read. Blocks may be nested."""
         return self._nowait
 
@@ -305,6 +301,11 @@ class FileCache:
     def may_wait(self) -> bool:
         """False inside `nowait`."""
         return not self._nowait.depth
+
+    def refuse(self, text: str) -> None:
+        """In `nowait`, raise the error for an operation that should be tried again later."""
+        if self._nowait.depth and self.pool is not None:
+            raise self.pool.refusal(text)
 
     def read(self, path: str, length: int, position: int) -> bytes:
         """Bytes of an existing file, as `File.pread`. Raises CorruptLog; see also `nowait`."""
@@ -377,18 +378,6 @@ class FileCache:
         """Undo one `pin`; may be called from any thread."""
         self._released.append(file)
 
-    def decoded(self, path: str, decode: Callable[[bytes, str], T]) -> T:
-        """`decode(content, path)` of a small file that never changes. A few are kept."""
-        found = self._decoded.get(path)
-        if found is not None:
-            self._decoded.move_to_end(path)
-            return cast("T", found)
-        result = decode(self.read(path, self.size(path), 0), path)
-        self._decoded[path] = result
-        if len(self._decoded) > DECODED_MAX:
-            self._decoded.popitem(last=False)
-        return result
-
     def forget(self, path: str) -> None:
         """The file is removed, or no longer used: close it when no sync uses it."""
         closed = self._closed.pop(path, None)
@@ -399,7 +388,6 @@ class FileCache:
     def close(self, path: str) -> None:
         """Like `forget`, for a file that stays as it is until its syncs have ended."""
         self.settle()
-        self._decoded.pop(path, None)
         if self.pool is not None:
             self.pool.drop(path)
             self._known.pop(path, None)

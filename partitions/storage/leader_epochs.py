@@ -7,7 +7,7 @@ the earlier ones have no records.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -65,9 +65,9 @@ class TermRuns:
         at = bisect_right(self._starts, index) - 1
         return self._runs[at].term if at >= 0 else self._position.term
 
-    def since(self, index: int) -> list[TermRun]:
-        """Runs that start at or after `index`."""
-        return [run for run in self._runs if run.index >= index]
+    def between(self, low: int, high: int) -> list[TermRun]:
+        """Runs that start at indices `low` to `high` - 1."""
+        return self._runs[bisect_left(self._starts, low) : bisect_left(self._starts, high)]
 
     def rebase(self, position: LogPosition) -> None:
         """The log below `position` is removed; its epochs are kept as far as necessary."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from array import array
 from bisect import bisect_left, bisect_right
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 POINT_BYTES = 20
 _BIG = sys.byteorder == "big"
@@ -23,6 +23,19 @@ class Point(NamedTuple):
     position: int
     max_before: int
     """Largest timestamp (ms) of the segment's batches before `position`; -1 if there are none."""
+
+
+START = Point(0, 0, 0, -1)
+
+
+class Index(Protocol):
+    """What readers ask of a file's index."""
+
+    def floor_offset(self, offset: int) -> Point:
+        """The last point at or before relative offset `offset`."""
+
+    def block_of_time(self, timestamp_ms: int) -> Point:
+        """The point from which to search for the first batch at or after `timestamp_ms`."""
 
 
 class SparseIndex:
@@ -49,12 +62,13 @@ class SparseIndex:
     def point(self, at: int) -> Point:
         """Point number `at`; -1 is the segment's start."""
         if at < 0:
-            return Point(0, 0, 0, -1)
+            return START
         return Point(self._index[at], self._offset[at], self._position[at], self._max_before[at])
 
-    def floor_index(self, index: int) -> Point:
-        """The last point at or before relative raft index `index`."""
-        return self.point(bisect_right(self._index, index) - 1)
+    def floor(self, field: int, bound: int) -> Point:
+        """The last point whose field of this number is at most `bound`."""
+        column = (self._index, self._offset, self._position, self._max_before)[field]
+        return self.point(bisect_right(column, bound) - 1)
 
     def floor_offset(self, offset: int) -> Point:
         """The last point at or before relative offset `offset`."""

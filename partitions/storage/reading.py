@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import islice
 from operator import itemgetter
@@ -161,16 +161,15 @@ def aborted_transactions(
     transaction can have begun before `high`.
     """
     found: list[AbortedTransaction] = []
-    first = bisect_right(segments, low, key=lambda segment: segment.base) - 1
-    for segment in segments[max(0, first) :]:
-        aborted = segment.aborted
-        at = bisect_left(aborted, low, key=lambda each: each.transaction.last_offset)
-        for _, transaction in islice(aborted, at, None):
-            if transaction.first_offset < high:
-                found.append(transaction)
-            if transaction.oldest_offset >= high:
-                return found
+    for segment in islice(segments, _place_of(segments, low), None):
+        if segment.tables.has_aborted and segment.tables.find_aborted(low, high, found):
+            break
     return found
+
+
+def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:
+    """False if no aborted transaction has records from offset `low` on. Reads nothing."""
+    return any(each.tables.has_aborted for each in segments[_place_of(segments, low) :])
 
 
 class TimeSearch:

@@ -4,22 +4,23 @@ Only `log.snapshot`, if it exists, and the segments and sidecars up to the check
 truncations (`trusted_index`), are known to be durable. The rest may be partly written. So the
 sidecar of the checkpoint's segment must be valid up to the checkpoint's byte position, or it is
 corrupt; earlier segments must reach the start of the next one; everything after the checkpoint is
-truncated or removed, and replayed by the caller.
+truncated or removed, and replayed by the caller. What the catalog describes is not read now, and is
+verified when it is.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from partitions.storage import sidecar
 from partitions.storage.compaction.files import CompactedFile, generation_of, open_compacted
 from partitions.storage.config import LogConfig
-from partitions.storage.extent import is_sealed, replay, settle
+from partitions.storage.extent import Terms, end_at, is_sealed, replay, restore, settle
 from partitions.storage.files import FileCache
 from partitions.storage.leader_epochs import TermRun, TermRuns
 from partitions.storage.segment import Segment, segment_name
-from partitions.storage.sidecar import Start, encode, salt_of
+from partitions.storage.sidecar import Start, salt_of
 from partitions.storage.snapshot_manifest import (
     MANIFEST_NAME,
     RECENT_NAME,
@@ -30,13 +31,15 @@ from partitions.storage.snapshot_manifest import (
 )
 from partitions.storage.states.log_states import LogStates, StatesSnapshot
 from partitions.storage.syncing import Detail, decode_detail
+from partitions.storage.tables.catalog import CATALOG_NAME, Catalog, Row
 from raftlog.core import decode_configuration, encode_configuration
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import LogPosition, SnapshotMeta
 
-START_BYTES_MAX = 64 * 1024
-_UNFINISHED = (f"{MANIFEST_NAME}.", f"{RECENT_NAME}.")
+START_BYTES = 4096, 64 * 1024
+"""A START record is usually within the first of these, and always within the second."""
+_UNFINISHED = (f"{MANIFEST_NAME}.", f"{RECENT_NAME}.", f"{CATALOG_NAME}.")
 _SUFFIXES = (".log", ".raft", ".producers")
 
 
@@ -54,6 +57,8 @@ class Loaded:
     """Segments whose files were written, or may not be synced yet."""
     superseded: bool = False
     compacted: list[CompactedFile] = field(default_factory=list)
+    catalog: Catalog | None = None
+    """None if no row can be about this log."""
 
 
 def create_log(files: FileCache, path: str, config: LogConfig, snapshot: SnapshotMeta) -> Loaded:
@@ -113,10 +118,16 @@ def load_log(
     checkpoint: Checkpoint | None,
     trusted_index: int | None,
 ) -> Loaded:
-    manifest = _read_manifest(files, path)
+    """See PartitionLog.open."""
+    names = dict.fromkeys(files.fs.listdir(path))
+    manifest = _read_manifest(files, path) if MANIFEST_NAME in names else None
     detail = decode_detail(checkpoint.detail) if checkpoint else None
-    starts = _read_starts(files, path)
-    birth = _birth(manifest, detail, starts, path)
+    birth = _birth(manifest, detail) or _first_birth(files, path, names)
+    catalog = Catalog(files, path, birth)
+    lowest_base = manifest.meta.position.offset if manifest else 0
+    rows = catalog.load(lowest_base) if CATALOG_NAME in names else {}
+    trusted_rows = {} if trusted_index is None else rows
+    starts = _read_starts(files, path, names, trusted_rows)
     superseded = detail is not None and detail.birth != birth
     target = trusted_index
     if superseded:
@@ -127,30 +138,19 @@ def load_log(
     meta = manifest.meta if manifest else _meta_of(starts, path)
     if target is not None:
         target = max(target, meta.position.index)
-    chain = _chain(starts, meta, target)
-    segments, terms, claims = _load_segments(files, path, config, chain, detail, target)
+    loader = _Loader(files, path, config, names, trusted_rows, detail, target)
+    segments, terms, claims = loader.load(_chain(starts, meta, target))
     if not segments:
         if not manifest:
             raise CorruptLog(f"{path}: the first segment is missing")
         segments, claims = [_fresh(files, path, config, birth, meta)], True
-    first, begin = segments[0].start, meta.position
-    if first.previous_index > begin.index:
-        raise CorruptLog(
-            f"{path}: entries {begin.index + 1}..{first.previous_index} are missing: the "
-            "sidecar of their segment is damaged or gone. This replica must not vote"
-        )
-    reached = segments[-1].last_index
-    wanted = target or 0
-    if reached < wanted:
-        raise CorruptLog(
-            f"{segments[-1].path}: entries {reached + 1}..{wanted} were durable and are missing "
-            "from the segment or its sidecar. This replica must not vote"
-        )
+    _check_range(path, segments, meta.position.index, target or 0)
     if detail is not None and checkpoint is not None:
         _compare(segments[-1], checkpoint.position, detail)
     runs = _runs(meta, manifest, terms)
     states = LogStates(config)
-    recent = _read_recent(files, path, segments, runs, meta.position)
+    has_recent = RECENT_NAME in names
+    recent = _read_recent(files, path, segments, runs, meta.position) if has_recent else None
     end = segments[-1].end_offset
     controls = [entry for segment in segments for entry in segment.controls()]
     states.restore(states_at(files, path, config, segments, end, recent), controls)
@@ -158,12 +158,48 @@ def load_log(
     lowest = compacted[0].base if compacted else meta.position.offset
     log_start = max(lowest, manifest.log_start if manifest else 0)
     # Files are only changed now: all durable data is verified, the rest can be truncated.
-    _trim_files(segments[-1], claims)
-    _remove_others(files, path, segments, compacted)
+    _trim_files(segments[-1], claims, _name(segments[-1].log_path) in names)
+    _remove_others(files, path, names, segments, compacted)
+    _update(catalog, rows, segments)
     unsynced = segments if target is None else segments[-1:]
     if detail is not None and not claims and _is_as_recorded(segments[-1], detail):
         unsynced = []
-    return Loaded(birth, meta, segments, runs, log_start, states, unsynced, superseded, compacted)
+    return Loaded(
+        birth, meta, segments, runs, log_start, states, unsynced, superseded, compacted, catalog
+    )
+
+
+def _check_range(path: str, segments: Sequence[Segment], begin: int, wanted: int) -> None:
+    """The segments must have the entries after `begin`, up to `wanted`."""
+    first, reached = segments[0].start, segments[-1].last_index
+    if first.previous_index > begin:
+        raise CorruptLog(
+            f"{path}: entries {begin + 1}..{first.previous_index} are missing: the "
+            "sidecar of their segment is damaged or gone. This replica must not vote"
+        )
+    if reached < wanted:
+        raise CorruptLog(
+            f"{segments[-1].path}: entries {reached + 1}..{wanted} were durable and are missing "
+            "from the segment or its sidecar. This replica must not vote"
+        )
+
+
+def _update(catalog: Catalog, rows: Mapping[int, Row], segments: Sequence[Segment]) -> None:
+    """Tell the catalog which of its rows are false now, and which are missing."""
+    for segment in segments[:-1]:
+        if segment.described < segment.side_size:
+            catalog.describe_later(segment)
+    active = segments[-1]
+    used = {segment.base for segment in segments if segment.described}
+    if active.base in rows and rows[active.base].seal is not None:
+        used.discard(active.base)
+    stale = [base for base in rows if base >= segments[0].base and base not in used]
+    if stale:
+        catalog.truncated(segments, min(stale))
+
+
+def _name(path: str) -> str:
+    return path.rpartition("/")[2]
 
 
 def _compare(active: Segment, position: LogPosition, detail: Detail) -> None:
@@ -193,12 +229,15 @@ def _read_manifest(files: FileCache, path: str) -> Manifest | None:
         file.close()
 
 
-def _read_starts(files: FileCache, path: str) -> list[Start]:
+def _read_starts(
+    files: FileCache, path: str, names: Collection[str], rows: Mapping[int, Row]
+) -> list[Start]:
     found = []
-    for name in files.fs.listdir(path):
+    for name in names:
         stem = name.removesuffix(".raft")
         if stem != name and stem.isdigit():
-            start = _read_start(files, f"{path}/{name}", int(stem))
+            row = rows.get(int(stem))
+            start = row.start if row else _read_start(files, f"{path}/{name}", int(stem))
             if start is not None:
                 found.append(start)
     return sorted(found, key=lambda start: start.base)
@@ -206,24 +245,24 @@ def _read_starts(files: FileCache, path: str) -> list[Start]:
 
 def _read_start(files: FileCache, path: str, base: int) -> Start | None:
     """The sidecar's START record; None if there is none: then the file was never synced."""
-    data = files.get(path).pread(START_BYTES_MAX, 0)
-    if not data.startswith(sidecar.MAGIC):
-        return None
-    first = next(sidecar.decode(data, salt_of(base), len(sidecar.MAGIC)), None)
-    if first is None or not isinstance(first[1], Start) or first[1].base != base:
-        return None
-    return first[1]
+    for size in START_BYTES:
+        data = files.read(path, size, 0)
+        if not data.startswith(sidecar.MAGIC):
+            return None
+        for _, first in sidecar.decode(data, salt_of(base), len(sidecar.MAGIC)):
+            return first if isinstance(first, Start) and first.base == base else None
+    return None
 
 
-def _birth(
-    manifest: Manifest | None, detail: Detail | None, starts: Sequence[Start], path: str
-) -> tuple[int, int]:
+def _birth(manifest: Manifest | None, detail: Detail | None) -> tuple[int, int] | None:
     if manifest is not None:
         return manifest.birth
-    if detail is not None:
-        return detail.birth
-    if starts:
-        return starts[0].birth
+    return None if detail is None else detail.birth
+
+
+def _first_birth(files: FileCache, path: str, names: Collection[str]) -> tuple[int, int]:
+    for start in _read_starts(files, path, names, {}):
+        return start.birth
     raise CorruptLog(f"{path}: there is no segment and no snapshot in this directory")
 
 
@@ -253,73 +292,95 @@ def _chain(starts: Sequence[Start], meta: SnapshotMeta, target: int | None) -> l
     ]
 
 
-def _load_segments(
-    files: FileCache,
-    path: str,
-    config: LogConfig,
-    starts: Sequence[Start],
-    detail: Detail | None,
-    target: int | None,
-) -> tuple[list[Segment], dict[int, tuple[int, int]], bool]:
-    """(segments, entries that may start a term, whether the last sidecar has records beyond the
-    end).
+@dataclass(frozen=True, slots=True)
+class _Loader:
+    """Loads segments up to entry `target`. No files are changed: damaged ones are kept for
+    inspection."""
 
-    No files are changed: damaged files are kept for inspection.
-    """
-    segments: list[Segment] = []
-    terms: dict[int, tuple[int, int]] = {}
-    claims = False
-    for number, start in enumerate(starts):
-        if segments and not _continues(segments[-1], start):
-            break
-        upto = starts[number + 1].previous_index if number + 1 < len(starts) else None
-        if upto is None or (target is not None and target < upto):
-            upto = target
-        segment = Segment(files, path, start)
+    files: FileCache
+    path: str
+    config: LogConfig
+    names: Container[str]
+    rows: Mapping[int, Row]
+    detail: Detail | None
+    target: int | None
+
+    def load(self, starts: Sequence[Start]) -> tuple[list[Segment], Terms, bool]:
+        """(segments, their terms, whether the last sidecar has records beyond the end)."""
+        segments: list[Segment] = []
+        terms: Terms = {}
+        claims = False
+        for number, start in enumerate(starts):
+            if segments and not _continues(segments[-1], start):
+                break
+            if segments:
+                segments[-1].tables.close_page(segments[-1].side_size)
+            is_last = number + 1 == len(starts)
+            upto = None if is_last else starts[number + 1].previous_index
+            if upto is None or (self.target is not None and self.target < upto):
+                upto = self.target
+            segments.append(Segment(self.files, self.path, start))
+            claims = self._load(segments[-1], upto, terms, is_last=is_last)
+            if upto is not None and segments[-1].last_index < upto:
+                break
+        for active in segments[-1:]:
+            interval = self.config.index_interval_bytes
+            active.next_point = active.tables.last_point().position + interval
+        return segments, terms, claims
+
+    def _load(self, segment: Segment, upto: int | None, terms: Terms, *, is_last: bool) -> bool:
+        row, has_batches = self.rows.get(segment.base), _name(segment.log_path) in self.names
+        if row and row.seal and row.is_final and not is_last:
+            if has_batches and row.seal.last_index == upto:
+                terms.update(restore(segment, row).terms)
+                end_at(segment, row.seal)
+                return True
         # A segment without needed entries may be a later one with the same name.
-        needed = target is None or start.previous_index < target
-        strict = detail.side_size if detail and needed and detail.base == start.base else 0
-        said = replay(segment, strict)
-        if target is not None and number + 1 < len(starts) and not is_sealed(segment, said, upto):
+        detail, target = self.detail, self.target
+        needed = target is None or segment.first_index <= target
+        strict = detail.side_size if detail and needed and detail.base == segment.base else 0
+        said = replay(segment, strict, row)
+        size = segment.file.size() if has_batches else 0
+        if target is not None and not is_last and not is_sealed(said, upto, size):
             raise CorruptLog(
                 f"{segment.raft_path} at byte {segment.side_size}: damaged, or the segment is cut "
                 "short: it does not mark the segment as complete, although another one "
                 "follows. This replica must not vote"
             )
-        claims = settle(segment, said, upto, config.index_interval_bytes)
-        segments.append(segment)
+        claims = settle(segment, said, upto, self.config.index_interval_bytes, size)
         terms.update(said.terms)
-        if upto is not None and segment.last_index < upto:
-            break
-    return segments, terms, claims
+        return claims
 
 
 def _continues(before: Segment, start: Start) -> bool:
     return start.previous_index == before.last_index and start.base == before.end_offset
 
 
-def _trim_files(active: Segment, claims: bool) -> None:
+def _trim_files(active: Segment, claims: bool, has_batches: bool) -> None:
     """Truncate the files at the end, and record that in the sidecar if it has later records."""
-    if active.files.fs.exists(active.log_path):
-        if active.file.size() > active.size:
-            active.file.truncate(active.size)
+    if has_batches and active.file.size() > active.size:
+        active.file.truncate(active.size)
     side = active.sidecar
     if side.size() > active.side_size:
         side.truncate(active.side_size)
     if not claims:
         return
     first = active.last_index + 1
-    frame = encode(sidecar.Truncate(first, active.end_offset, active.size), active.salt)
+    (frame,) = active.frames([sidecar.Truncate(first, active.end_offset, active.size)])
     side.pwrite([frame], active.side_size)
     active.side_size += len(frame)
 
 
 def _remove_others(
-    files: FileCache, path: str, segments: Sequence[Segment], compacted: Sequence[CompactedFile]
+    files: FileCache,
+    path: str,
+    names: Collection[str],
+    segments: Sequence[Segment],
+    compacted: Sequence[CompactedFile],
 ) -> None:
     keep = {segment.base for segment in segments}
     listed = {path for each in compacted for path in each.all_paths()}
-    for name in files.fs.listdir(path):
+    for name in names:
         stem, dot, suffix = name.rpartition(".")
         stale = stem.isdigit() and dot + suffix in _SUFFIXES and int(stem) not in keep
         stale |= generation_of(name) is not None and f"{path}/{name}" not in listed
@@ -328,9 +389,7 @@ def _remove_others(
             files.fs.unlink(f"{path}/{name}")
 
 
-def _runs(
-    meta: SnapshotMeta, manifest: Manifest | None, terms: dict[int, tuple[int, int]]
-) -> TermRuns:
+def _runs(meta: SnapshotMeta, manifest: Manifest | None, terms: Terms) -> TermRuns:
     runs = TermRuns(meta.position, manifest.epochs if manifest else ())
     for index, (term, offset) in sorted(terms.items()):
         if term != runs.last_term:
@@ -390,8 +449,6 @@ def _read_recent(
 ) -> StatesSnapshot | None:
     """The saved table, if the entry at which it was saved is in the log."""
     name = f"{path}/{RECENT_NAME}"
-    if not files.fs.exists(name):
-        return None
     file = files.fs.open(name)
     try:
         position, table = decode_recent(file.pread(file.size(), 0), name)

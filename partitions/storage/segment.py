@@ -11,16 +11,18 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from array import array
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import ClassVar, NamedTuple
 
 from partitions.records import crc_matches
 from partitions.records.header import HEADER_BYTES, MAGIC, BatchHeader, parse_header
 from partitions.records.scan import TIMESTAMP_MAX, hides_time, latest_timestamp
 from partitions.storage.files import FileCache
-from partitions.storage.offset_index import SparseIndex
+from partitions.storage.offset_index import Index, Point
 from partitions.storage.sidecar import MAGIC as MAGIC_BYTES
-from partitions.storage.sidecar import Aborted, Start, ZeroEntry, encode, salt_of
+from partitions.storage.sidecar import Record, Seal, Start, ZeroEntry, encode, salt_of
+from partitions.storage.tables.segment_tables import SegmentTables
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
 from raftlog.types import Entry, EntryKind
@@ -37,6 +39,15 @@ class Place(NamedTuple):
     position: int
     """Byte position in the segment file."""
     offset: int
+
+
+class Cut(NamedTuple):
+    """A segment without its entries from index `first` on."""
+
+    first: int
+    end: Place
+    last_point: Point
+    max_timestamp: int
 
 
 def segment_name(base: int) -> str:
@@ -72,7 +83,7 @@ class BatchFile(ABC):
 
     @property
     @abstractmethod
-    def points(self) -> SparseIndex:
+    def points(self) -> Index:
         """The index."""
 
     @abstractmethod
@@ -159,29 +170,25 @@ class Segment(BatchFile):
     """One segment. Indices and offsets are the log's, positions are bytes in the file."""
 
     __slots__ = (
-        "aborted",
+        "described",
         "first_index",
         "first_timestamp",
         "last_index",
         "next_point",
         "path",
-        "points",
-        "points_saved",
         "raft_path",
         "salt",
         "seen_ms",
         "side_size",
         "start",
-        "times_changed",
+        "tables",
         "times_saved",
-        "zeros",
         "_tail_first",
         "_tail_offset",
         "_tail_position",
     )
 
     has_gaps = False
-    points: SparseIndex
 
     def __init__(self, files: FileCache, directory: str, start: Start) -> None:
         self.path = f"{directory}/{segment_name(start.base)}"
@@ -190,38 +197,43 @@ class Segment(BatchFile):
         self.first_index = start.previous_index + 1
         self.raft_path = f"{self.path}.raft"
         self.salt = salt_of(start.base)
-        self.points = SparseIndex()
-        self.points_saved = 0
-        """Number of index points in the sidecar."""
-        self.zeros: dict[int, ZeroEntry] = {}
-        self.aborted: list[Aborted] = []
-        """The aborted transactions whose markers are in this segment, in order."""
+        self.tables = SegmentTables(files, self.raft_path, self.salt, self.first_index)
         self.last_index = start.previous_index
         self.side_size = 0
+        self.described = 0
+        """The bytes of the sidecar that the catalog describes."""
         self.first_timestamp = -1
         """Timestamp of the first batch (ms), for `segment_ms`."""
         self.seen_ms = -1
         """In its place if that batch has none: when the broker first looked at the segment."""
         self.times_saved = False
         """Does the sidecar say that the index has the true times?"""
-        self.times_changed = False
-        """Has a `time_check` corrected points of the index?"""
         self.next_point = 0
         """The first batch from this position on becomes the next index point."""
         self.reset_tail(self.first_index, Place(0, self.base))
 
     def opening(self) -> list[bytes]:
         """The first bytes of the sidecar."""
-        return [MAGIC_BYTES, encode(self.start, self.salt)]
+        return [MAGIC_BYTES, *self.frames([self.start])]
+
+    def frames(self, records: Sequence[Record]) -> list[bytes]:
+        """The bytes of records that are written to the sidecar next."""
+        frames = [encode(record, self.salt) for record in records]
+        for record, frame in zip(records, frames, strict=True):
+            self.tables.written(record, frame)
+        return frames
+
+    def seal(self) -> Seal:
+        """The record of its end."""
+        return Seal(self.last_index, self.end_offset, self.size, self.max_timestamp)
 
     def all_paths(self) -> tuple[str, str, str]:
         """All possible files of this segment."""
         return self.log_path, self.raft_path, f"{self.path}.producers"
 
     @property
-    def last_point(self) -> int:
-        """Position of the last point of the index."""
-        return self.points.point(len(self.points) - 1).position
+    def points(self) -> Index:
+        return self.tables
 
     @property
     def sidecar(self) -> File:
@@ -244,13 +256,19 @@ class Segment(BatchFile):
         self._tail_position = array("Q", (place.position,))
         self._tail_offset = array("Q", (place.offset,))
 
+    def forget_tail(self) -> bool:
+        """Keep only the position of the end; returns whether there were others."""
+        had_any = len(self._tail_offset) > 1
+        self.reset_tail(self.last_index + 1, Place(self.size, self.end_offset))
+        return had_any
+
     def note_batch(self, index: int, header: BatchHeader, latest: int, interval: int) -> None:
         """The batch of entry `index` is appended, whose largest timestamp is `latest`; `interval`
         is the index's, in bytes."""
         position = self.size
         if position >= self.next_point:
             if position:
-                self.points.add(
+                self.tables.fresh.points.add(
                     index - self.first_index,
                     header.base_offset - self.base,
                     position,
@@ -274,29 +292,27 @@ class Segment(BatchFile):
             del self._tail_position[:TAIL_ENTRIES], self._tail_offset[:TAIL_ENTRIES]
             self._tail_first += TAIL_ENTRIES
 
-    def cut(self, first: int, place: Place) -> None:
-        """Remove the entries from `first` on, which starts at `place`."""
-        self.max_timestamp = self.latest_before(first, place)
-        keep = first - self._tail_first + 1
+    def plan_cut(self, first: int) -> Cut:
+        """Do all reads that a cut at entry `first` needs, which is at most the next one."""
+        end = self.locate(first)
+        point = self.tables.floor_index(first - 1 - self.first_index)
+        behind = self.headers(point.position, end.position)
+        latest = max([point.max_before, *(self.latest_of(*each) for each in behind)])
+        return Cut(first, end, point, latest)
+
+    def cut(self, cut: Cut, interval: int) -> None:
+        """Remove entries; reads nothing. `interval` is the index's, in bytes."""
+        keep = cut.first - self._tail_first + 1
         if keep > 0:
             del self._tail_position[keep:], self._tail_offset[keep:]
         else:
-            self.reset_tail(first, place)
-        self.points.cut(first - self.first_index)
-        self.points_saved = min(self.points_saved, len(self.points))
-        for index in [index for index in self.zeros if index >= first]:
-            del self.zeros[index]
-        while self.aborted and self.aborted[-1].index >= first:
-            self.aborted.pop()
-        self.last_index = first - 1
-        self.size, self.end_offset = place
+            self.reset_tail(cut.first, cut.end)
+        self.tables.cut(cut.first)
+        self.last_index = cut.first - 1
+        self.size, self.end_offset = cut.end
+        self.max_timestamp = cut.max_timestamp
+        self.next_point = cut.last_point.position + interval
         self.unchecked_bytes = min(self.unchecked_bytes, self.size)
-
-    def latest_before(self, index: int, place: Place) -> int:
-        """The largest timestamp before entry `index`, which starts at `place`."""
-        point = self.points.floor_index(max(0, index - 1 - self.first_index))
-        behind = self.headers(point.position, place.position)
-        return max([point.max_before, *(self.latest_of(*each) for each in behind)])
 
     # --- finding
 
@@ -307,17 +323,16 @@ class Segment(BatchFile):
             return Place(self._tail_position[at], self._tail_offset[at])
         if index == self.first_index:
             return Place(0, self.base)
-        point = self.points.floor_index(index - self.first_index)
+        point = self.tables.floor_index(index - self.first_index)
         at_index = self.first_index + point.index
         position, offset = point.position, self.base + point.offset
         batches = self.headers(position, self.size, offset)
         last = None
-        while at_index < index:
-            if at_index not in self.zeros:
+        for zero in islice(self.tables.zeros(at_index), index - at_index):
+            if zero is None:
                 last = self.next_batch(batches, position)
                 position = last[0] + last[1].size
                 offset = last[1].next_offset
-            at_index += 1
         if last is not None:
             self.check_batch(*last)
         return Place(position, offset)
@@ -337,12 +352,12 @@ class Segment(BatchFile):
         return CorruptLog(f"{self.log_path}, entry {index}: {text}. {ADVICE}")
 
     def place_before(self, offset: int) -> Place:
-        """A batch boundary at or shortly before the batch that holds `offset`; reads nothing."""
+        """A batch boundary at or shortly before the batch that holds `offset`."""
         tail = self._tail_offset
         if tail[0] <= offset:
             at = bisect_right(tail, offset) - 1
             return Place(self._tail_position[at], tail[at])
-        point = self.points.floor_offset(max(0, offset - self.base))
+        point = self.tables.floor_offset(max(0, offset - self.base))
         return Place(point.position, self.base + point.offset)
 
     # --- reading entries
@@ -352,12 +367,8 @@ class Segment(BatchFile):
         return Entry(zero.index, zero.term, zero.kind, zero.base, 0, zero.payload)
 
     def controls(self) -> list[Entry]:
-        """The CONTROL entries, in order."""
-        return [
-            self.entry(zero)
-            for _, zero in sorted(self.zeros.items())
-            if zero.kind is EntryKind.CONTROL
-        ]
+        """The CONTROL entries that a start must apply, in order."""
+        return [self.entry(zero) for zero in self.tables.kept if zero.kind is EntryKind.CONTROL]
 
     def read_from(self, low: int, high: int, max_bytes: int) -> list[Entry]:
         """Entries low..high-1 of this segment; cut after `max_bytes`, at least one.
@@ -368,8 +379,7 @@ class Segment(BatchFile):
         chunk = self._chunk(position, high, max_bytes)
         out: list[Entry] = []
         used = at = 0
-        for index in range(low, high):
-            zero = self.zeros.get(index)
+        for index, zero in zip(range(low, high), self.tables.zeros(low), strict=False):
             if zero is not None:
                 entry = self.entry(zero)
             else:
@@ -395,7 +405,7 @@ class Segment(BatchFile):
             known = (
                 self._tail_position[at]
                 if at >= 0
-                else self.points.position_at_or_after_index(high - self.first_index)
+                else self.tables.position_at_or_after_index(high - self.first_index)
             )
             end = end if known is None else known
         length = min(end - position, max(max_bytes, 0))

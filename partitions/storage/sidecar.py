@@ -14,7 +14,8 @@ one of this one:
     TIMES     the index has the true times of all batches, later ones too (feature level 5)
 
 A truncation of the log appends TRUNCATE instead of truncating the sidecar: synced bytes never
-change, and a wrong byte among them is corruption, not a torn write.
+change, and a wrong byte among them is corruption, not a torn write. Only damaged POINTS are written
+again (`tables.repair`).
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ RECORD_BYTES_MAX = 128 * 1024 * 1024
 """Limit of one record; an entry without offsets is far smaller."""
 
 _FRAME = Struct("<IIB")
+FRAME_BYTES = _FRAME.size
 _START = Struct("<QQQII")
 _ZERO = Struct("<QIBQI")
 _TERM = Struct("<QIQ")

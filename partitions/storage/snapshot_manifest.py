@@ -23,7 +23,8 @@ from metadata.cluster.codec import decode_plain
 from metadata.cluster.errors import RecordError
 from partitions.storage.compaction.files import check_segments
 from partitions.storage.compaction.job import CompactedSegment
-from partitions.storage.states.expiry import MARKS_MAX, Mark
+from partitions.storage.states.controls import MARKS_MAX
+from partitions.storage.states.expiry import Mark
 from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
 from raftlog.cbor_schema import (

@@ -68,6 +68,7 @@ class _Work(NamedTuple):
     manifest: Callable[[], bytes] | None
     removed: Garbage
     installs: int
+    catalog: Callable[[], None] | None
 
 
 def parent_of(path: str) -> str:
@@ -81,6 +82,7 @@ class SyncState:
     __slots__ = (
         "files",
         "path",
+        "_catalog",
         "_closed",
         "_dirty",
         "_installed",
@@ -98,6 +100,7 @@ class SyncState:
         self._closed = False
         self._installs = self._installed = 0
         """Snapshots that have replaced the log in memory, and on the disk."""
+        self._catalog: Callable[[], None] | None = None
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
@@ -152,6 +155,10 @@ class SyncState:
                 self.files.release(file)
             self.files.forget(path)
 
+    def also(self, catalog: Callable[[], None] | None) -> None:
+        """The next job writes the catalog: after it has synced the files, before the manifest."""
+        self._catalog = catalog
+
     def job(
         self,
         manifest: Callable[[], bytes] | None = None,
@@ -175,8 +182,9 @@ class SyncState:
             manifest,
             removed,
             self._installs,
+            self._catalog,
         )
-        self._dirty = {}
+        self._dirty, self._catalog = {}, None
         self._names_dirty = self._parent_dirty = False
         return partial(self._run, work)
 
@@ -201,6 +209,8 @@ class SyncState:
             self.files.fs.sync_directory(self.path)
         if work.parent:
             self.files.fs.sync_directory(parent_of(self.path))
+        if work.catalog is not None and work.installs == self._installs:
+            work.catalog()
         # After an install the segments are removed, and so is the entry to record.
         if work.manifest is not None and work.installs == self._installed:
             self._write_manifest(work.manifest(), "trim")

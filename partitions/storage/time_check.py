@@ -66,16 +66,17 @@ class TimeCheck:
         return begin + at if at else self._end
 
     def apply(self) -> None:
-        """Correct the file's index by what `read` has found."""
+        """Correct the file's index by what `read` has found. May read the sidecar, before it
+        changes anything."""
         if self.is_over:
             return
         file, is_last = self.file, self._reached >= self._end
         if self._latest >= 0 and isinstance(file, Segment):
-            file.times_changed = True
+            file.tables.keep_in_memory()
             stop = file.size if is_last else self._reached
             ends = [*[position for position, _ in self._found[1:]], stop]
             for (position, latest), end in zip(self._found, ends, strict=True):
-                file.points.raise_times(position, end, latest)
+                file.tables.fresh.points.raise_times(position, end, latest)
         if self._is_wrong and isinstance(file, CompactedFile):
             file.hides_times = True
         file.max_timestamp = max(file.max_timestamp, self._latest)

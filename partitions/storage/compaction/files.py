@@ -83,7 +83,17 @@ class CompactedFile(BatchFile):
     @property
     def index(self) -> FileIndex:
         """The index, with the headers' checksums."""
-        return self.files.decoded(self.index_path, decode_index)
+        return self.files.tables.get(self, self.read_index)
+
+    def read_index(self) -> FileIndex:
+        """The index as it is on the disk. A reader that can wait does so while it is rebuilt."""
+        data = self.files.read(self.index_path, self.files.size(self.index_path), 0)
+        try:
+            return decode_index(data, self.index_path)
+        except CorruptLog as error:
+            self.files.tables.on_damage(self.index_path, self)
+            self.files.refuse(f"{error}. It is being rebuilt")
+            raise
 
     @property
     def points(self) -> SparseIndex:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from crc32c import crc32c
 
 from partitions.records.header import BatchHeader
-from partitions.storage.offset_index import SparseIndex
+from partitions.storage.offset_index import POINT_BYTES, SparseIndex
 from raftlog.errors import CorruptLog
 
 INTERVAL_BYTES = 64 * 1024
@@ -34,6 +34,11 @@ class FileIndex(NamedTuple):
 
     points: SparseIndex
     last_checksum: int
+
+    @property
+    def memory_bytes(self) -> int:
+        """An estimate."""
+        return len(self.points) * POINT_BYTES + 1000
 
     def checksum(self, number: int) -> int:
         """The checksum of the headers between points `number` - 1 and `number`."""
@@ -75,6 +80,12 @@ class IndexBuilder:
         """The content of the index file."""
         body = _CRC.pack(self._checksum) + self._points.encode(0)
         return _MAGIC + _CRC.pack(crc32c(body)) + body
+
+
+def is_same_index(rebuilt: bytes, damaged: bytes) -> bool:
+    """Does the checksum or the body of a damaged index show that it was this one?"""
+    crc = slice(len(_MAGIC), _HEAD_BYTES)
+    return rebuilt[crc] == damaged[crc] or rebuilt[_HEAD_BYTES:] == damaged[_HEAD_BYTES:]
 
 
 def decode_index(data: bytes, name: str) -> FileIndex:

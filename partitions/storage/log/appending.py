@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Sequence
 
 from partitions.records import BatchHeader, parse_header
@@ -9,18 +10,15 @@ from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage.config import SPAN_MAX
 from partitions.storage.leader_epochs import TermRun
 from partitions.storage.log.entries import EntryLog
-from partitions.storage.segment import Segment, plausible
+from partitions.storage.segment import TAIL_ENTRIES, Segment, plausible
 from partitions.storage.sidecar import (
     Aborted,
-    Points,
     Record,
-    Seal,
     Start,
     Term,
     Times,
     Truncate,
     ZeroEntry,
-    encode,
 )
 from partitions.storage.snapshot_manifest import (
     encode_states,
@@ -73,8 +71,8 @@ class GrowingLog(EntryLog):
                 data.append(entry.payload)
                 aborted = self.states.batch_appended(header, entry.payload)
                 if aborted is not None:
-                    active.aborted.append(Aborted(entry.index, aborted))
-                    side.append(active.aborted[-1])
+                    side.append(record := Aborted(entry.index, aborted))
+                    active.tables.add(record)
             else:
                 side.append(self._zero(active, entry))
         self._write(active, written, data, side)
@@ -123,7 +121,7 @@ class GrowingLog(EntryLog):
         zero = ZeroEntry(index, term, EntryKind(kind), base, active.size, bytes(payload))
         if kind is EntryKind.CONFIG:
             self._configurations.append((index, decode_configuration(zero.payload)))
-        active.zeros[index] = zero
+        active.tables.add(zero)
         active.extend(active.size, base)
         self.states.other_appended(entry)
         return zero
@@ -134,26 +132,34 @@ class GrowingLog(EntryLog):
         if data:
             self._unsaved_bytes += active.size - position
             self.sync.write(active.log_path, data, position)
-        if len(active.points) - active.points_saved >= POINTS_PER_RECORD:
-            side.append(Points(active.points.encode(active.points_saved)))
-            active.points_saved = len(active.points)
+            if not position and self._may_save_times(active):
+                side.append(Times(active.max_timestamp, b""))
+                active.times_saved = True
+        if active.tables.unsaved_points >= POINTS_PER_RECORD:
+            side.append(active.tables.take_points())
         if side:
             self._write_sidecar(active, side)
 
+    def _may_save_times(self, active: Segment) -> bool:
+        """Can a segment say from its first batch on that it needs no `time_check`? That also says
+        so of the compacted files."""
+        if active.times_saved or not self.files.tables.has_catalogs():
+            return False
+        return not self.compacted.files or any(each.times_saved for each in self._segments[-2:])
+
     def _write_sidecar(self, segment: Segment, records: Sequence[Record]) -> None:
-        frames = [encode(record, segment.salt) for record in records]
+        frames = segment.frames(records)
         self.sync.write(segment.raft_path, frames, segment.side_size)
         segment.side_size += sum(map(len, frames))
+        segment.tables.grown(segment.side_size)
 
     def _roll(self) -> Segment:
         """Seal the active segment and open the next; both are synced by the next sync job."""
         old = self._segments[-1]
-        records: list[Record] = []
-        if len(old.points) > old.points_saved:
-            records.append(Points(old.points.encode(old.points_saved)))
-            old.points_saved = len(old.points)
-        records.append(Seal(old.last_index, old.end_offset, old.size, old.max_timestamp))
-        self._write_sidecar(old, records)
+        points = [old.tables.take_points()] if old.tables.unsaved_points else []
+        self._write_sidecar(old, [*points, old.seal()])
+        old.tables.close_page(old.side_size)
+        self.catalog.describe_later(old)
         last = self.last()
         configuration = encode_configuration(self._configuration_at(last.index))
         start = Start(self._birth, last.offset, last.index, last.term, configuration)
@@ -163,14 +169,25 @@ class GrowingLog(EntryLog):
         self.sync.create(f"{new.path}.producers", [table])
         new.side_size = self.sync.create(new.raft_path, new.opening())
         self._segments.append(new)
+        self._forget_tails()
         return new
+
+    def _forget_tails(self) -> None:
+        """Only the positions of the log's newest entries stay in memory."""
+        segments, newest = self._segments, self._segments[-1].last_index - TAIL_ENTRIES
+        count = bisect_left(segments, newest, key=lambda segment: segment.last_index)
+        while count and segments[count - 1].forget_tail():
+            count -= 1
 
     def save_times(self, segment: Segment) -> None:
         """Record that the segment needs no `time_check` again; durable with the next job."""
-        count = segment.points_saved if segment.times_changed else 0
-        record = Times(segment.max_timestamp, segment.points.encode_times(count))
+        tables = segment.tables
+        count = tables.points_saved if tables.is_resident else 0
+        record = Times(segment.max_timestamp, tables.fresh.points.encode_times(count))
         self._write_sidecar(segment, [record])
         segment.times_saved = True
+        if segment is not self._segments[-1]:
+            self.catalog.describe_later(segment)
 
     # --- truncate
 
@@ -178,9 +195,7 @@ class GrowingLog(EntryLog):
         """Read what `truncate(first)` needs, so that it finds it in memory."""
         if self._meta.position.index < first <= self._segments[-1].last_index:
             active = self._segment_of(max(first - 1, self._segments[0].first_index))
-            place = active.locate(first)
-            if first <= active.last_index:
-                active.latest_before(first, place)
+            place = active.plan_cut(first).end
             if not self.states.can_revert(place.offset):
                 self._states_at(place.offset)
 
@@ -195,16 +210,15 @@ class GrowingLog(EntryLog):
         self.producers.forget_unwritten()
         if first > self._segments[-1].last_index:
             return
-        while self._segments[-1].first_index >= first and len(self._segments) > 1:
-            self.sync.remove(self._segments.pop())
-        active = self._segments[-1]
-        if first <= active.last_index:
-            place = active.locate(first)
-            size = active.size
-            active.cut(first, place)  # first: cutting the file drops what was read of it
-            self.sync.cut(active.log_path, place.position, size)
-            active.next_point = active.last_point + self.config.index_interval_bytes
-        place = active.locate(first)
+        active = self._segment_of(max(first - 1, self._segments[0].first_index))
+        cut = active.plan_cut(first)
+        if active is not self._segments[-1]:
+            while active is not self._segments[-1]:
+                self.sync.remove(self._segments.pop())
+            self.catalog.truncated([active], active.base)
+        place = cut.end
+        self.sync.cut(active.log_path, place.position, active.size)
+        active.cut(cut, self.config.index_interval_bytes)
         self._write_sidecar(active, [Truncate(first, place.offset, place.position)])
         self._runs.cut(first)
         while self._configurations and self._configurations[-1][0] >= first:

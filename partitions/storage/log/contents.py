@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections.abc import Sequence
+
 from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.config import LogConfig
 from partitions.storage.files import FileCache
@@ -11,6 +14,7 @@ from partitions.storage.recovery import Loaded
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.snapshot_install import SnapshotReceiver
 from partitions.storage.syncing import SyncState
+from partitions.storage.tables.catalog import Catalog
 from raftlog.core import decode_configuration
 from raftlog.types import (
     Configuration,
@@ -24,9 +28,8 @@ from raftlog.types import (
 class LogContents:
     """The state of a log."""
 
-    """The log of one partition."""
-
     __slots__ = (
+        "catalog",
         "compacted",
         "config",
         "files",
@@ -65,6 +68,7 @@ class LogContents:
         """The checkpoint for `open` belongs to a log that a snapshot has replaced since: the
         write-ahead log's records of this group before that must be ignored."""
         self._birth = loaded.birth
+        self.catalog = loaded.catalog or Catalog(self.files, self.path, loaded.birth)
         self._meta = loaded.meta
         self._segments = loaded.segments
         self._runs = loaded.runs
@@ -85,9 +89,9 @@ class LogContents:
             if segment.size:
                 self.sync.touch(segment.log_path)
         self._configurations = [
-            (index, decode_configuration(zero.payload))
+            (zero.index, decode_configuration(zero.payload))
             for segment in self._segments
-            for index, zero in sorted(segment.zeros.items())
+            for zero in segment.tables.kept
             if zero.kind is EntryKind.CONFIG
         ]
 
@@ -110,6 +114,12 @@ class LogContents:
         """Bytes of all batches."""
         return sum(segment.size for segment in self._segments) + self.compacted.size_bytes
 
+    def file_at(self, offset: int) -> BatchFile:
+        """The last file that begins at or before `offset`, which is in the log."""
+        is_compacted = offset < self._segments[0].base and self.compacted.files
+        files: Sequence[BatchFile] = self.compacted.files if is_compacted else self._segments
+        return files[max(0, bisect_right(files, offset, key=lambda file: file.base) - 1)]
+
     def batch_files(self) -> list[BatchFile]:
         """The compacted files and the segments, oldest first; the last one grows."""
         return [*self.compacted.files, *self._segments]
@@ -125,7 +135,7 @@ class LogContents:
         return None if found[0] < 0 else found
 
     def controls(self) -> list[Entry]:
-        """The CONTROL entries above the snapshot, oldest first."""
+        """The CONTROL entries above the snapshot that a start must apply, oldest first."""
         return [entry for segment in self._segments for entry in segment.controls()]
 
     def _all_epochs(self) -> tuple[tuple[int, int], ...]:

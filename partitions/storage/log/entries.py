@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 
@@ -76,9 +77,11 @@ class EntryLog(FetchedLog):
             raise IndexError(f"{self.path}: entry {index} is beyond the end")
 
     def _segment_of(self, index: int) -> Segment:
-        for segment in reversed(self._segments):
-            if index >= segment.first_index:
-                return segment
+        if index >= self._segments[-1].first_index:
+            return self._segments[-1]
+        count = bisect_right(self._segments, index, key=lambda segment: segment.first_index)
+        if count:
+            return self._segments[count - 1]
         raise Compacted(f"{self.path}: entry {index} is at or below the snapshot")
 
     def nowait(self) -> AbstractContextManager[None]:

@@ -40,7 +40,7 @@ class FetchedLog(LogContents):
 
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
         """The aborted transactions with records in `batches`, which were read from `offset` on."""
-        if not any(segment.aborted for segment in self._segments):
+        if not reading.may_have_aborted(self._segments, offset):
             return ()
         return reading.aborted_transactions(self._segments, offset, end_of(batches))
 

@@ -85,6 +85,9 @@ class PartitionLog(TrimmedLog):
     def sync_job(self) -> Callable[[], None]:
         """A job that makes all entries durable. It also removes trimmed segments, durably."""
         producers = self._recent_producers()
+        self.sync.also(
+            self.catalog.job(self._segments, self._runs, partial(self.sync.touch, recent_bytes=0))
+        )
         if not self.has_garbage:
             return self.sync.job(producers=producers)
         return self.sync.job(*self._take_garbage(), producers)

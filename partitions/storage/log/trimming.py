@@ -47,8 +47,14 @@ class TrimmedLog(GrowingLog):
 
     def committed(self, index: int, offset: int) -> None:
         """Everything up to entry `index`, below `offset`, is committed: carry out trims."""
+        first_control = self.states.controls.first_index
         for at, log_start_offset in self.states.committed(index, offset):
             self.apply_trim(log_start_offset, at)
+        if 0 < first_control <= index:
+            for segment in reversed(self._segments):
+                if segment.last_index < first_control:
+                    break
+                segment.tables.committed(index)
 
     def apply_trim(self, offset: int, applied_index: int | None = None) -> None:
         """Apply a committed trim: move the log start up, at most to the end.
@@ -76,7 +82,7 @@ class TrimmedLog(GrowingLog):
         if segment.end_offset > self.log_start_offset:
             return False
         if applied_index is None:
-            return segment.last_index not in segment.zeros
+            return next(segment.tables.zeros(segment.last_index)) is None
         return segment.last_index <= applied_index
 
     def _drop(self, count: int) -> None:
@@ -85,6 +91,7 @@ class TrimmedLog(GrowingLog):
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
         self._garbage += self._segments[:count]
         del self._segments[:count]
+        self.catalog.dropped(position.offset)
         self._runs.rebase(position)
         self._configurations = [at for at in self._configurations if at[0] > position.index]
         self._manifest = None

@@ -7,7 +7,7 @@ has the leader's time (see `expiry`); it needs feature level 5.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import NamedTuple
 
@@ -18,6 +18,8 @@ _TRIM = Struct(">BBQ")
 _CLOCK = Struct(">BBqQ")
 _VERSION = 1
 _TRIM_KIND, _CLOCK_KIND = 1, 2
+MARKS_MAX = 64
+"""Clock entries that are remembered until they expire."""
 
 
 class Trim(NamedTuple):
@@ -54,6 +56,18 @@ def decode_control(payload: Buffer) -> Trim | Clock:
     raise CorruptLog("the log has a control entry this release does not know: upgrade this broker")
 
 
+def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
+    """Of committed entries (index, offset, payload), the indices of those that need not be applied
+    again, because the others have the same effect."""
+    found = [(index, offset, decode_control(payload)) for index, offset, payload in controls]
+    trims = [(each.log_start, index) for index, _, each in found if isinstance(each, Trim)]
+    clocks = [(each.expired_below, at, base) for at, base, each in found if isinstance(each, Clock)]
+    expired_below, expiring, _ = max(clocks, default=(0, 0, 0))
+    marks = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
+    needed = {max(trims, default=(0, 0))[1], expiring, *marks[-MARKS_MAX:]}
+    return {index for index, _, _ in controls} - needed
+
+
 class PendingControls:
     """The CONTROL entries of one log that are not committed yet."""
 
@@ -66,6 +80,11 @@ class PendingControls:
 
     def __len__(self) -> int:
         return len(self._pending)
+
+    @property
+    def first_index(self) -> int:
+        """The index of the oldest one; 0 if there is none."""
+        return self._pending[0][0].index if self._pending else 0
 
     def appended(self, entry: Entry) -> None:
         """A CONTROL entry was written."""

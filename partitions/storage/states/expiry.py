@@ -12,12 +12,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from partitions.storage.states.controls import Clock
+from partitions.storage.states.controls import MARKS_MAX, Clock
 
 MARKS_PER_EXPIRATION = 8
-"""A producer is forgotten late by this part of its expiration. Every entry takes memory as long as
-its segment is kept."""
-MARKS_MAX = 64
+"""A producer is forgotten late by this part of its expiration."""
 
 
 class Mark(NamedTuple):

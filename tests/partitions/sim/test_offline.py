@@ -245,8 +245,7 @@ def test_damage_done_while_a_broker_is_down_is_one_partitions_affair(suffix: str
             (broker.kill if end == "kill" else broker.crash)()
         flip(broker, suffix=suffix)
         broker.start()
-        at_once = cluster.offline(TOPIC, 0) == {broker.node}
-        assert at_once is (suffix == ".raft"), "the sidecar is read as a whole at the start"
+        assert not cluster.offline(TOPIC, 0), "a start reads no sealed segment"
         await fill(client, first=BATCHES)
         assert TOPIC in {replica.topic for replica in broker.broker.manager.replicas.values()}
         if cluster.leader(TOPIC, 0) is not broker:  # have it serve, so that it reads

@@ -87,15 +87,21 @@ class Modelled:
     """A PartitionLog driven together with the entries it must hold."""
 
     def __init__(
-        self, disk: VirtualDisk, config: LogConfig = TINY, limits: FileLimits | None = None
+        self,
+        disk: VirtualDisk,
+        config: LogConfig = TINY,
+        limits: FileLimits | None = None,
+        *,
+        has_catalog: bool = False,
     ) -> None:
+        self.has_catalog = has_catalog
         self.disk = disk
         self.limits = limits
         self.config = config
         disk.mkdir("groups/7")
         disk.sync_directory("groups")
         disk.sync_directory("")
-        self.log = PartitionLog.create(disk, PATH, config, CREATION, files=FileCache(disk, limits))
+        self.log = PartitionLog.create(disk, PATH, config, CREATION, files=self._files())
         self.entries: list[Entry] = []
         self.floor = ZERO_POSITION
         self.checkpoint: Checkpoint | None = None
@@ -103,6 +109,11 @@ class Modelled:
         self.committed = 0
         self.term = 1
         self.sequences: dict[int, int] = {}
+
+    def _files(self) -> FileCache:
+        files = FileCache(self.disk, self.limits)
+        files.tables.has_catalogs = lambda: self.has_catalog
+        return files
 
     @property
     def last(self) -> LogPosition:
@@ -172,7 +183,7 @@ class Modelled:
 
     def reopen(self) -> None:
         """Open as after a stop, and replay."""
-        files = FileCache(self.disk, self.limits)
+        files = self._files()
         if self.checkpoint is None:
             self.disk.mkdir("groups/7")
             self.log = PartitionLog.create(self.disk, PATH, self.config, CREATION, files=files)

@@ -1,0 +1,52 @@
+"""Reads all of a log once, so that damage is found in data that nobody asks for.
+
+It reads as consumers do, with the same checks, and also each sidecar and index.
+"""
+
+from __future__ import annotations
+
+from partitions.records import end_of
+from partitions.storage.compaction.files import CompactedFile
+from partitions.storage.log import PartitionLog
+from partitions.storage.segment import BatchFile, Segment
+
+
+class LogScrub:
+    """One pass over a log, up to the end that it had at the beginning."""
+
+    def __init__(self, log: PartitionLog, offset: int = 0) -> None:
+        self.offset = offset
+        """The batches below it are verified."""
+        self.is_over = False
+        self._log = log
+        self._end = log.end
+        self._file: BatchFile | None = None
+        self._position: int | None = None
+        """Up to which that file's tables are verified; None: all."""
+
+    def step(self, max_bytes: int) -> int:
+        """Verify the next part; returns its size. Raises CorruptLog. May be done again after
+        WouldBlock, and the log may change between steps."""
+        log = self._log
+        offset = min(max(self.offset, log.log_start_offset), log.end)
+        file = log.file_at(offset)
+        if file is not self._file:
+            self._file, self._position = file, 0
+        if self._position is not None:
+            return self._verify_tables(file, self._position)
+        if offset >= min(self._end, log.end):
+            self.is_over = True
+            return 0
+        batches = log.read_batches(offset, max_bytes, log.end)
+        self.offset = min(end_of(batches), file.end_offset) if batches else file.end_offset
+        return len(batches)
+
+    def _verify_tables(self, file: BatchFile, position: int) -> int:
+        if isinstance(file, CompactedFile):
+            size = file.read_index().memory_bytes
+            self._position = None
+            return size
+        assert isinstance(file, Segment)
+        end = file.tables.verify(position, file.side_size)
+        self._position = end if end < file.side_size else None
+        return end - position

@@ -1,0 +1,49 @@
+"""The decoded tables of all logs of a broker, within a limit."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from typing import Protocol, TypeVar, cast
+
+CACHE_BYTES = 16 * 1024 * 1024
+
+
+class Table(Protocol):
+    """A decoded part of a file."""
+
+    @property
+    def memory_bytes(self) -> int:
+        """An estimate."""
+
+
+T = TypeVar("T", bound=Table)
+
+
+class TableCache:
+    """The most recently used tables. The last one is kept whatever its size."""
+
+    def __init__(self) -> None:
+        self.limit_bytes = CACHE_BYTES
+        self.size_bytes = 0
+        self.hits = 0
+        self.misses = 0
+        self.has_catalogs: Callable[[], bool] = lambda: False
+        """Does the feature level allow logs to write their catalog?"""
+        self.on_damage: Callable[[str, object], None] = lambda path, owner: None
+        """Called with the path of an index that should be rebuilt, and the object that reads it."""
+        self._tables: OrderedDict[Hashable, Table] = OrderedDict()
+
+    def get(self, key: Hashable, load: Callable[[], T]) -> T:
+        """The table with this key, which no table with another content ever has."""
+        found = self._tables.get(key)
+        if found is not None:
+            self.hits += 1
+            self._tables.move_to_end(key)
+            return cast("T", found)
+        loaded = self._tables[key] = load()
+        self.misses += 1
+        self.size_bytes += loaded.memory_bytes
+        while self.size_bytes > self.limit_bytes and len(self._tables) > 1:
+            self.size_bytes -= self._tables.popitem(last=False)[1].memory_bytes
+        return loaded

@@ -1,0 +1,260 @@
+"""`log.catalog`: what memory has about the segments of a log, so that a start need not read them.
+
+A row describes a sidecar up to some byte. A later row of a segment replaces earlier ones. A start
+reads only the rest of that sidecar, and no file at all of a sealed segment whose times are saved.
+Rows follow from the sidecars: without one, the whole sidecar is read. Needs feature level 6.
+
+Sidecars only grow, so a row stays true unless its segment is removed or reopened by a truncation.
+Two rules keep a start from using a false one:
+
+- A row is written after the bytes that it describes are durable.
+- Rows of truncated segments are removed before the next checkpoint, and before the next manifest.
+  Until then, a start ends the log before the truncated entries, and does not trust the last seal.
+
+A row: 8 bytes of magic and version, CRC32C and length of the rest, `_HEAD`, the pages, and records
+as in a sidecar.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from struct import Struct
+from typing import NamedTuple
+
+from crc32c import crc32c
+
+from partitions.storage import sidecar
+from partitions.storage.files import FileCache
+from partitions.storage.leader_epochs import TermRuns
+from partitions.storage.segment import Segment
+from partitions.storage.sidecar import Record, Seal, Start, Term, ZeroEntry
+from raftlog.errors import CorruptLog
+from raftlog.seams import File
+
+CATALOG_NAME = "log.catalog"
+UNDESCRIBED_BYTES = 32 * 1024
+"""Bytes of the active segment's sidecar after which it gets another row."""
+ROWS_MAX = 64
+"""Rows of sealed segments in one sync job: each keeps a file open."""
+SLACK_BYTES = 16 * 1024
+"""The file is written anew when it is by this larger than twice its useful rows."""
+_MAGIC = b"QCatl\x00\x00\x01"
+_FRAME = Struct("<8sII")
+_HEAD = Struct("<QQIq?I")
+"""Base offset, birth, the first batch's timestamp, whether times are saved, bytes of pages."""
+_NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
+Birth = tuple[int, int]
+
+
+class Row(NamedTuple):
+    """A segment, as of the end of its last page."""
+
+    start: Start
+    pages: bytes
+    terms: list[Term]
+    kept: list[ZeroEntry]
+    seal: Seal | None
+    first_timestamp: int
+    times_saved: bool
+
+    @property
+    def is_final(self) -> bool:
+        """Is the sidecar complete, unless the log is truncated?"""
+        return self.seal is not None and self.times_saved
+
+
+def encode_row(row: Row) -> bytes:
+    """A row, framed."""
+    start, salt = row.start, sidecar.salt_of(row.start.base)
+    records: list[Record] = [start, *row.terms, *row.kept, *([row.seal] if row.seal else [])]
+    head = _HEAD.pack(
+        start.base, *start.birth, row.first_timestamp, row.times_saved, len(row.pages)
+    )
+    body = b"".join([head, row.pages, *(sidecar.encode(each, salt) for each in records)])
+    return _FRAME.pack(_MAGIC, crc32c(body), len(body)) + body
+
+
+def decode_row(frame: bytes) -> Row:
+    """A row that `frames` has found."""
+    base, _, _, first_timestamp, times_saved, size = _HEAD.unpack_from(frame, _FRAME.size)
+    at = _FRAME.size + _HEAD.size
+    start, *records = [each for _, each in sidecar.decode(frame, sidecar.salt_of(base), at + size)]
+    assert isinstance(start, Start)
+    return Row(
+        start,
+        frame[at : at + size],
+        [each for each in records if isinstance(each, Term)],
+        [each for each in records if isinstance(each, ZeroEntry)],
+        next((each for each in records if isinstance(each, Seal)), None),
+        first_timestamp,
+        times_saved,
+    )
+
+
+def frames(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """(position, frame) of the intact rows."""
+    at = data.find(_MAGIC)
+    while 0 <= at <= len(data) - _FRAME.size - _HEAD.size:
+        _, crc, length = _FRAME.unpack_from(data, at)
+        frame = data[at : at + _FRAME.size + length]
+        is_intact = length > _HEAD.size and crc32c(memoryview(frame)[_FRAME.size :]) == crc
+        if is_intact:
+            yield at, frame
+        at = data.find(_MAGIC, at + (len(frame) if is_intact else 1))
+
+
+class _Change(NamedTuple):
+    """The work of one sync job."""
+
+    rows: list[bytes]
+    first_base: int
+    stale_from: int | None
+
+
+class Catalog:
+    """The catalog of one log. Its file is changed only by the log's sync jobs."""
+
+    __slots__ = ("waiting", "_birth", "_files", "_limit", "_newest", "_path", "_stale_from")
+
+    def __init__(self, files: FileCache, directory: str, birth: Birth) -> None:
+        self.waiting: deque[Segment] | None = None
+        """Sealed segments that may need a row."""
+        self._files = files
+        self._path = directory
+        self._birth = birth
+        self._newest = -1
+        """No row has a larger base offset."""
+        self._stale_from: int | None = None
+        self._limit = SLACK_BYTES
+        """The size at which the file is written anew; belongs to the jobs."""
+
+    def load(self, first_base: int) -> dict[int, Row]:
+        """At a start: the rows from this base offset on, by base offset."""
+        found = self._current(first_base, None)
+        self._newest = max(found, default=-1)
+        self._limit += 2 * sum(map(len, found.values()))
+        return {base: decode_row(frame) for base, frame in found.items()}
+
+    def describe_later(self, segment: Segment) -> None:
+        """A sealed segment has records that no row describes."""
+        if self.waiting is None:
+            self.waiting = deque()
+        self.waiting.append(segment)
+
+    def truncated(self, segments: Sequence[Segment], base: int) -> None:
+        """The rows from this base offset on are false. `segments` are those of the log now."""
+        if self.waiting:
+            self.waiting = deque(each for each in self.waiting if each.base < base)
+        if base <= self._newest:
+            self._stale_from, self._newest = base, base - 1
+        for segment in segments:
+            if segment.base >= base:
+                segment.described = 0
+                if segment is not segments[-1]:
+                    self.describe_later(segment)
+
+    def dropped(self, first_base: int) -> None:
+        """The log begins with the segment at this base offset."""
+        if self.waiting:
+            self.waiting = deque(each for each in self.waiting if each.base >= first_base)
+
+    def job(
+        self, segments: Sequence[Segment], runs: TermRuns, touch: Callable[[str], object]
+    ) -> Callable[[], None] | None:
+        """A part of a sync job, to run when that has synced the files given to `touch`."""
+        rows = []
+        for segment in self._due(segments[-1]):
+            if segment.described < segment.side_size and not segment.tables.is_resident:
+                touch(segment.raft_path)
+                rows.append(encode_row(_describe(segment, runs, segment is not segments[-1])))
+                self._newest = max(self._newest, segment.base)
+        if not rows and self._stale_from is None:
+            return None
+        change = _Change(rows, segments[0].base, self._stale_from)
+        self._stale_from = None
+        return partial(self._write, change)
+
+    def _due(self, active: Segment) -> Iterator[Segment]:
+        if not self._files.tables.has_catalogs():
+            return
+        for _ in range(ROWS_MAX):
+            if self.waiting:
+                yield self.waiting.popleft()
+        if active.side_size - active.described >= UNDESCRIBED_BYTES:
+            yield active
+
+    # --- the file
+
+    def _current(self, low: int, high: int | None) -> dict[int, bytes]:
+        """The last rows of the base offsets `low` to `high` - 1."""
+        file = self._open(CATALOG_NAME, create=False)
+        try:
+            data = file.pread(file.size(), 0)
+        except CorruptLog:
+            data = b""
+        finally:
+            file.close()
+        found = {}
+        for _, frame in frames(data):
+            base, *birth = _HEAD.unpack_from(frame, _FRAME.size)[:3]
+            if tuple(birth) == self._birth and base >= low and (high is None or base < high):
+                found[base] = frame
+        return found
+
+    def _write(self, change: _Change) -> None:
+        """Without room, the next start is slower. No other error is caught."""
+        fs, path = self._files.fs, f"{self._path}/{CATALOG_NAME}"
+        try:
+            if change.stale_from is not None and fs.exists(path):
+                self._rewrite(change.first_base, change.stale_from)
+            is_new = not fs.exists(path)
+            if self._append(CATALOG_NAME, change.rows) > self._limit:
+                self._rewrite(change.first_base, None)
+            elif is_new:
+                fs.sync_directory(self._path)
+        except OSError as error:
+            if error.errno not in _NO_ROOM:
+                raise
+            if change.stale_from is not None and fs.exists(path):
+                fs.unlink(path)
+                fs.sync_directory(self._path)
+
+    def _rewrite(self, low: int, high: int | None) -> None:
+        fs, new = self._files.fs, f"{CATALOG_NAME}.new"
+        if fs.exists(f"{self._path}/{new}"):
+            fs.unlink(f"{self._path}/{new}")
+        size = self._append(new, list(self._current(low, high).values()))
+        fs.rename(f"{self._path}/{new}", f"{self._path}/{CATALOG_NAME}")
+        fs.sync_directory(self._path)
+        self._limit = 2 * size + SLACK_BYTES
+
+    def _append(self, name: str, rows: list[bytes]) -> int:
+        """Returns the file's new size."""
+        file = self._open(name, create=True)
+        try:
+            if rows:
+                file.pwrite([b"".join(rows)], file.size())
+            file.sync()
+            return file.size()
+        finally:
+            file.close()
+
+    def _open(self, name: str, *, create: bool) -> File:
+        return self._files.fs.open(f"{self._path}/{name}", create=create)
+
+
+def _describe(segment: Segment, runs: TermRuns, is_sealed: bool) -> Row:
+    segment.tables.close_page(segment.side_size)
+    segment.described = segment.side_size
+    return Row(
+        segment.start,
+        segment.tables.pages,
+        [Term(*run) for run in runs.between(segment.first_index, segment.last_index + 1)],
+        segment.tables.kept,
+        segment.seal() if is_sealed else None,
+        segment.first_timestamp,
+        segment.times_saved,
+    )

@@ -1,0 +1,182 @@
+"""Rebuilds damaged indexes from the batches.
+
+In a sidecar, new POINTS records take exactly the place of the damaged bytes, so no other record
+moves, and a crash while they are written leaves the same kind of damage, or less. The index of a
+compacted file also vouches for its offsets, which have gaps: it is rebuilt if what is left of it
+shows that the result is the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from contextlib import closing
+from typing import Protocol
+
+from partitions.records.header import HEADER_BYTES, parse_header
+from partitions.storage import sidecar
+from partitions.storage.compaction.files import CompactedFile
+from partitions.storage.compaction.index import IndexBuilder, is_same_index
+from partitions.storage.files import FileCache
+from partitions.storage.log import PartitionLog
+from partitions.storage.offset_index import POINT_BYTES, Point, SparseIndex
+from partitions.storage.segment import ADVICE, Segment, plausible
+from partitions.storage.sidecar import FRAME_BYTES, Points, Record, Truncate
+from partitions.storage.tables.pages import Contents, decode_page, salvage
+from raftlog.errors import CorruptLog
+
+
+class Repair(Protocol):
+    """The repair of one file."""
+
+    def find(self) -> None:
+        """On a thread. Raises CorruptLog if more than the index is damaged, and OSError."""
+
+    @property
+    def is_current(self) -> bool:
+        """False if the file was truncated or removed since: the result of `find` means nothing."""
+
+    def apply(self) -> None:
+        """On the loop, after `find`; durable with the log's next sync job."""
+
+
+def repair_of(log: PartitionLog, owner: object) -> Repair | None:
+    """The repair for a call of `TableCache.on_damage`; None if the log does not have the file."""
+    if isinstance(owner, CompactedFile):
+        return _CompactedRepair(log, owner)
+    for file in log.batch_files():
+        if isinstance(file, Segment) and file.tables is owner:
+            return _SidecarRepair(log, file)
+    return None
+
+
+def _patch(log: PartitionLog, path: str, patches: Sequence[tuple[int, bytes]]) -> None:
+    for position, data in patches:
+        log.sync.write(path, [data], position)
+    if log.files.pool is not None:
+        log.files.pool.drop(path)
+
+
+class _CompactedRepair:
+    def __init__(self, log: PartitionLog, file: CompactedFile) -> None:
+        self._log = log
+        self._file = file
+        self._index = b""
+
+    @property
+    def is_current(self) -> bool:
+        part = self._log.compacted
+        is_sent = part.stream is not None and self._file.log_path in part.stream.paths
+        return is_sent or self._file in part.files
+
+    def find(self) -> None:
+        file = self._file
+        index = IndexBuilder(file.base)
+        with closing(file.files.fs.try_open(file.log_path)) as batches:
+            while len(data := batches.pread(HEADER_BYTES, index.size)) == HEADER_BYTES:
+                header = parse_header(data)
+                if not plausible(header) or not file.base <= header.base_offset < file.end_offset:
+                    raise file.corrupt(index.size, "this is not a batch")
+                index.add(header)
+        self._index = index.encode()
+        with closing(file.files.fs.try_open(file.index_path)) as damaged:
+            size = damaged.size()
+            if size > len(self._index) or not is_same_index(self._index, damaged.pread(size, 0)):
+                raise CorruptLog(f"{file.index_path} is damaged beyond repair. {ADVICE}")
+
+    def apply(self) -> None:
+        _patch(self._log, self._file.index_path, [(0, self._index)])
+
+
+class _SidecarRepair:
+    def __init__(self, log: PartitionLog, segment: Segment) -> None:
+        self._log = log
+        self._segment = segment
+        self._patches: list[tuple[int, bytes]] = []
+        """(position, bytes)."""
+        tables = segment.tables
+        self._version = tables.version
+        self._checksum = tables.checksum
+        self._side_size, self._size = segment.side_size, segment.size
+        self._limit = segment.last_index + 1 - segment.first_index
+        """The relative index from which points are not in the sidecar yet."""
+        if tables.unsaved_points:
+            self._limit = tables.fresh.points.point(tables.points_saved).index
+
+    @property
+    def is_current(self) -> bool:
+        segment = self._segment
+        return segment.tables.version == self._version and segment in self._log.batch_files()
+
+    def apply(self) -> None:
+        _patch(self._log, self._segment.raft_path, self._patches)
+        self._segment.tables.version += 1
+
+    def find(self) -> None:
+        files = FileCache(self._log.files.fs)
+        copy = Segment(files, self._log.path, self._segment.start)
+        try:
+            self._find(copy, files.read(copy.raft_path, self._side_size, 0))
+        finally:
+            for path in copy.all_paths():
+                files.forget(path)
+
+    def _find(self, copy: Segment, data: bytes) -> None:
+        begin = len(sidecar.MAGIC)
+        whole, checksum = decode_page(data, copy.salt, copy.first_index, begin)
+        if checksum != self._checksum or len(data) < self._side_size:
+            raise CorruptLog(f"{copy.raft_path}: more than its index is damaged. {ADVICE}")
+        parts = list(salvage(data, copy.salt, begin))
+        before = Contents(copy.first_index)
+        for number, (start, end, record) in enumerate(parts):
+            if record is not None:
+                before.take(record)
+                continue
+            last = before.points.point(len(before.points) - 1)
+            limit = self._limit_before([each[2] for each in parts[number:]], copy.first_index)
+            records = _fill(end - start, self._boundaries(copy, whole.zeros, last, limit) or [last])
+            for each in records:
+                before.take(each)
+            self._patches.append((start, b"".join([sidecar.encode(r, copy.salt) for r in records])))
+
+    def _limit_before(self, later: Sequence[Record | None], first_index: int) -> int:
+        """Points in front of these records must be below this relative index."""
+        limits = [each.first - first_index for each in later if isinstance(each, Truncate)]
+        points = SparseIndex()
+        points.extend(next((r.columns for r in later if isinstance(r, Points) and r.columns), b""))
+        return min([self._limit, *limits, *([points.point(0).index] if len(points) else [])])
+
+    def _boundaries(
+        self, copy: Segment, zeros: Container[int], last: Point, limit: int
+    ) -> list[Point]:
+        """The batches after the one at `last`, below relative index `limit`."""
+        found: list[Point] = []
+        index, latest = last.index, last.max_before
+        if index >= limit:
+            return found
+        for position, header in copy.headers(last.position, self._size, copy.base + last.offset):
+            while copy.first_index + index in zeros:
+                index += 1
+            if index >= limit:
+                break
+            if position > last.position:
+                found.append(Point(index, header.base_offset - copy.base, position, latest))
+            copy.check_batch(position, header)
+            index, latest = index + 1, max(latest, copy.latest_of(position, header))
+        return found
+
+
+def _fill(size: int, choice: Sequence[Point]) -> list[Points]:
+    """Records of `size` bytes in all, with points that are evenly chosen. They may repeat, and
+    records may be empty."""
+    records = next(
+        count
+        for count in range(1, POINT_BYTES + 1)
+        if (size - count * FRAME_BYTES) % POINT_BYTES == 0
+    )
+    count = (size - records * FRAME_BYTES) // POINT_BYTES
+    if count < 0:
+        raise CorruptLog(f"{size} damaged bytes of a sidecar cannot have been points. {ADVICE}")
+    points = SparseIndex()
+    for number in range(count):
+        points.add(*choice[number * len(choice) // count])
+    return [Points(points.encode(0)), *[Points(b"")] * (records - 1)]

@@ -1,0 +1,288 @@
+"""The tables of one segment: pages of its sidecar, and the records after them in memory.
+
+Every look-up may read a page, through `FileCache.read`, and changes nothing before that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+
+from partitions.storage import sidecar
+from partitions.storage.files import FileCache
+from partitions.storage.offset_index import START, Point
+from partitions.storage.sidecar import Aborted, Record, ZeroEntry
+from partitions.storage.states.controls import spent_controls
+from partitions.storage.states.transactions import AbortedTransaction
+from partitions.storage.tables.pages import (
+    CHECKSUM_MASK,
+    NONE_BELOW,
+    PAGE,
+    Contents,
+    Page,
+    checksum_of,
+    decode_page,
+)
+from raftlog.errors import CorruptLog
+from raftlog.types import EntryKind
+
+FRESH_BYTES = 16 * 1024
+"""Bytes of the sidecar after which their records leave memory."""
+PAGE_BYTES = 128 * 1024
+"""They join the last page, up to this size."""
+_INDEX, _OFFSET, _POSITION, _MAX_BEFORE = range(4)
+
+
+class SegmentTables:
+    """Points are relative to the segment; other indices and offsets are the log's."""
+
+    __slots__ = (
+        "files",
+        "fresh",
+        "has_aborted",
+        "is_resident",
+        "kept",
+        "paged_end",
+        "pages",
+        "path",
+        "points_saved",
+        "salt",
+        "version",
+        "_checksum",
+        "_last_zero",
+    )
+
+    def __init__(self, files: FileCache, path: str, salt: int, first_index: int) -> None:
+        self.files = files
+        self.path = path
+        self.salt = salt
+        self.pages = b""
+        """Packed, oldest first."""
+        self.paged_end = 0
+        self.fresh = Contents(first_index)
+        """The records after the pages, and the points that are not written yet."""
+        self.points_saved = 0
+        """Number of fresh points in the sidecar."""
+        self.kept: list[ZeroEntry] = []
+        """The CONFIG entries, and the CONTROL entries that a start must apply."""
+        self.has_aborted = False
+        """False if there is no aborted transaction."""
+        self.is_resident = False
+        """See `keep_in_memory`."""
+        self.version = 0
+        """Rises with every truncation and repair."""
+        self._checksum = 0
+        """Of the records after the pages."""
+        self._last_zero = 0
+        """No page has an entry without offsets after this one."""
+
+    def restore(self, pages: bytes, kept: list[ZeroEntry]) -> None:
+        """Begin with what the catalog has."""
+        self.pages, self.kept = pages, kept
+        rows = list(PAGE.iter_unpack(pages))
+        columns = dict(zip(Page._fields, zip(*rows, strict=True), strict=True))
+        self.paged_end = columns["end"][-1]
+        self.has_aborted = max(columns["aborted_to"]) >= 0
+        self._last_zero = max(columns["last_zero"])
+
+    # --- changes
+
+    def add(self, record: ZeroEntry | Aborted) -> None:
+        """A record that is in the sidecar, or is written next."""
+        self.fresh.take(record)
+        if isinstance(record, Aborted):
+            self.has_aborted = True
+        elif record.kind in (EntryKind.CONFIG, EntryKind.CONTROL):
+            self.kept.append(record)
+
+    @property
+    def unsaved_points(self) -> int:
+        """The number of points that are not in the sidecar."""
+        return len(self.fresh.points) - self.points_saved
+
+    def take_points(self) -> sidecar.Points:
+        """Those points, to be written next."""
+        record = sidecar.Points(self.fresh.points.encode(self.points_saved))
+        self.points_saved = len(self.fresh.points)
+        return record
+
+    def written(self, record: Record, frames: bytes, position: int = 0) -> None:
+        """The sidecar has one more record, encoded at `position` of `frames`."""
+        self._checksum = (self._checksum + checksum_of(record, frames, position)) & CHECKSUM_MASK
+
+    def grown(self, end: int) -> None:
+        """The sidecar ends at byte `end`, and has everything but unsaved points."""
+        if end - self.paged_end >= FRESH_BYTES:
+            self.close_page(end)
+
+    def close_page(self, end: int) -> None:
+        """The same, and its records leave memory."""
+        if self.is_resident or end == self.paged_end:
+            return
+        fresh, count = self.fresh, len(self.pages) // PAGE.size
+        page = fresh.page(end, self._checksum, self.points_saved)
+        if count and end - self._begin(count - 1) <= PAGE_BYTES:
+            count -= 1
+            page = self._page(count).joined(page)
+        self.pages = self.pages[: count * PAGE.size] + PAGE.pack(*page)
+        self._last_zero = max(self._last_zero, page.last_zero)
+        self.fresh = Contents(fresh.first_index)
+        self.fresh.points.extend(fresh.points.encode(self.points_saved))
+        self.paged_end, self.points_saved, self._checksum = end, 0, 0
+
+    def cut(self, first: int) -> bool:
+        """Remove what concerns entries from `first` on; returns whether there was any. If so, the
+        sidecar's next record must be TRUNCATE. Reads nothing."""
+        had_any = self.fresh.cut(first)
+        self.points_saved = min(self.points_saved, len(self.fresh.points))
+        while self.kept and self.kept[-1].index >= first:
+            self.kept.pop()
+        self.version += 1
+        pages, first_index = self._pages(), self.fresh.first_index
+        if all(page.limit <= first for page in pages):
+            return had_any
+        pages = [page.cut(first, first_index) if page.limit > first else page for page in pages]
+        self.pages = b"".join([PAGE.pack(*page) for page in pages])
+        self._last_zero = min(self._last_zero, first - 1)
+        return True
+
+    def committed(self, index: int) -> None:
+        """Entries up to `index` are committed: some CONTROL entries make others needless."""
+        controls = [
+            (zero.index, zero.base, zero.payload)
+            for zero in self.kept
+            if zero.kind is EntryKind.CONTROL and zero.index <= index
+        ]
+        if len(controls) > 1:
+            spent = spent_controls(controls)
+            self.kept = [zero for zero in self.kept if zero.index not in spent]
+
+    def keep_in_memory(self) -> None:
+        """Read all pages, and make no more: a TIMES record changes the points of all of them."""
+        if self.is_resident:
+            return
+        whole = Contents(self.fresh.first_index)
+        for part in [*(self._load(*each) for each in enumerate(self._pages())), self.fresh]:
+            if part.has_gaps:
+                raise self._corrupt(0, self.paged_end)
+            whole.points.extend(part.points.encode(0))
+            whole.zeros.update(part.zeros)
+            whole.aborted += part.aborted
+        self._checksum = self.checksum
+        self.points_saved = len(whole.points) - self.unsaved_points
+        self.fresh, self.pages, self.is_resident = whole, b"", True
+        self.paged_end = self._last_zero = 0
+
+    # --- look-ups
+
+    def floor_index(self, index: int) -> Point:
+        """The last point at or before relative raft index `index`."""
+        return self._floor(_INDEX, index)
+
+    def floor_offset(self, offset: int) -> Point:
+        """The last point at or before relative offset `offset`."""
+        return self._floor(_OFFSET, offset)
+
+    def block_of_time(self, timestamp_ms: int) -> Point:
+        """The point from which to search for the first batch at or after `timestamp_ms`."""
+        return self._floor(_MAX_BEFORE, timestamp_ms - 1)
+
+    def last_point(self) -> Point:
+        """The last point."""
+        return self._floor(_POSITION, NONE_BELOW)
+
+    def _floor(self, field: int, bound: int) -> Point:
+        found = self.fresh.points.floor(field, bound)
+        if found.position:
+            return found
+        for number in reversed(range(len(self.pages) // PAGE.size)):
+            page = self._page(number)
+            if page.point_position and page.point[field] <= bound:
+                found = self._load(number, page).points.floor(field, bound)
+                return max(found, page.point)  # which may be damaged in the sidecar
+        return START
+
+    def position_at_or_after_index(self, index: int) -> int | None:
+        """Byte position of a point at or after relative raft index `index`. Reads nothing."""
+        for page in self._pages():
+            if page.point_position and page.point_index >= index:
+                return page.point_position
+        return self.fresh.points.position_at_or_after_index(index)
+
+    def zeros(self, index: int) -> Iterator[ZeroEntry | None]:
+        """For each index from `index` on: its entry if that has no offsets, or None."""
+        while True:
+            zeros, until = self._zeros_at(index)
+            yield from map(zeros.get, range(index, until))
+            index = until
+
+    def _zeros_at(self, index: int) -> tuple[Mapping[int, ZeroEntry], int]:
+        """(a table that is complete from `index` on, the index from which it is not)."""
+        if index > self._last_zero:
+            return self.fresh.zeros, NONE_BELOW
+        until = self._last_zero + 1
+        for number, page in reversed(list(enumerate(self._pages()))):
+            if page.first_zero > index:
+                until = page.first_zero
+            elif page.first_zero:
+                return self._load(number, page).zeros if index <= page.last_zero else {}, until
+        return {}, until
+
+    def find_aborted(self, low: int, high: int, found: list[AbortedTransaction]) -> bool:
+        """See `Contents.find_aborted`."""
+        for number, page in enumerate(self._pages()):
+            if page.aborted_to >= low and page.aborted_from < high:
+                self._load(number, page).find_aborted(low, high, found)
+            if page.oldest_offset >= high:
+                return True
+        return self.fresh.find_aborted(low, high, found)
+
+    # --- pages
+
+    @property
+    def checksum(self) -> int:
+        """The sum of `checksum_of` all records."""
+        return (sum(page.checksum for page in self._pages()) + self._checksum) & CHECKSUM_MASK
+
+    def verify(self, position: int, size: int) -> int:
+        """Read the page at byte `position` of the sidecar, which has `size` bytes; or the records
+        after the pages. Returns where that ends."""
+        for number, page in enumerate(self._pages()):
+            if page.end > position:
+                self._read(self._begin(number), page.end, page.checksum, page.limit)
+                return page.end
+        if self.paged_end < size:
+            self._read(self.paged_end, size, self._checksum, NONE_BELOW)
+        return size
+
+    def _pages(self) -> list[Page]:
+        return list(map(Page._make, PAGE.iter_unpack(self.pages)))
+
+    def _page(self, number: int) -> Page:
+        return Page._make(PAGE.unpack_from(self.pages, number * PAGE.size))
+
+    def _begin(self, number: int) -> int:
+        return self._page(number - 1).end if number else 0
+
+    def _load(self, number: int, page: Page) -> Contents:
+        read = partial(self._read, self._begin(number), page.end, page.checksum, page.limit)
+        return self.files.tables.get((self, self.version, page.end), read)
+
+    def _read(self, begin: int, end: int, checksum: int, limit: int) -> Contents:
+        data = self.files.read(self.path, end - begin, begin)
+        magic = b"" if begin else sidecar.MAGIC
+        if len(data) < end - begin or not data.startswith(magic):
+            raise self._corrupt(begin, end)
+        contents, found = decode_page(data, self.salt, self.fresh.first_index, len(magic))
+        if found != checksum or (contents.has_gaps and self.is_resident):
+            raise self._corrupt(begin, end)
+        if contents.has_gaps:
+            self.files.tables.on_damage(self.path, self)
+        contents.cut(limit)
+        return contents
+
+    def _corrupt(self, begin: int, end: int) -> CorruptLog:
+        return CorruptLog(
+            f"{self.path} at bytes {begin} to {end}: records are damaged or missing that do not "
+            "follow from the segment. This replica must not vote"
+        )
