@@ -23,6 +23,7 @@ from metadata.settings.definition import (
 )
 from metadata.settings.groups import GROUPS
 from metadata.settings.security import QUOTAS
+from metadata.settings.stored_data import STORED_DATA
 from metadata.settings.topics import INT32, INT64
 from metadata.settings.transactions import TRANSACTIONS
 from raftlog.addresses import normal
@@ -665,6 +666,7 @@ BROKERS: tuple[ConfigDef, ...] = (
     + QUOTAS
     + TOPICS_LIVES
     + GROUPS
+    + STORED_DATA
     + TRANSACTIONS
     + BALANCE
     + LIVENESS

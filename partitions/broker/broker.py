@@ -44,10 +44,12 @@ from partitions.broker.component_settings import (
 from partitions.broker.controller_access import serve_mutations
 from partitions.broker.directory import WAL_DIRECTORY, refuse_lost_log
 from partitions.broker.log_cleaning import LogCleaning
+from partitions.broker.log_scrubbing import Scrub
 from partitions.broker.login_rules import login_rules
 from partitions.broker.peer_addresses import PeerAddresses
 from partitions.broker.services import BrokerServices
 from partitions.broker.store import BrokerStore
+from partitions.broker.table_upkeep import TableUpkeep
 from partitions.broker.watchdog import Watchdog
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.draining import Draining
@@ -150,6 +152,8 @@ class Broker:
         self._placement = ControllerPlacement(reactor, self.rpc, self.engine, self.metadata)
         self.services = self._make_services(properties)
         self._cleaning = self._make_cleaning()
+        self._table_upkeep = TableUpkeep(reactor, self.manager)
+        self.scrub = Scrub(reactor, fs, self.live, self.manager)
         serve_mutations(self.rpc, reactor, self.services.quotas, self.is_controller)
         self._recover(fs, properties, recovered)
         # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
@@ -349,6 +353,8 @@ class Broker:
         self.slow_disk.start()
         self._at(PREFERRED_DELAY_US, self.manager.campaign_preferred)
         self._cleaning.start()
+        self._table_upkeep.start()
+        self.scrub.start()
         self.services.start()
         self.manager.start_timers()
         self.watchdog.start()
@@ -426,6 +432,7 @@ class Broker:
         self.manager.reconfigure(image, replica_settings(self._settings, self.live))
         self.compactions.settings = compaction_settings(self._settings, self.live)
         self._cleaning.intervals_changed()
+        self.scrub.settings_changed()
         self._drain_if_wanted()
         self.on_reconfigured()
 

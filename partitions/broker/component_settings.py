@@ -55,6 +55,7 @@ def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSet
             live.integer("follower.replication.throttled.rate"),
             live.integer("follower.catch.up.partitions.max"),
         ),
+        table_cache_bytes=live.integer("log.index.cache.bytes"),
         reads=ReadLimits(
             min(live.integer("num.io.threads"), THREADS_MAX),
             live.integer("log.read.buffer.bytes"),

@@ -38,6 +38,7 @@ def sources_of(
         broker.properties,
         lambda: broker.store,
         pauses,
+        scrub=broker.scrub.statistics,
     )
 
 

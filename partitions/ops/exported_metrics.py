@@ -12,6 +12,7 @@ from types import MappingProxyType
 from partitions.ops.disk_reads import DISK_READS
 from partitions.ops.disk_writes import DISK_WRITES
 from partitions.ops.group_metrics import GROUPS, SHARE_GROUPS
+from partitions.ops.stored_data import STORED_DATA
 from raftlog.metrics.metric import PARTITION as _PARTITION
 from raftlog.metrics.metric import Kind, Metric, Section
 from raftlog.metrics.metric import alias as _alias
@@ -577,6 +578,7 @@ SECTIONS = (
     TRAFFIC,
     PARTITIONS,
     COMPACTION,
+    STORED_DATA,
     DISK_READS,
     DISK_WRITES,
     GROUPS,

@@ -14,6 +14,7 @@ from partitions.coordinators.share_groups.state_coordinators import ShareStateCo
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.ops.health import ReadinessFacts
 from partitions.ops.requests import RequestCounters
+from partitions.ops.stored_data import ScrubStatistics
 from partitions.replicas.compaction import Compactions
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
@@ -82,6 +83,7 @@ class Sources:
     """Its member of the embedded store."""
     pauses: Callable[[], PauseStatistics] = PauseStatistics
     """Those of its event loop."""
+    scrub: Callable[[], ScrubStatistics] = ScrubStatistics
 
 
 class ReplicaStatistics(NamedTuple):

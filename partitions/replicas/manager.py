@@ -39,6 +39,7 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
+from partitions.storage.tables.cache import CACHE_BYTES
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
@@ -66,6 +67,7 @@ class ReplicaSettings(NamedTuple):
     rebalance_interval_us: int = 0
     """Interval of transfers to preferred replicas; 0 to disable them."""
     catch_up: CatchUpSettings = CatchUpSettings()
+    table_cache_bytes: int = CACHE_BYTES
     reads: ReadLimits = ReadLimits()
 
 
@@ -97,6 +99,7 @@ class ReplicaManager:
         self._file_limits = file_limits
         self._files = FileCache(fs, file_limits, self.readers)
         self._files.tables.has_catalogs = lambda: image().feature_level >= LARGE_DATA
+        self._files.tables.limit_bytes = settings.table_cache_bytes
         self._segment_bytes_max = file_limits.segment_bytes
         self.remover = self._files.use_background(reactor)
         engine.write_back.limit_bytes = file_limits.unsynced_bytes
@@ -196,6 +199,16 @@ class ReplicaManager:
     def disk_nearly_full(self) -> bool:
         """Are writes of clients refused because the disk is nearly full?"""
         return self._guard.low
+
+    @property
+    def files(self) -> FileCache:
+        """The files of all logs."""
+        return self._files
+
+    def is_steady(self, replica: PartitionReplica) -> bool:
+        """False if it is not running yet, was deleted, is offline, or gets a snapshot."""
+        is_running = self._by_partition.get((replica.topic_id, replica.partition)) is replica
+        return is_running and not replica.group_handle.installing
 
     def running(self) -> list[PartitionReplica]:
         """The replicas whose group is running."""
@@ -305,6 +318,7 @@ class ReplicaManager:
     def reconfigure(self, image: MetadataImage, settings: ReplicaSettings) -> None:
         """This broker's settings have changed, and with them the defaults of topics."""
         self._settings = settings
+        self._files.tables.limit_bytes = settings.table_cache_bytes
         self._guard.set_minimum(settings.free_bytes_min)
         self._preferred.set_interval(settings.rebalance_interval_us)
         self.catch_up.configure(settings.catch_up)

@@ -63,7 +63,7 @@ class Times:
         """A compacted file has no place for the result: if it hides times, a compaction writes the
         true ones. Segments save theirs only after that. So once one has, compacted files are only
         checked before retention would delete them."""
-        if not self._may_change(replica):
+        if not self._manager.is_steady(replica):
             return None
         saves = self._manager.has_leader_clock and not self._manager.disk_nearly_full
         files, compacted = replica.log.batch_files(), replica.log.compacted
@@ -80,11 +80,6 @@ class Times:
                 if is_old or not has_saved:
                     return file
         return None
-
-    def _may_change(self, replica: PartitionReplica) -> bool:
-        """It may have been deleted, be offline, or be replaced by a snapshot."""
-        is_running = self._manager.replicas.get(replica.group) is replica
-        return is_running and not replica.group_handle.installing
 
     def _next(self) -> None:
         while self._waiting:

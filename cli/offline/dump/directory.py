@@ -25,6 +25,7 @@ from partitions.storage.snapshot_manifest import (
     decode_states,
 )
 from partitions.storage.states.log_states import StatesSnapshot
+from partitions.storage.tables.catalog import CATALOG_NAME
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import FILE_NAME, read_properties
 from raftlog.disk.segments import SUFFIX as ENTRIES
@@ -143,6 +144,8 @@ def _content(
         yield from metadata_log.entries(name, file, int(stem), trust.index(group), group, records)
     elif stem.isdigit() and dot + suffix == PART:
         yield from wal_parts.part(name, file, records=records)
+    elif last == CATALOG_NAME:
+        yield from segments.catalog_lines(name, file.pread(min(file.size(), SIDECAR_BYTES_MAX), 0))
     elif last == "snapshot":
         yield from metadata_log.snapshot(fs, directory, _state_group(directory), records)
     else:

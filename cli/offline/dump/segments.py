@@ -14,6 +14,8 @@ from partitions.records.header import HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, 
 from partitions.storage import sidecar
 from partitions.storage.offset_index import POINT_BYTES
 from partitions.storage.states.controls import decode_control
+from partitions.storage.tables import catalog
+from partitions.storage.tables.pages import PAGE
 from raftlog.core.membership import decode_configuration
 from raftlog.errors import CorruptLog
 from raftlog.types import EntryKind
@@ -149,6 +151,21 @@ def _sidecar_facts(record: sidecar.Record) -> dict[str, Any]:
     if isinstance(record, sidecar.Start):
         facts["configuration"] = _configuration(record.configuration)
     return facts
+
+
+def catalog_lines(name: str, data: bytes) -> Iterator[Line]:
+    """Every row of a catalog. Other bytes do no harm: a start reads the sidecars instead."""
+    position = 0
+    for start, frame in [*catalog.frames(data), (len(data), b"")]:
+        if position < start:
+            yield Line(
+                name, position, UNSETTLED, {"bytes": start - position, "why": "no valid row"}
+            )
+        if frame:
+            row = catalog.decode_row(frame)
+            facts = {"base": row.start.base, "pages": len(row.pages) // PAGE.size}
+            yield Line(name, start, "segment", {**facts, "sealed": row.seal is not None})
+        position = start + len(frame)
 
 
 def zero_body(kind: EntryKind, payload: bytes) -> Any:

@@ -28,6 +28,8 @@ class TableCache:
         self.size_bytes = 0
         self.hits = 0
         self.misses = 0
+        self.rebuilt = 0
+        """Damaged indexes that were rebuilt."""
         self.has_catalogs: Callable[[], bool] = lambda: False
         """Does the feature level allow logs to write their catalog?"""
         self.on_damage: Callable[[str, object], None] = lambda path, owner: None

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 from contextlib import closing
+from itertools import pairwise
 from typing import Protocol
 
 from partitions.records.header import HEADER_BYTES, parse_header
@@ -96,6 +97,8 @@ class _SidecarRepair:
         tables = segment.tables
         self._version = tables.version
         self._checksum = tables.checksum
+        self._ends = {*tables.page_ends, segment.described}
+        """Reads begin at these positions, so records must too."""
         self._side_size, self._size = segment.side_size, segment.size
         self._limit = segment.last_index + 1 - segment.first_index
         """The relative index from which points are not in the sidecar yet."""
@@ -133,10 +136,14 @@ class _SidecarRepair:
                 continue
             last = before.points.point(len(before.points) - 1)
             limit = self._limit_before([each[2] for each in parts[number:]], copy.first_index)
-            records = _fill(end - start, self._boundaries(copy, whole.zeros, last, limit) or [last])
-            for each in records:
-                before.take(each)
-            self._patches.append((start, b"".join([sidecar.encode(r, copy.salt) for r in records])))
+            choice = self._boundaries(copy, whole.zeros, last, limit) or [last]
+            ends = [start, *sorted(each for each in self._ends if start < each < end), end]
+            for low, high in pairwise(ends):
+                first, stop = [len(choice) * (at - start) // (end - start) for at in (low, high)]
+                records = _fill(high - low, choice[first : max(stop, first + 1)])
+                for each in records:
+                    before.take(each)
+                self._patches.append((low, b"".join(copy.frames(records))))
 
     def _limit_before(self, later: Sequence[Record | None], first_index: int) -> int:
         """Points in front of these records must be below this relative index."""

@@ -244,6 +244,11 @@ class SegmentTables:
         """The sum of `checksum_of` all records."""
         return (sum(page.checksum for page in self._pages()) + self._checksum) & CHECKSUM_MASK
 
+    @property
+    def page_ends(self) -> list[int]:
+        """Byte positions in the sidecar."""
+        return [page.end for page in self._pages()]
+
     def verify(self, position: int, size: int) -> int:
         """Read the page at byte `position` of the sidecar, which has `size` bytes; or the records
         after the pages. Returns where that ends."""

@@ -1,0 +1,197 @@
+"""The scrub: reads all replicas slowly, one after the other, to find rot that no reader meets.
+
+It reads through the pool of readers, so the loop does not wait, and data from the disk does not
+stay in the page cache. A damaged replica goes offline, as if a consumer had read it. The position
+is saved now and then (from feature level 6 on), so that a restart does not begin again.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+from functools import partial
+from struct import Struct
+from typing import NamedTuple
+
+import structlog
+from crc32c import crc32c
+
+from metadata.cluster.live_settings import LiveSettings
+from partitions.ops.stored_data import ScrubStatistics
+from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.scrub import LogScrub
+from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
+from raftlog.seams import FileSystem, Reactor, Timer
+
+log = structlog.get_logger()
+
+POSITION_NAME = "scrub.position"
+STEP_BYTES_MIN, STEP_BYTES_MAX = 32 * 1024, 1024 * 1024
+"""A step is counted as at least the first, for the rate."""
+FIRST_PASS_MS = 600_000
+"""After a start without a saved position, the first pass begins at the latest after this time."""
+RETRY_US = 1_000_000
+"""The pause after a start, a pass, and a read that has failed."""
+SAVE_US = 10_000_000
+_MAGIC = b"QScrb\x00\x00\x01"
+_POSITION = Struct("<8sQQqq")
+
+
+class Position(NamedTuple):
+    """How far the scrub is."""
+
+    group: int = 0
+    """Replicas are read in the order of their groups; 0 between two passes."""
+    offset: int = 0
+    began_ms: int = 0
+    """Of the current pass, or the last one."""
+    finished_ms: int = 0
+    """Of the last complete pass; 0 if there was none."""
+
+
+def encode_position(position: Position) -> bytes:
+    """The content of the file."""
+    body = _POSITION.pack(_MAGIC, *position)
+    return body + crc32c(body).to_bytes(4, "little")
+
+
+def read_position(fs: FileSystem) -> Position:
+    """The saved position; the beginning if it is missing or damaged."""
+    with suppress(OSError), closing(fs.open(POSITION_NAME)) as file:
+        data = file.pread(_POSITION.size + 4, 0)
+        if len(data) > _POSITION.size:
+            position = Position(*_POSITION.unpack_from(data)[1:])
+            if encode_position(position) == data:
+                return position
+    return Position()
+
+
+class Scrub:
+    """The scrub of one broker."""
+
+    def __init__(
+        self, reactor: Reactor, fs: FileSystem, live: LiveSettings, manager: ReplicaManager
+    ) -> None:
+        self.position = read_position(fs)
+        self.read_bytes = self.passes = self.corrupt = 0
+        self._reactor = reactor
+        self._fs = fs
+        self._live = live
+        self._manager = manager
+        self._started_ms = 0
+        self._groups: list[int] = []
+        """Those that are left of this pass, the next one last."""
+        self._current: tuple[PartitionReplica, LogScrub] | None = None
+        self._timer: Timer | None = None
+        """None before the start, and while a read is awaited."""
+        self._saved_us = 0
+        self._is_saving = False
+
+    def statistics(self) -> ScrubStatistics:
+        """For the metrics."""
+        left = len(self._groups) + (self._current is not None) if self.position.group else 0
+        finished_ms = self.position.finished_ms
+        return ScrubStatistics(self.read_bytes, self.passes, self.corrupt, left, finished_ms)
+
+    def start(self) -> None:
+        """Go on from the saved position."""
+        self._started_ms = self._reactor.wall_ms()
+        self._list_groups()
+        self._after(RETRY_US)
+
+    def settings_changed(self) -> None:
+        """The rate or the interval may have changed."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._after(0)
+
+    def _after(self, delay_us: int) -> None:
+        self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._step)
+
+    def _step(self, failure: ReadFailed | None = None) -> None:
+        rate = self._live.integer("log.scrub.bytes.per.second")
+        if failure is not None:
+            self._after(RETRY_US)
+        elif not rate:
+            self._after(FIRST_PASS_MS * 1000)
+        elif not self.position.group:
+            self._begin_if_due()
+        elif (current := self._next()) is None:
+            self._finish()
+        else:
+            self._read(*current, rate)
+
+    def _begin_if_due(self) -> None:
+        now_ms, interval_ms = self._reactor.wall_ms(), self._live.integer("log.scrub.interval.ms")
+        began_ms = self.position.began_ms
+        if not 0 < began_ms <= now_ms:
+            began_ms = min(self._started_ms, now_ms) - max(0, interval_ms - FIRST_PASS_MS)
+        if now_ms < began_ms + interval_ms:
+            self._after(min(began_ms + interval_ms - now_ms, FIRST_PASS_MS) * 1000)
+            return
+        self.position = self.position._replace(group=1, offset=0, began_ms=now_ms)
+        self._list_groups()
+        self._after(0)
+
+    def _list_groups(self) -> None:
+        groups = [group for group in self._manager.replicas if group >= self.position.group]
+        self._groups = sorted(groups, reverse=True)
+
+    def _next(self) -> tuple[PartitionReplica, LogScrub] | None:
+        """Replicas that are gone, or are being replaced by a snapshot, are left out."""
+        if self._current is not None:
+            replica, scrub = self._current
+            if not scrub.is_over and self._manager.is_steady(replica):
+                return self._current
+        self._current = None
+        while self._groups and self._current is None:
+            found = self._manager.replicas.get(group := self._groups.pop())
+            if found is not None and self._manager.is_steady(found):
+                offset = self.position.offset if group == self.position.group else 0
+                self._current = found, LogScrub(found.log, offset)
+        return self._current
+
+    def _read(self, replica: PartitionReplica, scrub: LogScrub, rate: int) -> None:
+        size = 0
+        try:
+            with replica.log.files.nowait():
+                size = scrub.step(min(max(rate, STEP_BYTES_MIN), STEP_BYTES_MAX))
+        except WouldBlock as blocked:
+            self._timer = None
+            blocked.wait(self._step)
+            return
+        except CorruptLog as error:
+            self.corrupt += 1
+            scrub.is_over = True
+            replica.group_handle.take_offline(str(error))
+        self.read_bytes += size
+        self.position = self.position._replace(group=replica.group, offset=scrub.offset)
+        if self._reactor.now_us() >= self._saved_us + SAVE_US:
+            self._save()
+        self._after(max(size, STEP_BYTES_MIN) * 1_000_000 // rate)
+
+    def _finish(self) -> None:
+        self.passes += 1
+        self.position = Position(0, 0, self.position.began_ms, self._reactor.wall_ms())
+        self._save()
+        self._after(RETRY_US)
+
+    def _save(self) -> None:
+        """Without a sync: if it is lost, some data is read again."""
+        if not self._is_saving and self._manager.files.tables.has_catalogs():
+            self._saved_us, self._is_saving = self._reactor.now_us(), True
+            saved = partial(self._saved, self.position)
+            self._reactor.offload(partial(self._write, self.position), saved, background=True)
+
+    def _write(self, position: Position) -> None:
+        with closing(self._fs.open(POSITION_NAME, create=True)) as file:
+            file.pwrite([encode_position(position)], 0)
+
+    def _saved(self, position: Position, error: BaseException | None) -> None:
+        self._is_saving = False
+        if isinstance(error, OSError):
+            log.warning("the scrub's position could not be saved", reason=str(error))
+        elif error is not None:
+            raise error
+        elif position.finished_ms != self.position.finished_ms:
+            self._save()

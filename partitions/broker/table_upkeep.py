@@ -1,0 +1,96 @@
+"""Keeps the files that follow from segments: rebuilds damaged indexes, and completes catalogs.
+
+A catalog is written by the syncs of its log. An idle log has none, so one is asked for if sealed
+segments have no row: after an upgrade, or when the catalog was lost.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+import structlog
+
+from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.tables.repair import Repair, repair_of
+from raftlog.errors import CorruptLog
+from raftlog.seams import Reactor
+
+log = structlog.get_logger()
+
+CHECK_US = 10_000_000
+BUSY_CHECK_US = 1_000_000
+"""While catalogs are incomplete."""
+LOGS_MAX = 16
+"""Logs that are synced for their catalog at one time."""
+
+
+class TableUpkeep:
+    """One repair runs at a time, on a thread."""
+
+    def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
+        self._reactor = reactor
+        self._manager = manager
+        self._damaged: dict[str, object] = {}
+        """By path; the first one is being repaired."""
+        self._is_started = False
+        manager.files.tables.on_damage = self._on_damage
+
+    def start(self) -> None:
+        """All groups are running."""
+        self._is_started = True
+        self._repair_next()
+        self._check_after(CHECK_US)
+
+    def _check_after(self, delay_us: int) -> None:
+        self._reactor.call_at(self._reactor.now_us() + delay_us, self._check)
+
+    def _check(self) -> None:
+        manager, due = self._manager, []
+        if manager.files.tables.has_catalogs() and not manager.disk_nearly_full:
+            waiting = [each for each in manager.replicas.values() if each.log.catalog.waiting]
+            due = [each for each in waiting if manager.is_steady(each)][:LOGS_MAX]
+        for replica in due:
+            manager.checkpoint(replica)
+        has_more = len(due) == LOGS_MAX or any(each.log.catalog.waiting for each in due)
+        self._check_after(BUSY_CHECK_US if has_more else CHECK_US)
+
+    def _on_damage(self, path: str, owner: object) -> None:
+        if path not in self._damaged:
+            self._damaged[path] = owner
+            if self._is_started and len(self._damaged) == 1:
+                self._reactor.call_soon(self._repair_next)
+
+    def _repair_next(self) -> None:
+        while self._damaged:
+            path, owner = next(iter(self._damaged.items()))
+            directory = path.rpartition("/")[0]
+            for replica in self._manager.running():
+                repair = repair_of(replica.log, owner) if replica.log.path == directory else None
+                if repair is not None:
+                    done = partial(self._found, path, replica, repair)
+                    self._reactor.offload_read(repair.find, done)
+                    return
+            del self._damaged[path]
+
+    def _found(
+        self, path: str, replica: PartitionReplica, repair: Repair, error: BaseException | None
+    ) -> None:
+        """Damage that is left is noticed again when it is read from the disk."""
+        if error is not None and not isinstance(error, OSError | CorruptLog):
+            raise error
+        if self._manager.is_steady(replica) and repair.is_current:
+            try:
+                if error is None:
+                    repair.apply()
+                    self._manager.checkpoint(replica)
+                    replica.log.files.tables.rebuilt += 1
+                    log.warning("a damaged index was rebuilt", path=path)
+                elif isinstance(error, CorruptLog):
+                    raise error
+                else:
+                    log.warning("a damaged index is not rebuilt yet", path=path, reason=str(error))
+            except CorruptLog as damage:
+                replica.group_handle.take_offline(str(damage))
+        del self._damaged[path]
+        self._repair_next()

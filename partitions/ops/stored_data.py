@@ -1,0 +1,51 @@
+"""The metrics of the scrub and of indexes, and their rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from partitions.storage.tables.cache import TableCache
+from raftlog.metrics.exposition import Rows, one
+from raftlog.metrics.metric import Kind, Metric, Section
+
+_C, _G = Kind.COUNTER, Kind.GAUGE
+
+
+class ScrubStatistics(NamedTuple):
+    """The figures of `_SCRUB`."""
+
+    read_bytes: int = 0
+    passes: int = 0
+    corrupt: int = 0
+    replicas_left: int = 0
+    finished_ms: int = 0
+
+
+_SCRUB = (
+    Metric("quorate_scrub_read_bytes_total", _C, (), "Bytes that the scrub has verified."),
+    Metric("quorate_scrub_passes_total", _C, (), "Passes over all replicas that it has ended."),
+    Metric("quorate_scrub_corrupt_replicas_total", _C, (), "Replicas that it took offline."),
+    Metric("quorate_scrub_replicas_left", _G, (), "Replicas that this pass has yet to verify."),
+    Metric(
+        "quorate_scrub_finished_timestamp_seconds",
+        _G,
+        (),
+        "End of the last complete pass, in seconds since 1970; or 0.",
+    ),
+)
+_INDEXES = (
+    Metric("quorate_index_cache_bytes", _G, (), "Used part of `log.index.cache.bytes`."),
+    Metric("quorate_index_cache_hits_total", _C, (), "Look-ups that found their page there."),
+    Metric("quorate_index_cache_misses_total", _C, (), "Look-ups that read it from its file."),
+    Metric("quorate_indexes_rebuilt_total", _C, (), "Damaged indexes that were rebuilt."),
+)
+STORED_DATA = Section("Scrub and indexes", (*_SCRUB, *_INDEXES))
+
+
+def rows(scrub: ScrubStatistics, tables: TableCache) -> Iterator[Rows]:
+    """The metrics of one broker."""
+    scrubbed = (*scrub[:-1], scrub.finished_ms / 1000)
+    indexes = tables.size_bytes, tables.hits, tables.misses, tables.rebuilt
+    for metric, value in zip((*_SCRUB, *_INDEXES), (*scrubbed, *indexes), strict=True):
+        yield one(metric.name, value)
