@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import errno
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
 import pytest
 
+from jepsen.disks import faulty_file_system
 from jepsen.disks.disk import Disk
-from jepsen.disks.fault_flags import ERROR, FULL
+from jepsen.disks.fault_flags import ERROR, FULL, SLOW
 from jepsen.disks.faulty_file_system import replace_disk
 from jepsen.disks.unsynced_pages import PAGE_BYTES
 from raftlog.disk.fs import OsFile, OsFileSystem
@@ -159,3 +161,15 @@ def test_a_node_without_files_has_nothing_to_damage(tmp_path: Path) -> None:
     (files / "empty").touch()
     disk = Disk(tmp_path / "disk", files)
     assert disk.rot(Random(1)) == disk.truncate(Random(1)) == "no files"
+
+
+def test_a_slow_disk_has_only_the_end_of_a_file_in_memory(disk, fs, monkeypatch):
+    waits = []
+    monkeypatch.setattr(faulty_file_system.time, "sleep", waits.append)
+    with closing(fs.open("f", create=True)) as file:
+        file.pwrite([bytes(SIZE)], 0)
+    disk.set(SLOW, 30)
+    with closing(fs.try_open("f")) as file:
+        assert file.pread_nowait(1, SIZE - 1) == b"\0"
+        assert file.pread_nowait(1, 0) is None
+        assert (file.pread_once(1, 0), waits) == (b"\0", [0.3])

@@ -110,7 +110,7 @@ def test_a_thousand_consumers_of_old_data_take_turns_within_the_budgets(monkeypa
     cluster.run(story())
     assert max(buffered for buffered, _ in sizes) <= 2 * limit
     assert max(unsent for _, unsent in sizes) <= 2 * limit
-    assert served[:count].count(0) > 0.7 * count
+    assert 0 not in served[2 * count :]
     assert pool.counters.read_bytes < 2 * rounds * count * 16_000
     check_loops(cluster)
 

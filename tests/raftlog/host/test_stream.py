@@ -230,3 +230,20 @@ def test_loops_in_two_threads_do_not_share_what_they_receive() -> None:
     with ThreadPoolExecutor(1) as other:
         mine = receive(b"mine", lambda: other.submit(receive, b"other", bool).result())
     assert mine == b"mine"
+
+
+async def test_much_output_is_sent_in_turns_even_if_the_socket_takes_it(monkeypatch) -> None:
+    monkeypatch.setattr(stream_module, "SEND_BYTES", 100)
+    ours, theirs = socket.socketpair()
+    data, sent = bytes(range(250)) * 4, []
+    stream = Stream(ours, max_pending_bytes=LIMIT, on_sent=sent.append)
+    with theirs:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(stream.run, Frames().consume)
+            stream.write([data[:30], data[30:]])
+            assert sent == [100]
+            while sum(sent) < len(data):
+                await trio.lowlevel.checkpoint()
+            stream.close()
+        assert max(sent) <= 200
+        assert theirs.recv(len(data), socket.MSG_WAITALL) == data
