@@ -5,12 +5,18 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from contextlib import closing, suppress
 from importlib.util import find_spec
 from pathlib import Path
+from random import Random
 from shutil import which
 
 import pytest
 
+from jepsen.adapter import FAIL, INVOKE, OK, Failed, Op
+from jepsen.runs import workloads_of
+from jepsen.systems.postgres import Postgres
+from jepsen.workloads import WORKLOADS
 from tests.live.cluster import ROOT
 
 IS_INSTALLED = which("initdb") or any(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
@@ -32,6 +38,7 @@ LEVELS = {
 """What must be seen, and what may be. "Nonrepeatable read" in table 13.1 is `internal` and
 `G-single`, "serialization anomaly" is `G2-item`; "dirty read", `G1`, is never possible."""
 BUSY = ("--clients=10", "--rate=500")
+SHOWN = ("verdict", "succeeded", "allowed", "anomalies", "faults")
 FAULTS = ("--nemesis=kill,pause", "--pace=4", "--time-limit=8")
 
 
@@ -45,7 +52,25 @@ def run(store, workload, *arguments):
     return found
 
 
-SHOWN = ("verdict", "succeeded", "allowed", "anomalies", "faults")
+def test_a_single_client_has_a_valid_history_of_each_workload(tmp_path):
+    system = Postgres(tmp_path, nodes=[1])
+    try:
+        system.start()
+        for name in workloads_of("postgres"):
+            workload, random, history = WORKLOADS[name](), Random(1), []
+            with closing(system.client(workload.client, 1)) as client:
+                client.execute("TRUNCATE registers").connection.commit()
+                for time in range(0, 80, 2):
+                    f, value = workload.next(0, random)
+                    ended = Op(FAIL, 0, f, value, time + 1)
+                    with suppress(Failed):
+                        ended = ended._replace(type=OK, value=client.invoke(f, value))
+                    assert ended.type == OK or f in ("cas", "transfer"), ended
+                    history += Op(INVOKE, 0, f, value, time), ended
+                    workload.ended(ended)
+            assert workload.judge(history).valid, name
+    finally:
+        system.stop()
 
 
 @pytest.mark.parametrize("level", LEVELS)
