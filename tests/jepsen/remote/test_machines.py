@@ -53,8 +53,8 @@ def test_a_node_is_started_paused_killed_and_cleaned_up(machine):
         (service.directory / "1/word").write_text("changed")
         service.heal()
         assert wait_for(lambda: service.answer(1), PATIENCE_S, "the restart") == "changed"
-        (pid,) = [pid for pid, (_, line) in machine.processes(1).items() if "sleep" in line]
-        machine.run(1, f"kill -9 $(ps -o ppid= {pid})")
+        first = min(pid for pid, (_, line) in machine.processes(1).items() if "service.py" in line)
+        machine.run(1, f"kill -9 {first}")
         assert wait_for(service.ended, PATIENCE_S, "the end") == [(1, "ended with exit code -9")]
         assert service.clocks.prepare() == "only on this machine"
     assert (service.directory / "1.log").read_text() == f"arguments {WORDS}\n" * 2
