@@ -166,7 +166,7 @@ def _for_each(keys: Iterable[K], work: Callable[[K], object]) -> None:
     finally:
         threads.shutdown(wait=False)  # after Ctrl-C, closing the connections ends them
     if reasons:
-        raise Unsuitable("\n".join(dict.fromkeys(reasons)))
+        raise Unsuitable("; ".join(dict.fromkeys(reasons)))
 
 
 @contextmanager
