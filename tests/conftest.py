@@ -52,7 +52,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return None
 
 
-LONG = ("test_jepsen.py", "test_queue_commands.py", "test_former_directories.py")
+LONG = ("test_jepsen.py", "test_former_directories.py")
 """Modules that begin first: at the end, the other processes would wait for one of them."""
 
 
@@ -72,8 +72,15 @@ def pytest_runtestloop(session: pytest.Session) -> bool | None:
     options = session.config.option
     if not SHARED or session.testsfailed or options.collectonly:
         return None
-    session.items.sort(key=lambda item: item.path.name not in LONG)
-    ours = (item for item in session.items if is_ours(options.markexpr, item.path))
+    # One process does all modules that use the common cluster, so that there is only one.
+    common = [item.path for item in session.items if "common_cluster" in item.fixturenames]
+    marked = dict.fromkeys(common, Path("/common"))
+    session.items.sort(key=lambda item: (item.path not in marked, item.path.name not in LONG))
+    ours = (
+        item
+        for item in session.items
+        if is_ours(options.markexpr, marked.get(item.path, item.path))
+    )
     item = next(ours, None)
     while item is not None:
         following = next(ours, None)

@@ -221,6 +221,7 @@ def test_readyz_turns_when_the_quorum_is_lost_and_back(cluster: Cluster) -> None
     assert scrape(survivor.admin)["quorate_ready"].value() == 1
 
 
+@pytest.mark.soak
 def test_a_broker_without_a_quorum_answers_from_its_start_on(cluster: Cluster) -> None:
     for broker in (1, 2, 3):
         cluster.kill(broker)

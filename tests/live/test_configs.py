@@ -344,6 +344,7 @@ def produced(address: Address, topic: str) -> int:
     return int(answer.responses[0].partition_responses[0].error_code)
 
 
+@pytest.mark.soak
 def test_settings_outlive_the_death_of_all_brokers(cluster: Cluster) -> None:
     topic = Owner(TOPIC, new_topic(cluster))
     target = at(cluster, 3)

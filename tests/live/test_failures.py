@@ -72,6 +72,7 @@ def test_sigterm_stops_in_order(cluster: Cluster) -> None:
     assert "killed" not in text
 
 
+@pytest.mark.soak
 def test_the_ready_file_names_the_cluster_while_it_is_there(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         content = json.loads((tmp_path / "ready.json").read_text())

@@ -233,6 +233,7 @@ def test_a_client_whose_user_changes_is_disconnected(broker: LoginBroker, change
     wait_for(refused, PATIENCE_S, "the client to be disconnected")
 
 
+@pytest.mark.soak
 def test_a_client_logs_in_again_before_its_session_ends(tmp_path: Path) -> None:
     settings = ("connections.max.reauth.ms=1000", "sasl.enabled.mechanisms=SCRAM-SHA-256")
     first = ("--add-scram", "SCRAM-SHA-256=[name=alice,password=right]")

@@ -18,7 +18,7 @@ from tests.live.cluster import READY_S, Cluster, running
 from tests.live.conftest import Command
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 VALUES = [f"kept-{number}" for number in range(300)]
 
@@ -62,7 +62,6 @@ def ruin_the_properties(directory: Path) -> None:
         (ruin_the_properties, "meta.properties"),
     ],
 )
-@pytest.mark.soak
 def test_the_majority_serves_without_the_broker_that_refuses(
     root: Path, harm: Callable[[Path], None], named: str
 ) -> None:

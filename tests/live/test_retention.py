@@ -14,7 +14,7 @@ from tests.live.cluster import Cluster, running
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 SEGMENT_BYTES = 100_000
 VALUE_BYTES = 1000
@@ -65,7 +65,6 @@ def create(cluster: Cluster, topic: str, **config: str) -> int:
     return wait_for_leaders(cluster, topic)[0]
 
 
-@pytest.mark.soak
 def test_a_partition_keeps_to_its_size(eager: Cluster) -> None:
     create(eager, "small", retention_bytes="300000")
     produce(eager, "small", 0, 2000)
@@ -96,7 +95,6 @@ def test_what_is_too_old_goes(eager: Cluster) -> None:
     check_content(eager, "old", first, 1500)
 
 
-@pytest.mark.soak
 def test_a_broker_that_missed_deletions_catches_up_and_serves(cluster: Cluster) -> None:
     """Its log ends before the others' begin: only a snapshot helps."""
     client = ConfluentClient(cluster.bootstrap)

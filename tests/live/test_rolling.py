@@ -13,7 +13,7 @@ from tests.live.cluster import Cluster
 from tests.live.raw import leaders, wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 
 def test_a_broker_that_stops_has_handed_everything_over_before_it_is_gone(
@@ -31,7 +31,6 @@ def test_a_broker_that_stops_has_handed_everything_over_before_it_is_gone(
     assert "leads_still=0" in log
 
 
-@pytest.mark.soak
 def test_a_second_signal_ends_a_broker_at_once(cluster: Cluster) -> None:
     """It waits for followers that take nothing over, as long as they seem to be there."""
     cluster.kill(1)

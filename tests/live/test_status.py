@@ -14,7 +14,7 @@ from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.live
+pytestmark = pytest.mark.soak
 
 PATIENCE_S = 30.0
 
@@ -39,7 +39,6 @@ def reachable(found: dict[str, Any]) -> dict[int, bool]:
 
 
 @pytest.mark.usefixtures("short_sessions")
-@pytest.mark.soak
 def test_a_dead_broker_is_shown_at_once_and_after_its_session(
     quorate: Command, cluster: Cluster
 ) -> None:
