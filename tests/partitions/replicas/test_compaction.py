@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import cast
 
@@ -92,6 +93,8 @@ class FakeReplica:
         self.found = self.found._replace(
             sources=(*self.found.sources, Source("active", 100, 120, 10))
         )
+
+    nowait = nullcontext
 
     def compactable(self, newest_ms: int) -> Compactable:
         self.newest_ms.append(newest_ms)
