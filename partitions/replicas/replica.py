@@ -487,6 +487,9 @@ class PartitionReplica:
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
         try:
             return self.log.aborted_transactions(offset, batches)
+        except WouldBlock:
+            self.traffic.take_back(len(batches))
+            raise
         except CorruptLog as error:
             raise self._distrusted(error) from error
 

@@ -25,6 +25,11 @@ class Traffic:
         self.reads += size > 0
         self.bytes_out += size
 
+    def take_back(self, size: int) -> None:
+        """A read of `size` bytes is going to be repeated."""
+        self.reads -= size > 0
+        self.bytes_out -= size
+
     def add(self, other: Traffic) -> None:
         """Add the counters of `other`."""
         self.batches_in += other.batches_in

@@ -160,6 +160,8 @@ class BatchFile(ABC):
         if offset >= self.end_offset:
             return self.size
         place = self.place_before(offset)
+        if place.offset == offset:
+            return place.position
         for position, header in self.headers(place.position, self.size, place.offset):
             if header.next_offset > offset:
                 return position
