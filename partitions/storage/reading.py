@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from operator import itemgetter
 from struct import Struct
@@ -154,17 +154,15 @@ def epoch_at(epochs: Sequence[tuple[int, int]], offset: int) -> tuple[int, int]:
 
 def aborted_transactions(
     segments: Sequence[Segment], low: int, high: int
-) -> list[AbortedTransaction]:
+) -> Iterator[AbortedTransaction]:
     """The aborted transactions with records at offsets `low` to `high` - 1.
 
     Their markers may be far behind `high`. The search ends at the first marker after which no other
     transaction can have begun before `high`.
     """
-    found: list[AbortedTransaction] = []
     for segment in islice(segments, _place_of(segments, low), None):
-        if segment.tables.has_aborted and segment.tables.find_aborted(low, high, found):
-            break
-    return found
+        if segment.tables.has_aborted and (yield from segment.tables.find_aborted(low, high)):
+            return
 
 
 def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:

@@ -328,3 +328,19 @@ def test_entries_of_the_metadata_log_and_its_torn_end(quorate: Runner, tmp_path:
     flip(path, starts[1] + 45)
     code, lines = dump(quorate, *only)
     assert (code, damaged(lines)) == (ExitCode.PRECONDITION, [(path.name, starts[1])])
+
+
+def test_a_catalog_is_listed_and_its_damage_is_harmless(quorate: Runner, tmp_path: Path) -> None:
+    fs = OsFileSystem(tmp_path, sync=False)
+    cache = FileCache(fs)
+    cache.tables.has_catalogs = lambda: True
+    log = CREATION.open_log(fs, 1, None, LogConfig(segment_bytes=100), cache)
+    log.append([Entry(n + 1, 1, EntryKind.DATA, 2 * n, 2, batch(n)) for n in range(SEGMENTS)])
+    log.sync_job()()
+    log.close()
+    path = tmp_path / log.path / "log.catalog"
+    code, lines = dump(quorate, str(path))
+    assert (code, [each["what"] for each in lines]) == (0, ["file", "segment", "segment"])
+    path.write_bytes(b"x" + path.read_bytes()[1:])
+    code, lines = dump(quorate, str(path))
+    assert (code, [each["what"] for each in lines]) == (0, ["file", "unsettled", "segment"])

@@ -13,6 +13,7 @@ from partitions.storage.log.saved_states import StatesScan
 from partitions.storage.recovery import Loaded
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.snapshot_install import SnapshotReceiver
+from partitions.storage.states.transactions import AbortedTransaction
 from partitions.storage.syncing import SyncState
 from partitions.storage.tables.catalog import Catalog
 from raftlog.core import decode_configuration
@@ -40,6 +41,7 @@ class LogContents:
         "superseded",
         "sync",
         "transactions",
+        "_aborted",
         "_birth",
         "_configurations",
         "_garbage",
@@ -79,6 +81,8 @@ class LogContents:
         self.compacted = CompactedPart(self.files, self.path, loaded.compacted, generation)
         self._receiver: SnapshotReceiver | None = None
         """A snapshot that is not installed yet."""
+        self._aborted: tuple[int, int, list[AbortedTransaction]] | None = None
+        """The arguments of an unfinished `aborted_between`, and what it has found."""
         self._garbage: list[Segment] = []
         self._manifest: bytes | None = None
         self._scan: StatesScan | None = None

@@ -42,7 +42,7 @@ class FetchedLog(LogContents):
         """The aborted transactions with records in `batches`, which were read from `offset` on."""
         if not reading.may_have_aborted(self._segments, offset):
             return ()
-        return reading.aborted_transactions(self._segments, offset, end_of(batches))
+        return list(reading.aborted_transactions(self._segments, offset, end_of(batches)))
 
     def offset_for_timestamp(
         self, timestamp_ms: int, search: reading.TimeSearch | None = None

@@ -25,6 +25,8 @@ from raftlog.types import (
     SnapshotMeta,
 )
 
+ABORTED_PER_TURN = 2000
+
 
 class TrimmedLog(GrowingLog):
     """A log whose start moves."""
@@ -124,8 +126,18 @@ class TrimmedLog(GrowingLog):
         return find_compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
     def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:
-        """The aborted transactions with records at offsets `low` to `high` - 1."""
-        return tuple(reading.aborted_transactions(self._segments, low, high))
+        """The aborted transactions with records at offsets `low` to `high` - 1, which are stable.
+        There may be millions: after WouldBlock, the same call goes on where it was."""
+        if self._aborted is None or self._aborted[:2] != (low, high):
+            self._aborted = low, high, []
+        found = self._aborted[2]
+        rest = found[-1].last_offset + 1 if found else low
+        for count, each in enumerate(reading.aborted_transactions(self._segments, rest, high), 1):
+            found.append(each)
+            if count == ABORTED_PER_TURN:
+                self.files.pause()
+        self._aborted = None
+        return tuple(found)
 
     def adopt(self, job: CompactionJob, files: Sequence[CompactedSegment]) -> bool:
         """Replace the sources of a compaction by these files, durably with the next `sync_job`.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from itertools import islice
 from struct import Struct
 from typing import NamedTuple
@@ -137,13 +137,13 @@ class Contents:
             transactions[-1].oldest_offset if transactions else 0,
         )
 
-    def find_aborted(self, low: int, high: int, found: list[AbortedTransaction]) -> bool:
-        """Add the aborted transactions with records at offsets `low` to `high` - 1. True if no
+    def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
+        """The aborted transactions with records at offsets `low` to `high` - 1. Returns True if no
         transaction that ends later has any."""
         at = bisect_left(self.aborted, low, key=lambda each: each.transaction.last_offset)
         for _, transaction in islice(self.aborted, at, None):
             if transaction.first_offset < high:
-                found.append(transaction)
+                yield transaction
             if transaction.oldest_offset >= high:
                 return True
         return False

@@ -5,7 +5,7 @@ Every look-up may read a page, through `FileCache.read`, and changes nothing bef
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from functools import partial
 
 from partitions.storage import sidecar
@@ -228,14 +228,14 @@ class SegmentTables:
                 return self._load(number, page).zeros if index <= page.last_zero else {}, until
         return {}, until
 
-    def find_aborted(self, low: int, high: int, found: list[AbortedTransaction]) -> bool:
+    def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
         """See `Contents.find_aborted`."""
         for number, page in enumerate(self._pages()):
             if page.aborted_to >= low and page.aborted_from < high:
-                self._load(number, page).find_aborted(low, high, found)
+                yield from self._load(number, page).find_aborted(low, high)
             if page.oldest_offset >= high:
                 return True
-        return self.fresh.find_aborted(low, high, found)
+        return (yield from self.fresh.find_aborted(low, high))
 
     # --- pages
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from metadata.cluster.feature_levels import LARGE_DATA, LEVEL_FEATURE
 from metadata.quorum import controller
 from partitions.broker import log_scrubbing
@@ -74,6 +76,7 @@ def test_the_scrub_keeps_its_rate_and_goes_on_after_a_restart(monkeypatch):
     assert BATCH_BYTES < scrub.read_bytes < BATCHES * BATCH_BYTES * 2 // 3
 
 
+@pytest.mark.soak
 def test_new_files_come_with_the_feature_level_also_for_idle_partitions(monkeypatch):
     with monkeypatch.context() as former:
         former.setattr(controller, "LEVEL_MAX", LARGE_DATA - 1)

@@ -75,8 +75,9 @@ def test_any_offset_or_time_takes_few_reads(monkeypatch):
         assert len(reads) <= 4
 
 
-def test_no_look_up_waits_for_the_disk():
-    model, reactor = filled(), VirtualReactor(0)
+def test_no_look_up_waits_for_the_disk(monkeypatch):
+    monkeypatch.setattr("partitions.storage.log.trimming.ABORTED_PER_TURN", 1)
+    model, reactor = filled(rounds=24), VirtualReactor(0)
     process, disk, end = reactor.process("broker"), model.disk, model.last.offset
     files = FileCache(disk, pool=ReadPool(disk, process, ReadLimits(chunk_bytes=512)))
     log = PartitionLog.open(disk, PATH, PAGED, model.checkpoint, model.trusted, files=files)
@@ -104,6 +105,7 @@ def test_no_look_up_waits_for_the_disk():
     attempt()
     assert reactor.run_until(lambda: len(found) == len(questions))
     assert found == expected
+    assert len(found[0]) > 1
     assert disk.cold_reads and not on_loop
 
 
