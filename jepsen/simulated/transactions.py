@@ -47,7 +47,8 @@ EXCLUDED: Final = frozenset(
 )
 """Errors of a producer whose transaction was aborted, or whose group has assigned its keys anew."""
 TIMED_OUT: Final = ErrorCode.INVALID_TXN_STATE
-"""Expected as well if the transaction ends while a partition asks about it."""
+"""Expected as well if the transaction ends while a partition asks about it, or, as in Kafka, for a
+commit that arrives just after a time-out or the client's successor has aborted it."""
 
 
 class _Offsets(NamedTuple):
@@ -75,6 +76,7 @@ class TransactionClient(MemberClient):
         self._patience = Random(f"patience/{self._cluster.seed}/{self._producer.address}")
         self._stale = True
         """The producer needs a new epoch."""
+        self._replaced = False
         self._offsets: _Offsets | None = None
         """Those to commit with the transaction."""
         self._before: dict[int, int] = {}
@@ -102,6 +104,7 @@ class TransactionClient(MemberClient):
         waits = self._patience.random() > IMPATIENT
         limit_us = LIMIT_US if waits else self._patience.randrange(IMPATIENT_US_MAX)
         if await within(self._cluster.reactor, ending, limit_us) is None:
+            self._replaced = True
             raise Unknown("paused" if waits else "did not wait for the outcome")
         if isinstance(ending.value, Failed):
             for key, end in self._before.items():
@@ -214,6 +217,7 @@ class TransactionClient(MemberClient):
     def _excluded(self, error: Refused) -> Unknown:
         """The client has to be replaced. Any other error is an anomaly."""
         is_late = self._cluster.reactor.now_us() > self._began_us + 1000 * TIMEOUT_MS
-        if error.code not in EXCLUDED and not (is_late and error.code is TIMED_OUT):
+        may_be_over = is_late or self._replaced
+        if error.code not in EXCLUDED and not (may_be_over and error.code is TIMED_OUT):
             raise error
         return Unknown(str(error))
