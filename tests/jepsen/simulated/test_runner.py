@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parents[3]
 DIGEST = """
 import sys
 from jepsen.simulated import run_seed
-print(run_seed(*sys.argv[1:]).digest)
+print(run_seed(*sys.argv[1:3], int(sys.argv[3])).digest)
 """
 
 
