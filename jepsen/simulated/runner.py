@@ -29,7 +29,7 @@ from jepsen.workers import Worker
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.queue import Queue
 from partitions.testing.cluster import SimCluster
-from partitions.testing.copies import check_copies, check_directories, settle
+from partitions.testing.copies import check_copies, check_directories, check_loops, settle
 from partitions.testing.logs import quiet_logs
 from raftlog.testing.network import LinkQuality
 
@@ -141,6 +141,7 @@ class Run:
         await settle(cluster, TOPIC, PARTITIONS)
         for reading in [spawn(self._read_all(number)) for number in range(self._readers)]:
             await reading
+        check_loops(cluster)
         await check_directories(cluster)
         for topic in cluster.brokers[1].broker.metadata.image.topics.values():
             await settle(cluster, topic.name, len(topic.partitions))
