@@ -113,8 +113,10 @@ def _reads_are_current(damage: Damage) -> bool:
 def _timed(damage: Damage) -> list[tuple[Op, str, float]]:
     """The invocation or result of each operation that did not fail, its outcome, and its end."""
     return [
-        (end._replace(time=invoke.time), OK, end.time) if is_ok else (invoke, INFO, float("inf"))
-        for invoke, end in indexed(damage.planted())
+        (end._replace(time=begun), OK, ended)
+        if is_ok
+        else (invoke._replace(time=begun), INFO, float("inf"))
+        for _, begun, ended, invoke, end in indexed(damage.planted())
         if (is_ok := end and end.type == OK) or not (end and end.type == FAIL)
     ]
 
