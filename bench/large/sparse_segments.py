@@ -125,7 +125,7 @@ class _Sparse:
         self._batches = batches
         self._records = (batches - 1) // POINTS_PER_RECORD
         self._salt = sidecar.salt_of(start.base)
-        self._opening = [start, sidecar.Times(FIRST_MS + start.base, b"")]
+        self._opening: list[sidecar.Record] = [start, sidecar.Times(FIRST_MS + start.base, b"")]
         self._tail = b""
         self.head = sidecar.MAGIC + b"".join([self._encode(each) for each in self._opening])
 

@@ -35,6 +35,8 @@ OURS = (
     "log.read.",
     "log.dirs.free.",
     "log.dirs.sync.",
+    "log.index.cache.",
+    "log.scrub.",
     "peer.",
     "raft.",
     "sasl.plain.ldap.",
