@@ -95,14 +95,7 @@ class ReplicaManager:
         self._fs = fs
         self._reactor = reactor
         self._me = me
-        self.readers = ReadPool(fs, reactor, file_limits.bound(settings.reads))
-        self._file_limits = file_limits
-        self._files = FileCache(fs, file_limits, self.readers)
-        self._files.tables.has_catalogs = lambda: image().feature_level >= LARGE_DATA
-        self._files.tables.limit_bytes = settings.table_cache_bytes
-        self._segment_bytes_max = file_limits.segment_bytes
-        self.remover = self._files.use_background(reactor)
-        engine.write_back.limit_bytes = file_limits.unsynced_bytes
+        self._set_up_files(file_limits, settings, image)
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings
         self._guard = DiskGuard(
@@ -140,6 +133,18 @@ class ReplicaManager:
         self._guard.on_room = self._make_up
         self.former_traffic = Traffic()
         """Traffic of replicas that this broker no longer has."""
+
+    def _set_up_files(
+        self, file_limits: FileLimits, settings: ReplicaSettings, image: Callable[[], MetadataImage]
+    ) -> None:
+        self.readers = ReadPool(self._fs, self._reactor, file_limits.bound(settings.reads))
+        self._file_limits = file_limits
+        self._files = FileCache(self._fs, file_limits, self.readers)
+        self._files.tables.has_catalogs = lambda: image().feature_level >= LARGE_DATA
+        self._files.tables.limit_bytes = settings.table_cache_bytes
+        self._segment_bytes_max = file_limits.segment_bytes
+        self.remover = self._files.use_background(self._reactor)
+        self._engine.write_back.limit_bytes = file_limits.unsynced_bytes
 
     def replica(self, topic_id: bytes, partition: int) -> PartitionReplica | None:
         """This broker's replica, or None."""

@@ -348,8 +348,7 @@ class FakeServices:
         self.logins = Logins(self.reactor, self.timeouts, {})
         self.quotas = ClientQuotas()
         self.readers = ReadPool(None, self.reactor)
-        self.response_budget = ByteBudget(1 << 30)
-        self.poll_budget = ByteBudget(1 << 30)
+        self.response_budget, self.poll_budget = ByteBudget(1 << 30), ByteBudget(1 << 30)
         self.loggers = Loggers()
         self.controller = self.partitions = self.configs = self
         self.state = HandlerState()
