@@ -4,6 +4,9 @@ A follower is *covered* while the host's single heartbeat per peer process inclu
 covered follower that has all entries and knows the commit index needs no messages of the group
 itself. If that is true of all followers, the leader hibernates: it has no deadline.
 
+A covered follower needs no heartbeats for its election timer, so it gets the next one only when it
+has answered. Otherwise a process that is behind would get more messages the further it is behind.
+
 A follower that has not been heard for an election timeout is *silent*: it gets heartbeats at that
 interval only, so that the loss of one process does not keep every group busy. The full rate resumes
 as soon as it answers or asks for votes.
@@ -37,6 +40,14 @@ def silent(replica: Replica, progress: Progress) -> bool:
     )
 
 
+def knows_leader(replica: Replica, progress: Progress) -> bool:
+    """True if a heartbeat has left for the follower; after an uncovering, if it has answered."""
+    if progress.was_covered:
+        return progress.known_commit >= 0
+    unsent = 1 if replica.outbox else 0
+    return progress.beats > unsent and not silent(replica, progress)
+
+
 def wake(replica: Replica, leader: Leader) -> None:
     """Called before an event that may end hibernation, to reset the outdated due time."""
     if leader.heartbeat_us is not None and _resting(replica, leader):
@@ -66,6 +77,7 @@ def beat(replica: Replica, leader: Leader, progress: Progress) -> None:
     context = leader.reads.last_round if leader.reads.rounds else 0
     progress.told_commit = max(progress.told_commit, commit)
     progress.beat_us = replica.now_us
+    progress.beats += 1
     replica.send(progress.replica, Heartbeat(replica.term, commit, context))
 
 
@@ -89,7 +101,8 @@ def tick(replica: Replica, leader: Leader) -> bool:
         if not reading:
             if progress.covered and progress.settled(log.last_index, log.commit):
                 continue
-            if now - progress.beat_us < slow and silent(replica, progress):
+            is_asked = progress.covered and progress.heard_us < progress.beat_us
+            if now - progress.beat_us < slow and (is_asked or silent(replica, progress)):
                 continue
         beat(replica, leader, progress)
     return True

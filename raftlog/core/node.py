@@ -313,6 +313,7 @@ class Node:
         heartbeats.wake(self._replica, leader)
         progress.covered = covered
         if not covered:
+            progress.was_covered = True
             progress.heard_us = -1  # covered until now: set at the next tick
             progress.known_commit = -1  # it may have restarted and must report it again
             leader.check_us = min(
@@ -327,6 +328,12 @@ class Node:
         progress = leader.peers.get(replica)
         log = self._replica.log
         return progress is not None and progress.settled(log.last_index, log.commit)
+
+    def is_known_to(self, replica: ReplicaId) -> bool:
+        """Leader: `replica` knows who leads, once the messages so far have arrived in order. So the
+        host may cover it before it is `coverable`. After an uncovering it has to answer first."""
+        progress = self.progress.get(replica)
+        return progress is not None and heartbeats.knows_leader(self._replica, progress)
 
     def set_covered(self, covered: bool, now_us: int) -> None:
         """Follower: the leader's peer heartbeat covers this group from now on, or no longer."""

@@ -27,6 +27,7 @@ class Progress:
     __slots__ = (
         "asked_us",
         "beat_us",
+        "beats",
         "covered",
         "heard_us",
         "inflight",
@@ -43,6 +44,7 @@ class Progress:
         "snapshot_index",
         "state",
         "told_commit",
+        "was_covered",
     )
 
     def __init__(self, replica: ReplicaId, next_index: int, now_us: int) -> None:
@@ -64,12 +66,14 @@ class Progress:
         """When the follower was last heard from; -1: set at the next tick."""
         self.beat_us = 0
         """When a heartbeat was last sent to it."""
+        self.beats = 0
         self.covered = False
         """True while the host's peer heartbeat covers the follower."""
+        self.was_covered = False
         self.told_commit = 0
         """Largest commit index sent; the message may have been lost."""
         self.known_commit = 0
-        """Largest commit index that the follower has reported."""
+        """Largest commit index that the follower has reported; -1: none since it was uncovered."""
         self.read_round = 0
         """Last ReadIndex round it answered."""
         self.snapshot_index = 0

@@ -1,6 +1,6 @@
 """Coalesced heartbeats: one small frame per peer and interval covers every steady group.
 
-A leader whose follower matches its log and knows its commit index *covers* the group for that
+A leader that has sent a follower a heartbeat of the group itself *covers* the group for that
 follower: it adds (group, term) to the list of the next peer heartbeat, and from then on each
 heartbeat covers all listed groups by their count and a digest. The follower keeps the same list and
 stops its election timers for the groups in it; when the peer's heartbeats stop, or when a group has

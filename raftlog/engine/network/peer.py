@@ -107,7 +107,9 @@ class Peer:
         added: list[tuple[int, int]] = []
         for group in list(self.candidates.values()):
             node = group.node
-            if len(added) < ADDITIONS_MAX and node.coverable(self.replica):
+            if len(added) == ADDITIONS_MAX:
+                break
+            if node.is_known_to(self.replica) or node.coverable(self.replica):
                 node.cover(self.replica, True)
                 self.leads.add(group.id, node.term)
                 added.append((group.id, node.term))

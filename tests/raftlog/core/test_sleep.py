@@ -45,6 +45,29 @@ def test_not_coverable_before_the_commit_is_known() -> None:
     assert not world["B"].coverable(rid("A"))
 
 
+def test_a_follower_that_is_behind_is_covered_after_one_heartbeat_and_gets_no_more() -> None:
+    world = voters()
+    world.elect("A")
+    leader, follower = world["A"], rid("B")
+
+    def heartbeats_at_next_tick() -> int:
+        world.now += TIMING.heartbeat_us
+        leader.tick(world.now)
+        assert sent or not leader.is_known_to(follower), "not while the first is in the outbox"
+        messages = leader.ready().messages
+        return sum(to == follower and isinstance(m, Heartbeat) for to, m in messages)
+
+    sent = 0
+    sent += heartbeats_at_next_tick()
+    assert leader.is_known_to(follower)
+    leader.cover(follower, True)
+    for _ in range(3):
+        sent += heartbeats_at_next_tick()
+    assert sent == 1
+    leader.cover(follower, False)
+    assert not leader.is_known_to(follower), "it may not have the group: it has to answer"
+
+
 def test_a_write_wakes_the_leader_without_a_burst_of_heartbeats() -> None:
     world = asleep()
     world.now += HOUR

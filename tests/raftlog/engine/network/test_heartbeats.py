@@ -88,6 +88,8 @@ class FakeNode:
     def coverable(self, replica: ReplicaId) -> bool:
         return self.steady
 
+    is_known_to = coverable
+
     def cover(self, replica: ReplicaId, on: bool) -> None:
         self.covers[replica] = on
 
