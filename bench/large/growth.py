@@ -12,7 +12,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from bench.cluster import delete_topics
+from bench.cluster import cpu_of, delete_topics
 from bench.frames import frame
 from bench.large import brokers
 from bench.large.brokers import Brokers, heap_mib, process_figure
@@ -36,6 +36,7 @@ class Start(NamedTuple):
     """Until all partitions have a leader, and then."""
 
     seconds: float
+    processor_s: float
     heap_mib: float
     read_mb: float
 
@@ -106,7 +107,7 @@ def cold_start(broker: Brokers, topic: str) -> Start:
     broker.heal()
     broker.wait_until_led(topic)
     seconds, (pid,) = time.monotonic() - begin, broker.pids
-    return Start(seconds, heap_mib(pid), process_figure(pid, "io", "rchar") / 1e6)
+    return Start(seconds, cpu_of(pid), heap_mib(pid), process_figure(pid, "io", "rchar") / 1e6)
 
 
 def _produce(broker: Brokers, size: float) -> None:
