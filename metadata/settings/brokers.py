@@ -623,7 +623,8 @@ BALANCE: tuple[ConfigDef, ...] = (
         "300",
         Scope.BROKER,
         Whole(1, INT32),
-        "How often a broker checks for leaderships to move back. Seconds.",
+        "How often a broker checks for leaderships to move back. Seconds. A broker that has "
+        "started or reconnected gets its own back sooner, after ten seconds.",
         dynamic=True,
     ),
 )

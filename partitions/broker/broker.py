@@ -54,7 +54,7 @@ from partitions.broker.watchdog import Watchdog
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.draining import Draining
 from partitions.replicas.leadership_transfers import LeadershipTransfers
-from partitions.replicas.manager import PREFERRED_DELAY_US, ReplicaManager
+from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.slow_disk import SlowDisk
 from partitions.security.quotas import Quotas
@@ -334,7 +334,9 @@ class Broker:
         machines = {METADATA_GROUP: self.metadata}
         founders, directory = Configuration(properties.founders), STATE_DIRECTORIES.__getitem__
         state = StateMachines(fs, machines, founders, directory=directory)
-        open_groups(self.engine, recovered, state, self.store_copy.keeper(recovered), self.manager)
+        store = self.store_copy.keeper(recovered)
+        with self.manager.starting():
+            open_groups(self.engine, recovered, state, store, self.manager)
         if (
             recovered.last_round
         ):  # a new log has no partitions: it does not show that a directory is orphaned
@@ -344,14 +346,13 @@ class Broker:
     # --- running
 
     def start(self) -> None:
-        """Start: register, campaign, enforce retention."""
+        """Start: register, enforce retention."""
         self._placement.start()
         self._life.start()
         self.store_copy.start()
         self._drain_if_wanted()
         self.manager.watch_disk(self._drain_if_wanted)
         self.slow_disk.start()
-        self._at(PREFERRED_DELAY_US, self.manager.campaign_preferred)
         self._cleaning.start()
         self._table_upkeep.start()
         self.scrub.start()
@@ -465,6 +466,7 @@ class Broker:
         self.engine.peer_connected(replica)
         self.leader_notices.connected(replica.node)
         self.draining.connected(replica.node)
+        self.engine.reactor.guard(self.manager.preferred.connected, replica)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
         """The connection to another broker is gone."""

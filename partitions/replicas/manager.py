@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
 from functools import lru_cache, partial
 from typing import NamedTuple
 
@@ -52,8 +53,6 @@ log = structlog.get_logger()
 
 LOG_CONFIGS_KEPT = 256
 """Partitions with the same settings share one object."""
-PREFERRED_DELAY_US = 100_000
-"""After a start, preferred leaders wait this long for connections before they start an election."""
 
 
 class ReplicaSettings(NamedTuple):
@@ -101,7 +100,7 @@ class ReplicaManager:
         self._guard = DiskGuard(
             fs, reactor, settings.directory, settings.free_bytes_min, engine.refuse_entries, fail
         )
-        self._preferred = PreferredLeaders(
+        self.preferred = PreferredLeaders(
             engine,
             reactor,
             self._running_groups,
@@ -194,7 +193,7 @@ class ReplicaManager:
     def start_timers(self) -> None:
         """Start to check the disk, and to transfer leaderships to preferred replicas if enabled."""
         self._guard.start()
-        self._preferred.start()
+        self.preferred.start()
 
     def watch_disk(self, changed: Callable[[], None]) -> None:
         """Call `changed` when `disk_nearly_full` changes."""
@@ -223,6 +222,10 @@ class ReplicaManager:
         return [replica.group_handle for replica in self._by_partition.values()]
 
     # --- start
+
+    def starting(self) -> AbstractContextManager[None]:
+        """Encloses the opening of all groups."""
+        return self._files.fs.truncating_late()
 
     def keeps(self, group: int) -> bool:
         return group not in STATE_DIRECTORIES
@@ -325,7 +328,7 @@ class ReplicaManager:
         self._settings = settings
         self._files.tables.limit_bytes = settings.table_cache_bytes
         self._guard.set_minimum(settings.free_bytes_min)
-        self._preferred.set_interval(settings.rebalance_interval_us)
+        self.preferred.set_interval(settings.rebalance_interval_us)
         self.catch_up.configure(settings.catch_up)
         self.readers.limits = self._file_limits.bound(settings.reads)
         for topic in image.topics.values():
@@ -455,15 +458,6 @@ class ReplicaManager:
         )
         self.catch_up.limit(replica.group_handle, replica.partition, replica.config)
         self._register(group, replica)
-
-    def campaign_preferred(self) -> None:
-        """After a start: start elections in the groups whose preferred leader is this broker."""
-        if self._engine.reachability.drains(self._me.node):
-            return
-        for replica in self._by_partition.values():  # replicas whose group is running already
-            node = replica.group_handle.node
-            if node.leader is None and self._preferred_replica(replica.group) == self._me:
-                replica.group_handle.campaign(self._reactor.now_us())
 
     def _remove(self, group: int) -> None:
         if group in self.replicas or group in self.offline or group in self.postponed:

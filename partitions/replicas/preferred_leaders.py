@@ -3,6 +3,10 @@
 A partition's preferred replica is the first of its assignment; placement balances these over the
 brokers, elections after failures do not. Periodically, leaders hand over to the preferred replica
 if it is connected and nearly up to date: the partition accepts no writes during the transfer.
+
+Starts and restarts do not wait for that interval. When a broker connects, preferred replicas
+campaign first where there is no leader. And until that broker has its partitions back, they are
+checked often; a broker that is still busy with its start gets none.
 """
 
 from __future__ import annotations
@@ -19,8 +23,11 @@ from raftlog.types import ReplicaId, Role
 log = structlog.get_logger()
 
 MOVES_PER_CHECK_MAX = 100
-MORE_US = 1_000_000
+"""Transfers at the same time."""
+MORE_US = 250_000
 """Interval to the next check if there are more leaderships to transfer than allowed at once."""
+RETURN_US = 1_000_000
+"""Interval of the checks for brokers that have connected."""
 LAG_ENTRIES_MAX = 64
 """A preferred replica at most this many entries behind catches up with the appends in flight."""
 CLIENTS_BACK_US = 10_000_000
@@ -48,6 +55,9 @@ class PreferredLeaders:
         self._interval_us = interval_us
         self._started = False
         self._timer: Timer | None = None
+        self._returned: dict[ReplicaId, int] = {}
+        """When brokers connected that may not have their partitions back yet."""
+        self._return_timer: Timer | None = None
 
     def start(self) -> None:
         """Start to check periodically, the first time after one interval."""
@@ -73,18 +83,74 @@ class PreferredLeaders:
         self._after(self._interval_us if self.check() < MOVES_PER_CHECK_MAX else MORE_US)
 
     def check(self) -> int:
-        """Start the necessary transfers, up to the limit; returns their number."""
-        moved = 0
-        for group in self._groups():
-            if moved == MOVES_PER_CHECK_MAX:
+        """Start the necessary transfers, up to the limit; returns the number under way."""
+        return self._transfer(list(self._groups()))
+
+    def _transfer(self, groups: list[Group]) -> int:
+        moving = before = sum(group.node.transferring for group in groups)
+        for group in groups:
+            if moving >= MOVES_PER_CHECK_MAX:
                 break
             target = self._successor(group)
             if target is not None:
                 group.transfer(target)
-                moved += 1
-        if moved:
-            log.info("transferring leaderships to preferred replicas", partitions=moved)
-        return moved
+                moving += 1
+        if moving > before:
+            log.info("transferring leaderships to preferred replicas", partitions=moving - before)
+        return moving
+
+    def connected(self, replica: ReplicaId) -> None:
+        """Another broker has connected: one of the two has started, or was cut off."""
+        self.campaign()
+        self._returned[replica] = self._reactor.now_us()
+        if self._return_timer is None:
+            self._check_returned_after(RETURN_US)
+
+    def campaign(self) -> None:
+        """Start elections in the groups that have no leader and prefer this broker."""
+        me, now_us = self._engine.me, self._reactor.now_us()
+        if self._engine.reachability.drains(me.node):
+            return
+        for group in self._groups():
+            if group.node.leader is None and self._likely_preferred(group) == me:
+                group.campaign(now_us)
+
+    def _likely_preferred(self, group: Group) -> ReplicaId | None:
+        """After a start, the image lacks the newer partitions until there is a controller."""
+        return self._preferred(group.id) or next(iter(group.node.configuration.voters), None)
+
+    def _check_returned_after(self, delay_us: int) -> None:
+        due_us = self._reactor.now_us() + delay_us
+        self._return_timer = self._reactor.call_at(due_us, self._check_returned)
+
+    def _check_returned(self) -> None:
+        """Ends for a broker when nothing is owed to it, or when the periodic check takes over."""
+        now_us, owed = self._reactor.now_us(), self._owed()
+        self._returned = {
+            replica: since_us
+            for replica, since_us in self._returned.items()
+            if replica in owed
+            and self._engine.reachability.is_up(replica)
+            and now_us < since_us + self._interval_us
+        }
+        due = [
+            group
+            for replica, since_us in self._returned.items()
+            if now_us >= since_us + CLIENTS_BACK_US and self._engine.reachability.keeps_up(replica)
+            for group in owed[replica]
+        ]
+        more = self._transfer(due) >= MOVES_PER_CHECK_MAX
+        self._return_timer = None
+        if self._returned:
+            self._check_returned_after(MORE_US if more else RETURN_US)
+
+    def _owed(self) -> dict[ReplicaId | None, list[Group]]:
+        """The groups that this broker leads, or may lead soon, by their preferred replica."""
+        owed: dict[ReplicaId | None, list[Group]] = {}
+        for group in self._groups():
+            if group.node.role is Role.LEADER or group.node.leader is None:
+                owed.setdefault(self._likely_preferred(group), []).append(group)
+        return owed
 
     def _successor(self, group: Group) -> ReplicaId | None:
         """The preferred replica, if it is another one and can lead."""

@@ -21,6 +21,7 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 
 from partitions.storage.closed_writes import ClosedWrites
+from partitions.storage.late_truncation import LateFile, LateTruncations
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.readers.turns import TURN_BYTES
 from partitions.storage.removal import Remover
@@ -130,10 +131,28 @@ class PartitionFileSystem:
         self._fs = fs
         self.free_bytes = fs.free_bytes
         self.total_bytes = fs.total_bytes
+        self._late: LateTruncations | None = None
+
+    @contextmanager
+    def truncating_late(self) -> Iterator[None]:
+        """For a start, before other threads use the files; see `late_truncation`."""
+        late = self._late = LateTruncations()
+        try:
+            yield
+            self._truncate_now("")
+        finally:
+            self._late, late.is_over = None, True
+
+    def _truncate_now(self, under: str) -> None:
+        if self._late is not None:
+            self._late.finish(self._fs.open, under)
 
     def open(self, path: str, *, create: bool = False) -> PartitionFile:
         with _ours(path, "cannot be opened", _UNREADABLE):
-            return PartitionFile(self._fs.open(path, create=create), path)
+            file = self._fs.open(path, create=create)
+        if self._late is not None:
+            file = LateFile(file, path, self._late)
+        return PartitionFile(file, path)
 
     def try_open(self, path: str) -> PartitionFile:
         with _ours(path, "cannot be opened", _UNREADABLE):
@@ -156,14 +175,19 @@ class PartitionFileSystem:
             self._fs.mkdir(path)
 
     def rename(self, old: str, new: str) -> None:
+        self._truncate_now(old)
+        self._truncate_now(new)
         with _ours(new, "cannot be replaced"):
             self._fs.rename(old, new)
 
     def unlink(self, path: str) -> None:
         with _ours(path, "cannot be removed"):
             self._fs.unlink(path)
+        if self._late is not None:
+            self._late.forget(path)
 
     def rmtree(self, path: str) -> None:
+        self._truncate_now(f"{path}/")
         with _ours(path, "cannot be removed"):
             self._fs.rmtree(path)
 

@@ -64,10 +64,12 @@ class Loaded:
 def create_log(files: FileCache, path: str, config: LogConfig, snapshot: SnapshotMeta) -> Loaded:
     """An empty log; see PartitionLog.create."""
     fs = files.fs
-    if fs.exists(path):
-        fs.rmtree(path)
-    fs.mkdir(path)
     position = snapshot.position
+    if not fs.exists(path):
+        fs.mkdir(path)
+    elif not _has_only_segment(files, path, position.offset):
+        fs.rmtree(path)
+        fs.mkdir(path)
     birth = (position.index, position.term)
     segment = _fresh(files, path, config, birth, snapshot)
     runs = TermRuns(position, ())
@@ -87,6 +89,12 @@ def installed_log(files: FileCache, path: str, config: LogConfig, manifest: Mani
     return Loaded(
         manifest.birth, meta, [segment], runs, log_start, states, [segment], compacted=compacted
     )
+
+
+def _has_only_segment(files: FileCache, path: str, base: int) -> bool:
+    """Then its files are used again: each start creates all logs that have no checkpoint yet."""
+    stem = segment_name(base)
+    return {f"{stem}.log", f"{stem}.raft"}.issuperset(files.fs.listdir(path))
 
 
 def _fresh(

@@ -4,10 +4,14 @@ Elections cost messages and syncs. If thousands of groups hold them at once, non
 time, all start over, and no leader is ever elected. So only some groups campaign at a time, and the
 others queue. The limit adapts like TCP's congestion window: each quick campaign raises it by one,
 and slow ones halve it. The metadata group never queues.
+
+Without connections to a majority, a campaign cannot be won. A few such groups campaign anyway; the
+others wait for a connection. Otherwise they would all keep asking, and be answered at once.
 """
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable
 
 from raftlog.core import Timing
@@ -16,6 +20,8 @@ from raftlog.types import METADATA_GROUP, Role
 
 ROOM_MIN, ROOM, ROOM_MAX = 16, 32, 512
 """The limit's lowest, first and highest value."""
+HOPELESS_MAX = 16
+"""Groups that campaign although no majority is connected."""
 
 
 class Campaigns:
@@ -35,20 +41,39 @@ class Campaigns:
         """After this time a campaign no longer counts towards the limit."""
         self._under_way: dict[int, int] = {}
         """Group id -> when its campaign began."""
-        self._waiting: dict[int, Group] = {}
+        self._waiting: OrderedDict[int, Group] = OrderedDict()
+        self._hopeless: set[int] = set()
+        self._cut_off: dict[int, Group] = {}
+        """Groups that wait for a connection."""
         self._room = ROOM
         self._shrunk_us = 0
 
     def admit(self, group: Group, now_us: int) -> bool:
-        """True if the group may campaign now; otherwise it is queued for `begin`."""
-        if group.id == METADATA_GROUP or not self._reaches_majority(group):
-            return True  # a campaign without answers costs almost nothing
+        """True if the group may campaign now; otherwise it waits for `begin` or `reconnected`."""
+        if group.id == METADATA_GROUP:
+            return True
+        if not self._reaches_majority(group):
+            return self._admit_hopeless(group)
         if len(self._under_way) >= self._room:
             self._waiting[group.id] = group
             return False
         self._waiting.pop(group.id, None)
         self._under_way[group.id] = now_us
         return True
+
+    def _admit_hopeless(self, group: Group) -> bool:
+        if len(self._hopeless) < HOPELESS_MAX:
+            self._hopeless.add(group.id)
+        if group.id in self._hopeless:
+            return True
+        self._cut_off[group.id] = group
+        return False
+
+    def reconnected(self) -> list[Group]:
+        """A peer has connected. Returns the groups that waited for that: they have to ask again."""
+        self._hopeless.clear()
+        groups, self._cut_off = list(self._cut_off.values()), {}
+        return groups
 
     def __contains__(self, group: Group) -> bool:
         return group.id in self._under_way
@@ -62,12 +87,17 @@ class Campaigns:
             self._room = min(self._room + 1, ROOM_MAX)
         elif now_us - self._shrunk_us > self._quick_us:
             self._room, self._shrunk_us = max(self._room // 2, ROOM_MIN), now_us
-        self.forget(group, now_us)
+        self._release(group, now_us)
 
     def forget(self, group: Group, now_us: int) -> None:
+        """The group is gone."""
+        self._cut_off.pop(group.id, None)
+        self._release(group, now_us)
+
+    def _release(self, group: Group, now_us: int) -> None:
         """The campaign has ended or is not needed: start the next ones in the queue."""
         self._waiting.pop(group.id, None)
         self._under_way.pop(group.id, None)
         while self._waiting and len(self._under_way) < self._room:
-            following = self._waiting.pop(next(iter(self._waiting)))
+            _, following = self._waiting.popitem(last=False)
             self._begin(following, now_us)

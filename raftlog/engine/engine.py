@@ -216,6 +216,7 @@ class Engine:
     def peer_connected(self, replica: ReplicaId) -> None:
         """A connection's handshake is complete."""
         self.reactor.guard(self.links.connected, replica)
+        self.reactor.guard(self._schedule.peer_connected)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
         """The connection to `replica` has ended."""

@@ -37,6 +37,7 @@ class Reachability:
         """After this time without an answer, a peer may follow another leader. A voter votes for no
         other replica for `election_min_us` after it heard its leader, which may have been up to a
         heartbeat interval before it last heard the leader's process."""
+        self._unanswered_max = max(1, timing.election_min_us // timing.heartbeat_us // 2)
         self._me = me
 
     def is_up(self, replica: ReplicaId) -> bool:
@@ -53,6 +54,13 @@ class Reachability:
         """`replica` is connected and was heard from lately (this one always is)."""
         peer = self.peers.get(replica.node)
         return self.is_up(replica) and (peer is None or peer.unheard <= self.unheard_max)
+
+    def keeps_up(self, replica: ReplicaId) -> bool:
+        """`replica` has answered a heartbeat of the last half election time-out."""
+        peer = self.peers.get(replica.node)
+        if peer is None or not self.is_up(replica):
+            return False
+        return peer.sequence - peer.answered_last <= self._unanswered_max
 
     def fell_silent(self, replica: ReplicaId) -> bool:
         """`replica` has long been silent on its connection, or was when that ended."""

@@ -45,6 +45,16 @@ class Schedule:
         self._deadlines.forget(group)
         self._campaigns.forget(group, self._reactor.now_us())
 
+    def peer_connected(self) -> None:
+        """Groups that waited for a connection draw a new election time-out: on the other side, the
+        same groups are overdue too, and would split the votes."""
+        now_us = self._reactor.now_us()
+        for group in self._campaigns.reconnected():
+            deadline = group.node.deadline
+            if deadline is not None and deadline <= now_us:
+                group.node.leader_lost(now_us, first=False)
+            self.update(group)
+
     def _look(self, group: Group, passed_us: int) -> None:
         deadline = group.node.deadline
         if deadline is not None and deadline <= passed_us:

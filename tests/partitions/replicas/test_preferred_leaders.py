@@ -8,6 +8,8 @@ from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.api import ControllerReply
 from partitions.replicas import preferred_leaders
 from partitions.testing import SimCluster
+from raftlog.engine.campaigns import HOPELESS_MAX
+from raftlog.types import Role
 from tests.partitions.kit import batch_of
 
 PARTITIONS = 6
@@ -121,7 +123,7 @@ def test_a_preferred_replica_that_is_not_connected_or_far_behind_is_left_alone()
         mine = [n for n, node in enumerate(preferred_nodes(cluster)) if node == 1]
         leader = cluster.leader("t", mine[0])
         assert leader is not None
-        moves = leader.broker.manager._preferred
+        moves = leader.broker.manager.preferred
         cluster.cut_off(1)
         await cluster.sleep(4_000_000)
         assert moves.check() == 0
@@ -130,7 +132,50 @@ def test_a_preferred_replica_that_is_not_connected_or_far_behind_is_left_alone()
         await cluster.sleep(4_000_000)
         assert moves.check() == 0, "clients may still take broker 1 for gone"
         await cluster.sleep(preferred_leaders.CLIENTS_BACK_US)
-        assert moves.check() > 0
+        assert leaders(cluster) == preferred_nodes(cluster), "long before the periodic check"
+
+    cluster.run(work())
+
+
+def test_a_broker_that_has_its_partitions_back_is_not_looked_after_any_more() -> None:
+    cluster = SimCluster(5, 3)
+    cluster.start()
+
+    async def work() -> None:
+        await unbalance(cluster)
+        await cluster.sleep(preferred_leaders.CLIENTS_BACK_US + 3_000_000)
+        assert leaders(cluster) == preferred_nodes(cluster)
+        mine = cluster.replicas("t", preferred_nodes(cluster).index(1))[1]
+        mine.group_handle.transfer(cluster.brokers[2].replica)
+        await cluster.sleep(5_000_000)
+        assert not mine.is_leader
+
+    cluster.run(work())
+
+
+def test_brokers_that_start_one_after_the_other_hold_one_election_for_each_partition() -> None:
+    many = 60
+    cluster = SimCluster(7, 3)
+    cluster.start()
+
+    def led() -> list[int]:
+        brokers = [each.broker for each in cluster.running()]
+        return [sum(r.is_leader for r in each.manager.running()) for each in brokers]
+
+    async def work() -> None:
+        await cluster.client().create_topic("t", many, 3)
+        for broker in cluster.running():
+            broker.kill()
+        cluster.brokers[1].start()
+        await cluster.sleep(3_000_000)
+        groups = cluster.brokers[1].broker.engine.groups.values()
+        assert sum(group.node.role is not Role.FOLLOWER for group in groups) <= HOPELESS_MAX + 1
+        cluster.brokers[2].start()
+        cluster.brokers[3].start()
+        await cluster.sleep(4_000_000)
+        assert led() == [many // 3] * 3
+        elections = sum(each.broker.engine.links.elections for each in cluster.running())
+        assert elections <= many + 5
 
     cluster.run(work())
 
@@ -143,7 +188,7 @@ def test_one_check_moves_a_bounded_number(monkeypatch: pytest.MonkeyPatch) -> No
     async def work() -> None:
         await unbalance(cluster)
         for broker in cluster.running():
-            moves = broker.broker.manager._preferred
+            moves = broker.broker.manager.preferred
             before = sum(g.node.transferring for g in broker.broker.engine.groups.values())
             assert before == 0
             assert moves.check() <= 1

@@ -62,7 +62,7 @@ def test_preferred_leaders_are_looked_for_while_a_creation_is_not_durable_yet() 
             manager = broker.broker.manager
             if len(manager.replicas) > len(broker.broker.engine.groups) - 1:
                 met += 1
-                manager.campaign_preferred()
+                manager.preferred.campaign()
     assert met
 
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from raftlog.core import Timing
-from raftlog.engine.campaigns import ROOM, ROOM_MIN, Campaigns
+from raftlog.engine.campaigns import HOPELESS_MAX, ROOM, ROOM_MIN, Campaigns
 from raftlog.types import METADATA_GROUP, Role
 
 TIMING = Timing(heartbeat_us=100, election_min_us=600, election_max_us=1_200)
@@ -72,11 +72,21 @@ def test_one_without_answers_holds_up_the_others_for_a_while_only() -> None:
 
 def test_the_metadata_group_and_those_who_cannot_win_take_no_room() -> None:
     world = World()
-    world.hopeless = set(range(1_000, 1_100))
+    world.hopeless = set(range(1_000, 1_000 + HOPELESS_MAX))
     alone = world.groups(*world.hopeless)
     groups = world.groups(*range(1, ROOM + 2))
     metadata = world.groups(METADATA_GROUP)
     assert world.begun == [*alone, *groups[:-1], *metadata]
+
+
+def test_most_of_those_who_cannot_win_wait_for_a_connection() -> None:
+    world = World()
+    world.hopeless = set(range(1, HOPELESS_MAX + 4))
+    groups = world.groups(*world.hopeless)
+    assert world.begun == groups[:HOPELESS_MAX]
+    world.campaigns.forget(groups[-1], 1)
+    assert world.campaigns.reconnected() == groups[HOPELESS_MAX:-1]
+    assert world.campaigns.reconnected() == []
 
 
 def test_a_group_that_is_removed_makes_room_or_waits_no_more() -> None:

@@ -1,0 +1,92 @@
+"""Postpones the truncation of files while a broker starts.
+
+A start cuts every log at its checkpoint, and the replay then writes the same bytes again. Freeing a
+block and allocating another can take milliseconds, for each of thousands of files. So a file only
+seems to be cut, and what was not overwritten is cut in the end. After a crash in between, that rest
+is there again, as it may be after any truncation that was not synced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from raftlog.seams import File
+from raftlog.types import Buffer
+
+
+class LateTruncations:
+    """The files that are longer than they seem."""
+
+    def __init__(self) -> None:
+        self.ends: dict[str, tuple[int, int]] = {}
+        """(apparent size, real size) by path."""
+        self.is_over = False
+
+    def forget(self, path: str) -> None:
+        """A file was removed."""
+        self.ends.pop(path, None)
+
+    def finish(self, open_file: Callable[[str], File], under: str = "") -> None:
+        """Truncate the files whose paths begin so."""
+        for path in [path for path in self.ends if path.startswith(under)]:
+            size, _ = self.ends.pop(path)
+            file = open_file(path)
+            try:
+                file.truncate(size)
+            finally:
+                file.close()
+
+
+class LateFile:
+    """A File. All but its usual calls during a start make a postponed truncation real first."""
+
+    __slots__ = ("_file", "_late", "_path", "close")
+
+    def __init__(self, file: File, path: str, late: LateTruncations) -> None:
+        self._file = file
+        self._path = path
+        self._late = late
+        self.close = file.close
+
+    def __getattr__(self, name: str) -> Any:
+        self._cut()
+        return getattr(self._file, name)
+
+    def _cut(self) -> None:
+        ends = self._late.ends.pop(self._path, None)
+        if ends is not None:
+            self._file.truncate(ends[0])
+
+    def truncate(self, size: int) -> None:
+        if not self._late.is_over:
+            apparent, real = self._late.ends.get(self._path) or (self._file.size(),) * 2
+            if size <= apparent:
+                self._note(size, real)
+                return
+        self._cut()
+        self._file.truncate(size)
+
+    def _note(self, apparent: int, real: int) -> None:
+        if apparent < real:
+            self._late.ends[self._path] = apparent, real
+        else:
+            self._late.forget(self._path)
+
+    def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
+        ends = self._late.ends.get(self._path)
+        if ends is not None and offset > ends[0]:
+            self._cut()
+            ends = None
+        self._file.pwrite(buffers, offset)
+        if ends is not None:
+            self._note(max(ends[0], offset + sum(map(len, buffers))), ends[1])
+
+    def pread(self, length: int, offset: int) -> bytes:
+        ends = self._late.ends.get(self._path)
+        length = length if ends is None else max(0, min(length, ends[0] - offset))
+        return self._file.pread(length, offset)
+
+    def size(self) -> int:
+        ends = self._late.ends.get(self._path)
+        return self._file.size() if ends is None else ends[0]
