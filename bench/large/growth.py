@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import time
+from contextlib import suppress
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -156,4 +157,8 @@ def _delete(broker: Brokers) -> float:
 
 
 def _stored_bytes(directory: Path) -> int:
-    return sum(path.stat().st_size for path in directory.rglob("*"))
+    total = 0
+    for path in directory.rglob("*"):
+        with suppress(FileNotFoundError):
+            total += path.stat().st_size
+    return total
