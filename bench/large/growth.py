@@ -103,6 +103,7 @@ def _restarts(broker: Brokers, rounds: int, before_kill: float) -> dict[str, Sta
 
 def cold_start(broker: Brokers, topic: str) -> Start:
     """Start the only broker, with none of its files in the page cache."""
+    os.sync()
     evict(broker.data(1).rglob("*"))
     begin = time.monotonic()
     broker.heal()

@@ -5,6 +5,7 @@ quorate and Apache Kafka have three brokers each, and take turns once they are w
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -42,6 +43,7 @@ class _System:
         topic_on(bootstrap, clients.OLD, clients.OLD_PARTITIONS)
         topic_on(bootstrap, clients.NEW, clients.NEW_PARTITIONS)
         clients.fill(bootstrap, batches)
+        os.sync()
         slow_disk.evict(directory.glob(f"**/*{clients.OLD}-*/*"))
         progress(f"{directory.name} is filled", seconds=time.monotonic() - begin)
         self._producer = clients.OneInFlight(bootstrap)

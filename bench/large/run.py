@@ -14,11 +14,12 @@ from typing import Any
 
 import click
 
-from bench.large import growth, many_partitions, replay, writes
+from bench.large import growth, many_partitions, replay, terabytes, writes
 from bench.large.report import GB, Report, Sizes, progress
 
 ROWS = {
     "partitions": many_partitions,
+    "terabytes": terabytes,
     "writes": writes,
     "replay": replay,
     "growth": growth,

@@ -30,10 +30,9 @@ print(time.monotonic() - begin)
 
 
 def evict(paths: Iterable[Path]) -> None:
-    """Write these files to the disk, and drop them from the page cache."""
+    """Drop these files from the page cache. Pages that were written need `os.sync` first."""
     for path in paths:
         with suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as file:
-            os.fdatasync(file.fileno())
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
@@ -52,6 +51,7 @@ def measured_mb_per_second(directory: Path) -> float:
     """How fast a plain program reads a file under the limit. Raises OSError like `slow_reads`."""
     sample = directory / "sample"
     sample.write_bytes(os.urandom(1 << 20) * (SAMPLE_BYTES >> 20))
+    os.sync()
     evict([sample])
     command = [sys.executable, "-c", _READ, str(sample)]
     with (
