@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -97,10 +95,11 @@ class Brokers(Quorate):
         """SIGTERM to all of them at once. Raises unless they end cleanly."""
         processes = [self._running[node] for node in nodes]
         for process in processes:
-            os.kill(process.pid, signal.SIGTERM)
+            process.signal("SIGTERM")
         for node, process in zip(nodes, processes, strict=True):
-            if process.wait(PATIENCE_S):
-                raise ChildProcessError(f"broker {node} stopped with {process.returncode}")
+            process.wait(PATIENCE_S)
+            if process.poll() != 0:
+                raise ChildProcessError(f"broker {node} stopped with {process.poll()}")
             self.kill(node)
 
     def metric(self, name: str) -> list[float]:

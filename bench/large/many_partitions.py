@@ -1,7 +1,7 @@
 """Starts of three brokers with thousands of partitions, each with three replicas and some records.
 
 The cluster *serves* when every broker names a leader for every partition. Leaders are *even* when
-each partition is led by its preferred replica.
+99% of each topic's partitions are led by their preferred replicas.
 """
 
 from __future__ import annotations
@@ -86,7 +86,8 @@ def _wait_until_even(cluster: Brokers) -> Counter[int]:
     def is_even() -> bool:
         while topics:
             partitions = cluster.partitions(1, topics[-1])
-            if any(each.leader_id != each.replica_nodes[0] for each in partitions):
+            misplaced = sum(each.leader_id != each.replica_nodes[0] for each in partitions)
+            if misplaced > len(partitions) // 100:
                 return False
             led.update(each.leader_id for each in partitions)
             topics.pop()

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from bench import kafka
 from bench.cluster import topic_on
+from bench.frames import address, coordinator
 from bench.large import brokers, slow_disk
 from bench.large import replay_clients as clients
 from bench.large.brokers import process_figure
@@ -20,6 +21,7 @@ from bench.large.report import GB, Report, Sizes, progress
 from bench.rounds import Figures, in_turn
 
 WARMING_ROUNDS_MAX = 5
+FROM_DISK_MIN = 0.8
 ELECTIONS = "quorate_raft_elections_total"
 P50_ALONE, P99_ALONE, P50, P99 = "p50_ms, alone", "p99_ms, alone", "p50_ms", "p99_ms"
 RATE, FROM_DISK = "mb_per_second", "read from the disk for each byte"
@@ -42,6 +44,7 @@ class _System:
         begin = time.monotonic()
         topic_on(bootstrap, clients.OLD, clients.OLD_PARTITIONS)
         topic_on(bootstrap, clients.NEW, clients.NEW_PARTITIONS)
+        coordinator(address(bootstrap), clients.GROUP)  # creates a topic, with its elections
         clients.fill(bootstrap, batches)
         os.sync()
         slow_disk.evict(directory.glob(f"**/*{clients.OLD}-*/*"))
@@ -137,3 +140,5 @@ def _tell(report: Report, found: dict[str, Figures], elections: float) -> None:
         share_from_disk=ours[FROM_DISK],
         kafka_share_from_disk=theirs[FROM_DISK],
     )
+    if min(ours[FROM_DISK], theirs[FROM_DISK]) < FROM_DISK_MIN:
+        report.note("  NOT COMPARABLE: much of the replay came from memory; raise REPLAY_GB")

@@ -21,7 +21,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from bench.client import Deliveries, percentiles
 from bench.large.slow_disk import evict
 
-OLD, NEW = "old", "new"
+OLD, NEW, GROUP = "old", "new", "replay"
 CONSUMERS, PARTITIONS_EACH, NEW_PARTITIONS = 4, 48, 6
 OLD_PARTITIONS = CONSUMERS * PARTITIONS_EACH
 RECORD_BYTES, BATCH_RECORDS = 10_000, 10
@@ -46,7 +46,7 @@ class OneInFlight:
     """A producer of the new topic."""
 
     def __init__(self, bootstrap: str) -> None:
-        settings = {"acks": "all", "linger.ms": 0, "socket.nagle.disable": True}
+        settings = {"acks": "all", "linger.ms": 0, "socket.nagle.disable": True, "log_level": 0}
         self._producer = Producer({"bootstrap.servers": bootstrap, **settings})
 
     def measure(self, seconds: float, between_s: float = BETWEEN_S) -> dict[str, float]:
@@ -103,7 +103,7 @@ def _replay(bootstrap: str, directory: str, number: int, batches: int) -> None:
         if int(folder.name.rpartition("-")[2]) in mine
         for file in folder.iterdir()
     ]
-    settings = {"group.id": "replay", "enable.auto.commit": False}
+    settings = {"group.id": GROUP, "enable.auto.commit": False}
     consumer = Consumer({"bootstrap.servers": bootstrap, **settings})
     records = end = 0
     while True:

@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 import traceback
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +30,7 @@ SPARE_BYTES = 2 * GB
 """For write-ahead logs, and the reserve below which brokers refuse records."""
 
 
-def _size(name: str, meaning: str) -> Any:
+def _size(name: str, meaning: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
     default = Sizes._field_defaults[name]
     kind = click.IntRange(1) if isinstance(default, int) else click.FloatRange(0, min_open=True)
     return click.option(

@@ -28,6 +28,8 @@ MORE_US = 250_000
 """Interval to the next check if there are more leaderships to transfer than allowed at once."""
 RETURN_US = 1_000_000
 """Interval of the checks for brokers that have connected."""
+SETTLE_US = 20_000_000
+"""They go on for this long after the last partition was returned: elections may follow."""
 LAG_ENTRIES_MAX = 64
 """A preferred replica at most this many entries behind catches up with the appends in flight."""
 CLIENTS_BACK_US = 10_000_000
@@ -57,6 +59,7 @@ class PreferredLeaders:
         self._timer: Timer | None = None
         self._returned: dict[ReplicaId, int] = {}
         """When brokers connected that may not have their partitions back yet."""
+        self._settled_us = 0
         self._return_timer: Timer | None = None
 
     def start(self) -> None:
@@ -124,12 +127,14 @@ class PreferredLeaders:
         self._return_timer = self._reactor.call_at(due_us, self._check_returned)
 
     def _check_returned(self) -> None:
-        """Ends for a broker when nothing is owed to it, or when the periodic check takes over."""
+        """Ends when nothing is owed to these brokers, or when the periodic check takes over."""
         now_us, owed = self._reactor.now_us(), self._owed()
+        if not owed.keys().isdisjoint(self._returned):
+            self._settled_us = now_us + SETTLE_US
         self._returned = {
             replica: since_us
             for replica, since_us in self._returned.items()
-            if replica in owed
+            if now_us < self._settled_us
             and self._engine.reachability.is_up(replica)
             and now_us < since_us + self._interval_us
         }
@@ -137,7 +142,7 @@ class PreferredLeaders:
             group
             for replica, since_us in self._returned.items()
             if now_us >= since_us + CLIENTS_BACK_US and self._engine.reachability.keeps_up(replica)
-            for group in owed[replica]
+            for group in owed.get(replica, ())
         ]
         more = self._transfer(due) >= MOVES_PER_CHECK_MAX
         self._return_timer = None

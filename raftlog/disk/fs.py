@@ -6,6 +6,7 @@ Everything here blocks. Writes land in the page cache and cost microseconds; `sy
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 from collections.abc import Callable, Sequence
@@ -130,7 +131,13 @@ class OsFileSystem:
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""
-        return Path(self._resolve(path)).exists()  # raises errors of the disk
+        try:
+            os.stat(self._resolve(path))
+        except OSError as error:
+            if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
+                raise
+            return False
+        return True
 
     def modified_ms(self, path: str) -> int:
         """The time of the last write to a file, in milliseconds since 1970."""

@@ -15,7 +15,7 @@ class PauseStatistics(NamedTuple):
     """A copy of the counts."""
 
     all_us: HistogramCounts = HistogramCounts()
-    longest_us: tuple[tuple[str, int], ...] = tuple((window, 0) for window in WINDOWS_US)
+    longest_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
     """(window, the longest pause that ended in it)"""
 
 

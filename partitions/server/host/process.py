@@ -185,6 +185,7 @@ class _Process:
     ) -> Broker:
         about = self._settings, self._properties, addresses
         limits = self._files, Capacity(self._memory.replicas, self._memory.name)
+        gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
         broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, *limits)
         mesh.events, broker.refuses = broker, mesh.refuses
         LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
@@ -287,7 +288,6 @@ def _tune_interpreter() -> None:
     fdatasync."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(20_000, 20, 50)
     sys.setswitchinterval(0.0005)
 
 

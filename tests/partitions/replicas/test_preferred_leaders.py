@@ -145,6 +145,7 @@ def test_a_broker_that_has_its_partitions_back_is_not_looked_after_any_more() ->
         await unbalance(cluster)
         await cluster.sleep(preferred_leaders.CLIENTS_BACK_US + 3_000_000)
         assert leaders(cluster) == preferred_nodes(cluster)
+        await cluster.sleep(preferred_leaders.SETTLE_US)
         mine = cluster.replicas("t", preferred_nodes(cluster).index(1))[1]
         mine.group_handle.transfer(cluster.brokers[2].replica)
         await cluster.sleep(5_000_000)
