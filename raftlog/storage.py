@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, runtime_checkable
 
 from raftlog.types import Configuration, Entry, LogPosition, SnapshotMeta
 
@@ -82,3 +82,41 @@ class NonBlockingLog(GroupLog, Protocol):
 
     def prepare_truncate(self, first: int) -> None:
         """Read what `truncate(first)` needs, which may follow in this pass. Raises WouldBlock."""
+
+
+class PinnedFile(Protocol):
+    """A file of a GroupLog that stays open until it is released, whatever happens to the log."""
+
+    path: str
+    """In the file system of the write-ahead log."""
+
+    def sync(self) -> None:
+        """Make the file and its name durable. On any thread, any number of times.
+
+        Errors are those of `GroupLog.sync_job`. After another sync of the file has failed, this
+        one must fail too.
+        """
+
+    def release(self) -> None:
+        """No sync follows."""
+
+
+class FileEnd(NamedTuple):
+    """The payloads of the DATA entries from `first_index` on are back to back, up to `size`."""
+
+    file: PinnedFile
+    first_index: int
+    size: int
+
+
+@runtime_checkable
+class ReferableLog(GroupLog, Protocol):
+    """A GroupLog whose payloads the write-ahead log may refer to, instead of holding them.
+
+    Such bytes must stay in their place until they are truncated, a checkpoint covers them, or a
+    durable snapshot does with which the log is opened. A checkpoint makes the name of the log's
+    directory durable.
+    """
+
+    def pin_end(self) -> FileEnd | None:
+        """The file with the newest payloads; None if there is none, or it cannot stay open."""

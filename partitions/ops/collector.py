@@ -246,6 +246,7 @@ def _wal(sources: Sources) -> Iterator[Rows]:
     wal = sources.engine.wal.statistics()
     yield one("quorate_wal_rounds_total", wal.rounds)
     yield one("quorate_wal_written_bytes_total", wal.bytes)
+    yield one("quorate_wal_referenced_bytes_total", wal.referenced_bytes)
     yield one("quorate_wal_unsynced_bytes", wal.unsynced_bytes)
     yield one("quorate_wal_parts", wal.parts)
     yield one("quorate_wal_parts_bytes", wal.part_bytes_used)

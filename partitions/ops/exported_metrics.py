@@ -476,6 +476,12 @@ CONSENSUS = Section(
             "Small syncs that ran on the event loop, not on the storage thread.",
         ),
         Metric("quorate_wal_written_bytes_total", _C, (), "Bytes written to the write-ahead log."),
+        Metric(
+            "quorate_wal_referenced_bytes_total",
+            _C,
+            (),
+            "Bytes of batches that were written only to their segments.",
+        ),
         Metric("quorate_wal_unsynced_bytes", _G, (), "Bytes written that are not durable yet."),
         Metric(
             "quorate_wal_parts", _G, (), "Files of the write-ahead log that may still be needed."

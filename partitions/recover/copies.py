@@ -142,7 +142,7 @@ def opened(
         if wanted is None or group in wanted
     }
     copies = _Copies(fs, properties, known)
-    replaced = recovered.replay(copies.positions(), copies.append)
+    replaced = recovered.replay(copies.positions(), copies.append, copies.lost)
     for group in replaced:
         if group in copies.logs:
             wal.stage_reset(group, copies.logs[group].snapshot())
@@ -192,8 +192,13 @@ class _Copies:
             try:
                 self.logs[group].append(entries)
             except CorruptLog as error:
-                self._broken[group] = str(error)
-                self.logs.pop(group).close()
+                self.lost(group, str(error))
+
+    def lost(self, group: int, reason: str) -> None:
+        """The replay cannot complete this log."""
+        if group in self.logs:
+            self._broken[group] = reason
+            self.logs.pop(group).close()
 
     def copy(self, group: int) -> Copy:
         """The result for one group."""

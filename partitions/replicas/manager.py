@@ -257,12 +257,17 @@ class ReplicaManager:
         offline."""
         if group in self.offline:
             return
-        replica = self._opened[group]
         try:
-            replica.log.append(entries)
+            self._opened[group].log.append(entries)
         except CorruptLog as error:
+            self.lost(group, str(error))
+
+    def lost(self, group: int, reason: str) -> None:
+        """The replay cannot complete this log: take its group offline."""
+        if group not in self.offline:
+            replica = self._opened[group]
             replica.log.close()
-            self._found_offline(group, replica.creation, str(error))
+            self._found_offline(group, replica.creation, reason)
 
     def _found_offline(self, group: int, creation: Creation, reason: str) -> None:
         path = creation.path(group)

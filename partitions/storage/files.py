@@ -19,6 +19,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
+from threading import Lock
 
 from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.late_truncation import LateFile, LateTruncations
@@ -74,11 +75,13 @@ class PartitionFile:
     and end the process.
     """
 
-    __slots__ = ("_file", "_path", "on_truncate", "pwrite")
+    __slots__ = ("_failure", "_file", "_path", "_syncing", "on_truncate", "pwrite")
 
     def __init__(self, file: File, path: str) -> None:
         self._file = file
         self._path = path
+        self._syncing = Lock()
+        self._failure: OSError | None = None
         self.pwrite = file.pwrite
         self.on_truncate: Callable[[str], None] | None = None
 
@@ -91,7 +94,15 @@ class PartitionFile:
         self._file.truncate(size)
 
     def sync(self) -> None:
-        self._file.sync()
+        """Two threads sync a segment, and the kernel reports a lost write to only one call."""
+        with self._syncing:
+            if self._failure is not None:
+                raise self._failure
+            try:
+                self._file.sync()
+            except OSError as error:
+                self._failure = error
+                raise
 
     def close(self) -> None:
         self._file.close()

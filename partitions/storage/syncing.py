@@ -9,6 +9,7 @@ log's directory is missing after its files were synced) only takes its group off
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from functools import partial
 from struct import Struct
 from struct import error as StructError
@@ -71,6 +72,35 @@ class _Work(NamedTuple):
     catalog: Callable[[], None] | None
 
 
+@dataclass(slots=True)
+class _Name:
+    """The name of one file; another file at the same path has another one."""
+
+    path: str
+    is_durable: bool = False
+
+
+class PinnedSegment:
+    """A segment that the write-ahead log refers to; a `raftlog.storage.PinnedFile`."""
+
+    __slots__ = ("_file", "_files", "_name", "path")
+
+    def __init__(self, files: FileCache, file: File, name: _Name) -> None:
+        self.path = name.path
+        self._files = files
+        self._file = file
+        self._name = name
+
+    def sync(self) -> None:
+        self._file.sync()
+        if not self._name.is_durable:
+            self._files.fs.sync_directory(parent_of(self.path))
+            self._name.is_durable = True
+
+    def release(self) -> None:
+        self._files.release(self._file)
+
+
 def parent_of(path: str) -> str:
     """The directory that holds `path`; '' is the root."""
     return path.rpartition("/")[0]
@@ -89,6 +119,7 @@ class SyncState:
         "_installs",
         "_names_dirty",
         "_parent_dirty",
+        "_referenced",
     )
 
     def __init__(self, files: FileCache, path: str) -> None:
@@ -101,12 +132,14 @@ class SyncState:
         self._installs = self._installed = 0
         """Snapshots that have replaced the log in memory, and on the disk."""
         self._catalog: Callable[[], None] | None = None
+        self._referenced: _Name | None = None
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
         file = self._dirty.get(path) or self.touch(path, 0)
         if not position:
             self._names_dirty = True
+            self._referenced = None
         file.pwrite(buffers, position)
 
     def touch(self, path: str, recent_bytes: int = RECENT_BYTES) -> File:
@@ -115,6 +148,15 @@ class SyncState:
         if file is None:
             file = self._dirty[path] = self.files.pin(path, recent_bytes)
         return file
+
+    def pin(self, path: str) -> PinnedSegment | None:
+        """A file that was just written, to be synced before the next job; None if it is closed."""
+        file = self._dirty.get(path)
+        if file is None or isinstance(file, ClosedWrites):
+            return None
+        if self._referenced is None or self._referenced.path != path:
+            self._referenced = _Name(path)
+        return PinnedSegment(self.files, self.files.pin(path), self._referenced)
 
     def may_create(self) -> bool:
         """Whether another segment may be begun before the next job has closed files."""

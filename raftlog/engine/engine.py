@@ -16,6 +16,7 @@ from raftlog.engine.offline import OfflineGroups
 from raftlog.engine.pacing.log_reads import CoreReader, LogReads
 from raftlog.engine.pacing.write_back import WriteBack
 from raftlog.engine.reachability import Reachability
+from raftlog.engine.references import References
 from raftlog.engine.snapshot_transfer import SnapshotTransfer
 from raftlog.engine.statistics import EngineStatistics
 from raftlog.engine.timers import Schedule
@@ -84,6 +85,8 @@ class Engine:
         self._recycler = self._make_recycler()
         self._reads = LogReads(reactor, timing.heartbeat_us)
         self._snapshot_transfer = self._make_snapshot_transfer()
+        self.references = References(wal, self.checkpoint)
+        self._must_sync = False
         self._turns = self._passes = self._in = self._unknown = 0
         self.reachability = Reachability(me, timing)
         self.links = self._make_links(transport)
@@ -382,6 +385,9 @@ class Engine:
             if ready.must_store:
                 self._guard(group, self._stage, group, ready)
                 readies.append((group, ready.number))
+        if self._must_sync:
+            self._must_sync = False
+            self._sync_now()
         callbacks, self._durable_callbacks = self._durable_callbacks, []
         self._sync.write(readies, callbacks)
         self._sync.begin()
@@ -394,12 +400,10 @@ class Engine:
         if ready.snapshot is not None:
             self._snapshot_transfer.take_chunk(group, ready.snapshot, ready.number)
         if ready.truncate_from:
-            covered = ready.truncate_from <= wal.trusted_index(group.id)
+            self._must_sync |= ready.truncate_from <= wal.trusted_index(group.id)
             wal.stage_truncate(group.id, ready.truncate_from)
-            if covered:
-                self._sync_now()
         if ready.entries:
-            wal.stage_entries(group.id, ready.entries)
+            self.references.stage(group, ready)
 
     def _sync_now(self) -> None:
         """Block until everything staged is durable, before cutting data that recovery relies on."""
@@ -412,7 +416,8 @@ class Engine:
             group.log.truncate(ready.truncate_from)
             group.app.truncated(ready.truncate_from)
         if ready.entries:
-            group.log.append(ready.entries)
+            if group.appended != ready.number:
+                group.log.append(ready.entries)
             group.app.appended(ready.entries)
 
     def _durable(self, rounds: list[Round]) -> None:
@@ -420,6 +425,10 @@ class Engine:
         if self._failed:
             return
         before, self._scheduled = self._scheduled, True
+        while self.wal.references.damaged:
+            group_id, reason = self.wal.references.damaged.pop()
+            if group_id in self.groups:
+                self.take_offline(self.groups[group_id], reason)
         for round_ in rounds:
             for group, number in round_.readies:
                 self._stored(group, number)
@@ -478,6 +487,8 @@ class Engine:
         """Release the directory, once the loop has ended. Blocks. With `clean`, first make
         everything durable and mark the log as cleanly shut down."""
         self.stop()
+        if clean and self._failure is None:
+            self._recycler.cover_references()
         self.wal.close(clean=clean)
         for group in self.groups.values():
             group.log.close()

@@ -79,6 +79,9 @@ class Group:
 
     __slots__ = (
         "app",
+        "appended",
+        "backlog_bytes",
+        "checkpoint_requested",
         "closed",
         "commit",
         "dirty",
@@ -91,6 +94,7 @@ class Group:
         "reads",
         "replacing",
         "sink",
+        "syncs_running",
         "truncations",
         "new_reads",
         "waiters",
@@ -117,6 +121,13 @@ class Group:
         """Nothing more comes of it here: it was removed, or is offline."""
         self.dirty = False
         self.truncations = 0
+        self.appended = -1
+        """Number of the last Ready whose entries went to the log before they were staged."""
+        self.backlog_bytes = 0
+        """Payload that a sync for a reference would have to write too; see `references`."""
+        self.checkpoint_requested = False
+        self.syncs_running = 0
+        """Sync jobs of the log that have not reported their success."""
         self.installing = 0
         """Number of the Ready whose snapshot replaced the log, until it is stored. The commit index
         may refer to the old log meanwhile, so nothing is applied."""

@@ -10,7 +10,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 from raftlog.disk.segment_log import SEGMENT_BYTES, SegmentLog
 from raftlog.engine.engine import Engine
@@ -18,7 +18,14 @@ from raftlog.engine.state_machine import MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.storage import GroupLog
-from raftlog.types import NO_HARD_STATE, ZERO_POSITION, Configuration, Entry, SnapshotMeta
+from raftlog.types import (
+    NO_HARD_STATE,
+    ZERO_POSITION,
+    Configuration,
+    Entry,
+    LogPosition,
+    SnapshotMeta,
+)
 from raftlog.wal.wal import Recovered, RecoveredGroup, Wal
 
 Known = Mapping[int, RecoveredGroup]
@@ -44,6 +51,14 @@ class GroupKeeper(Protocol):
         """Start the groups that were opened; their creation and state are durable now."""
 
 
+@runtime_checkable
+class ReferringKeeper(GroupKeeper, Protocol):
+    """A keeper of `ReferableLog`s."""
+
+    def lost(self, group: int, reason: str) -> None:
+        """Durable entries of an opened log cannot be replayed: take the group offline."""
+
+
 def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> None:
     """Open and run all groups of a directory. Blocks.
 
@@ -61,18 +76,30 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
         for keeper in keepers
     ]
     logs: dict[int, GroupLog] = {}
-    replay: dict[int, Callable[[int, list[Entry]], None]] = {}
+    owners: dict[int, GroupKeeper] = {}
     for keeper, known in owned:
         opened = keeper.open(engine, known)
         logs.update(opened)
-        replay.update(dict.fromkeys(opened, keeper.replay))
+        owners.update(dict.fromkeys(opened, keeper))
     ends = {group: log.last() for group, log in logs.items() if group in recovered.groups}
-    for group in recovered.replay(ends, lambda group, entries: replay[group](group, entries)):
+    for group in _replay(recovered, ends, owners):
         if group not in engine.reachability.offline:
             engine.wal.stage_reset(group, logs[group].snapshot())
     _make_durable(engine.wal)
     for keeper, known in owned:
         keeper.start(engine, known)
+
+
+def _replay(
+    recovered: Recovered, ends: Mapping[int, LogPosition], owners: Mapping[int, GroupKeeper]
+) -> list[int]:
+    def lost(group: int, reason: str) -> None:
+        keeper = owners[group]
+        if not isinstance(keeper, ReferringKeeper):
+            raise CorruptLog(reason)
+        keeper.lost(group, reason)
+
+    return recovered.replay(ends, lambda group, entries: owners[group].replay(group, entries), lost)
 
 
 def _make_durable(wal: Wal) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from raftlog.engine.group import Group
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import Reactor
 from raftlog.storage import Checkpoint
 from raftlog.wal.wal import RetirablePart, Wal
@@ -102,6 +102,7 @@ class WalRecycler:
         except CorruptLog as error:
             self._take_offline(group, str(error))
             return None
+        group.syncs_running += 1
         return _Capture(group, checkpoint, group.truncations), self._counted(group, job)
 
     def _retire(self, part: RetirablePart) -> None:
@@ -134,6 +135,7 @@ class WalRecycler:
     def _stage(self, capture: _Capture) -> None:
         """Record a checkpoint unless its log was cut, or the group removed, in the meantime."""
         group, checkpoint, truncations = capture
+        group.syncs_running -= 1
         if group.truncations == truncations and self._groups.get(group.id) is group:
             self._wal.stage_checkpoint(group.id, checkpoint)
 
@@ -142,3 +144,19 @@ class WalRecycler:
         self._busy = False
         self._wal.recycle(part.sequence)
         self._after_durable(self._work)
+
+    def cover_references(self) -> None:
+        """Before a clean shutdown: checkpoint the logs with references, so that the next start need
+        not copy their payload. Blocks. A log whose earlier sync is not known to have succeeded is
+        left out, because its next job would not repeat that."""
+        for group in self._groups.values():
+            if group.syncs_running or group.replacing or not self._wal.has_references(group.id):
+                continue
+            try:
+                checkpoint = group.log.checkpoint()
+                group.log.sync_job()()
+            except CorruptLog:
+                continue  # the next start finds it
+            except OSError as error:
+                raise DiskFailed(f"group {group.id}: {error}") from error
+            self._wal.stage_checkpoint(group.id, checkpoint)

@@ -70,6 +70,7 @@ class WalSync:
         size = self._wal.part_used_bytes - used
         self._inline = (
             not self._syncing
+            and not self._wal.references.groups
             and 0 <= size <= INLINE_BYTES_MAX
             and self._average_us < self._inline_below_us
             and not self._reactor.background_jobs

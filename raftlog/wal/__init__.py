@@ -3,7 +3,7 @@
 Entries are also written, without a sync, to each group's own files (`raftlog.storage.GroupLog`);
 those are synced in the background before the part of the log that covers them is recycled, and a
 checkpoint records that. Recovery opens each GroupLog up to the part of its files that is known to
-be durable, and replays the rest from here.
+be durable, and replays the rest from here. For large entries the log may hold only `references`.
 
 Rules of the package:
 

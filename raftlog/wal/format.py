@@ -52,6 +52,7 @@ _ROUND: Final = Struct("<4sIQQQQIIQI")
 _CRC: Final = Struct("<I")
 _SPREAD: Final = 0x9E3779B97F4A7C15
 _U64: Final = 2**64 - 1
+_REFERENCE: Final = Struct("<QII")
 _PREFIX: Final = Struct("<4sIQ")
 ROW: Final = Struct("<BBHIQQQQQ")
 """Record kind, entry kind, flags, payload bytes, group, index, term, base, extra."""
@@ -75,10 +76,35 @@ class RecordKind(IntEnum):
     """index, term, base = the snapshot's position; payload = encoded configuration."""
     OFFLINE = 8
     """The replica is out of service for good; payload = the reason, as text."""
+    REFERENCE = 9
+    """Like ENTRY, but payload = a `Reference` to the entry's. Earlier releases refuse the log."""
 
 
 FLAG_HAS_CHECKPOINT: Final = 1
 """Row flag of CHECKPOINT; without it the record only carries the trusted index forward."""
+FLAG_TORN: Final = 1
+FLAG_LOST: Final = 2
+"""Row flags of a REFERENCE whose payload a recovery did not find; see `references`."""
+
+
+class Reference(NamedTuple):
+    """The place of an entry's payload, and its CRC-32C."""
+
+    position: int
+    length: int
+    crc: int
+    path: str
+
+
+def encode_reference(path: str, position: int, payload: Buffer) -> bytes:
+    """Encode a reference to `payload`."""
+    return _REFERENCE.pack(position, len(payload), crc32c(payload)) + path.encode()
+
+
+def decode_reference(data: bytes) -> Reference:
+    """Decode the payload of a verified REFERENCE record."""
+    position, length, crc = _REFERENCE.unpack_from(data)
+    return Reference(position, length, crc, data[_REFERENCE.size :].decode())
 
 
 class PartHeader(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import takewhile
 from random import Random
 
 from raftlog.errors import CorruptLog
@@ -10,6 +11,7 @@ from raftlog.seams import FileSystem
 from raftlog.wal.format import PartHeader, new_epoch
 from raftlog.wal.recovered_groups import ScannedGroups
 from raftlog.wal.recovery import SUFFIX, Listing, Scan, file_name, list_files, scan
+from raftlog.wal.references import Payloads
 from raftlog.wal.replay import Recovered, recovered_groups
 from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import Part
@@ -38,8 +40,10 @@ def recover(fs: FileSystem, directory: str, spares: Spares, random: Random) -> O
     result = scan(listing, directory)
     _refuse_lost(directory, synced_rounds, result)
     parts = result.parts
-    if not result.clean:
-        parts = _replace_unproven(fs, directory, listing, result, random)
+    payloads = Payloads(fs, result.scanned_groups, max(result.durable, synced_rounds.round))
+    if not result.clean or any(map(payloads.needed_in, parts)):
+        _make_room(fs, directory, listing, result)
+        parts = _replace_tail(fs, directory, listing, result, payloads, random)
     _remove_dead(fs, directory, listing, {part.name for part in parts})
     for name, size in listing.spares:
         spares.adopt(name, size)
@@ -111,11 +115,28 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
         fs.sync_directory("/".join(names[:depth]))
 
 
-def _replace_unproven(
-    fs: FileSystem, directory: str, listing: Listing, result: Scan, random: Random
+def _make_room(fs: FileSystem, directory: str, listing: Listing, result: Scan) -> None:
+    """Remove the spares if the copy may not fit otherwise. The parts that it replaces are removed
+    afterwards, so there is room for new ones."""
+    if listing.spares and fs.free_bytes() < (len(result.parts) + 1) * listing.spares[0][1]:
+        while listing.spares:
+            fs.unlink(f"{directory}/{listing.spares.pop()[0]}")
+
+
+def _replace_tail(
+    fs: FileSystem,
+    directory: str,
+    listing: Listing,
+    result: Scan,
+    payloads: Payloads,
+    random: Random,
 ) -> list[Part]:
-    proven = result.durable
-    kept = [part for part in result.parts if part.last_round <= proven]
+    """Copy the parts from the first one with unproven rounds or needed references on."""
+
+    def stays(part: Part) -> bool:
+        return part.last_round <= result.durable and not payloads.needed_in(part)
+
+    kept = list(takewhile(stays, result.parts))
     tail = result.parts[len(kept) :]
     header = PartHeader(
         sequence=listing.next_sequence,
@@ -130,4 +151,4 @@ def _replace_unproven(
     name = file_name(listing.next_number)
     listing.next_sequence += 1
     listing.next_number += 1
-    return [*kept, copy_tail(fs, directory, name, tail, header)]
+    return [*kept, copy_tail(fs, directory, name, tail, header, payloads)]

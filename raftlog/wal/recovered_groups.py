@@ -21,7 +21,7 @@ Cuts = list[tuple[int, int]]
 class ScannedGroup:
     """One group while the log is being scanned. `state.last` is -1 until a record sets it."""
 
-    __slots__ = ("created", "lowest_cut", "run_start", "state")
+    __slots__ = ("created", "lowest_cut", "references", "run_start", "state")
 
     def __init__(self, group: int) -> None:
         self.state = GroupState(group, b"")
@@ -31,6 +31,8 @@ class ScannedGroup:
         """First index of the run of entries without gaps that ends at `state.last`."""
         self.lowest_cut = 0
         """Lowest first index truncated since the checkpoint was recorded; 0: none."""
+        self.references: list[tuple[int, int, int]] = []
+        """(index, round, position) of the references that are neither truncated nor flagged."""
 
 
 class ScannedGroups:
@@ -40,6 +42,8 @@ class ScannedGroups:
         self.groups: dict[int, ScannedGroup] = {}
         self.cuts: dict[int, Cuts] = {}
         self.ordinal = 0
+        self.incomplete: set[int] = set()
+        """Groups with references whose payload was not found."""
 
     def apply(self, part: Part, found: Round) -> None:
         """Apply the records of a round."""
@@ -51,6 +55,12 @@ class ScannedGroups:
                 scanned = self.groups[row.group] = ScannedGroup(row.group)
             if row.kind == RecordKind.ENTRY:
                 self._entry(part, scanned, row)
+            elif row.kind == RecordKind.REFERENCE:
+                self._entry(part, scanned, row)
+                if row.flags:
+                    self.incomplete.add(row.group)
+                else:
+                    scanned.references.append((row.index, number, row.position))
             else:
                 self._fact(part, number, scanned, row)
 
@@ -127,6 +137,18 @@ class ScannedGroups:
         while cuts and cuts[-1][1] >= first:
             cuts.pop()
         cuts.append((self.ordinal, first))
+        references = self.groups[group].references
+        while references and references[-1][0] >= first:
+            references.pop()
+
+    def needed_references(self) -> dict[int, set[int]]:
+        """The positions of the references that no checkpoint covers, by round."""
+        needed: dict[int, set[int]] = {}
+        for scanned in self.groups.values():
+            for index, number, position in scanned.references:
+                if index > scanned.state.trusted and not scanned.state.offline:
+                    needed.setdefault(number, set()).add(position)
+        return needed
 
     def finish(self, parts: list[Part]) -> None:
         """At the end of the log, check that no entry is missing, and set the final indexes."""

@@ -11,7 +11,7 @@ from raftlog import former_names
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPosition
-from raftlog.wal.format import RecordKind
+from raftlog.wal.format import FLAG_TORN, RecordKind, decode_reference
 from raftlog.wal.recovered_groups import Cuts, ScannedGroups
 from raftlog.wal.scan import Row, rounds_of
 from raftlog.wal.state import Part
@@ -19,7 +19,10 @@ from raftlog.wal.state import Part
 BATCH_BYTES: Final = 1 << 20
 BATCH_ENTRIES: Final = 1024
 
+_ENTRIES: Final = (RecordKind.ENTRY, RecordKind.REFERENCE)
+
 Deliver = Callable[[int, list[Entry]], None]
+Lost = Callable[[int, str], None]
 
 
 class RecoveredGroup(NamedTuple):
@@ -59,7 +62,8 @@ class _Cursor:
     next_index: int
     matched: bool
     """True once the WAL's entry at a newer snapshot's index has the snapshot's term."""
-    dead: bool = False
+    missing: tuple[Part, Row] | None = None
+    """The first entry that is needed and has no payload."""
 
 
 class Recovered:
@@ -82,10 +86,17 @@ class Recovered:
         self.cut = cut
         """Where the log ended, as text for the operator; "" for a new log."""
         self.last_round = last_round
-        self._cuts = former_names.scanned_groups(scanned_groups, books).cuts
+        scanned = former_names.scanned_groups(scanned_groups, books)
+        self.incomplete = scanned.incomplete
+        """Groups with references whose payload was not found; `replay` decides what that means."""
+        self.truncate: Callable[[int, int], None]
+        """`Wal.stage_truncate`, set by `Wal.open`."""
+        self._cuts = scanned.cuts
         self._parts = list(parts)
 
-    def replay(self, opened: Mapping[int, LogPosition], deliver: Deliver) -> list[int]:
+    def replay(
+        self, opened: Mapping[int, LogPosition], deliver: Deliver, lost: Lost | None = None
+    ) -> list[int]:
         """Stream the surviving entries of the groups in `opened`, each beyond its position.
 
         `opened` gives the end of each GroupLog as opened with `trusted`. `deliver(group, entries)`
@@ -99,7 +110,11 @@ class Recovered:
         their log is the snapshot alone, and the caller must `stage_reset` each of them before
         staging anything else for it.
 
-        Raises CorruptLog if a log ends before `trusted` or entries are missing.
+        A log ends before a torn reference, and its truncation is staged. If the payload of a
+        durable one is missing, `lost(group, reason)` is called: that group must go offline.
+
+        Raises CorruptLog for that without `lost`, and if a log ends before `trusted` or entries are
+        missing.
         """
         cursors = {g: self._cursor(g, position) for g, position in sorted(opened.items())}
         ordinal = 0
@@ -109,10 +124,10 @@ class Recovered:
                 for row in found.rows():
                     ordinal += 1
                     cursor = cursors.get(row.group)
-                    if row.kind == RecordKind.ENTRY and cursor is not None:
-                        _offer(cursor, ordinal, row, batches)
+                    if row.kind in _ENTRIES and cursor is not None and cursor.missing is None:
+                        _offer(cursor, ordinal, part, row, batches)
                 batches.flush()
-        return self._finish(cursors)
+        return self._finish(cursors, lost or _refuse)
 
     def _cursor(self, group: int, position: LogPosition) -> _Cursor:
         known = self.groups[group]
@@ -126,12 +141,18 @@ class Recovered:
         ordinals = [ordinal for ordinal, _ in cuts]
         return _Cursor(position, known.trusted, cuts, ordinals, position.index + 1, matched)
 
-    def _finish(self, cursors: dict[int, _Cursor]) -> list[int]:
+    def _finish(self, cursors: dict[int, _Cursor], lost: Lost) -> list[int]:
         replaced = []
         for group, cursor in cursors.items():
             known = self.groups[group]
             if not cursor.matched:
                 replaced.append(group)
+            elif cursor.missing is not None:
+                part, row = cursor.missing
+                if row.flags & FLAG_TORN:
+                    self.truncate(group, row.index)
+                else:
+                    lost(group, _describe_loss(part, row))
             elif cursor.next_index != known.last_index + 1:
                 raise CorruptLog(
                     f"group {group}: the write-ahead log holds entries up to "
@@ -140,7 +161,19 @@ class Recovered:
         return replaced
 
 
-def _offer(cursor: _Cursor, ordinal: int, row: Row, batches: _Batches) -> None:
+def _describe_loss(part: Part, row: Row) -> str:
+    position, length, _, path = decode_reference(part.file.pread(row.length, row.position))
+    return (
+        f"{path} at byte {position}: the {length} bytes of entry {row.index} had been durable, and "
+        "are damaged, missing or unreadable. This replica must not vote"
+    )
+
+
+def _refuse(group: int, reason: str) -> None:
+    raise CorruptLog(f"group {group}: {reason}")
+
+
+def _offer(cursor: _Cursor, ordinal: int, part: Part, row: Row, batches: _Batches) -> None:
     later = bisect_right(cursor.ordinals, ordinal)
     if later < len(cursor.cuts) and cursor.cuts[later][1] <= row.index:
         return
@@ -153,7 +186,10 @@ def _offer(cursor: _Cursor, ordinal: int, row: Row, batches: _Batches) -> None:
                 "write-ahead log; this is a bug: report it with the files"
             )
         cursor.next_index += 1
-        batches.add(row)
+        if row.kind == RecordKind.REFERENCE:
+            cursor.missing = part, row
+        else:
+            batches.add(row)
 
 
 class _Batches:

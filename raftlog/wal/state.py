@@ -13,6 +13,8 @@ from raftlog.wal.format import PART_HEADER_BYTES, salt_of
 
 NOT_RECORDED: Final = 2**64
 """A number above all rounds, for a fact that was never recorded."""
+PAGE_BYTES: Final = 4096
+_ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
 
 class Fact(IntEnum):
@@ -39,6 +41,7 @@ class Part:
         "first_round",
         "last_round",
         "name",
+        "referenced_bytes",
         "salt",
         "sequence",
         "claimed",
@@ -53,6 +56,9 @@ class Part:
         self.first_round = first_round
         self.last_round = first_round - 1
         self.end = PART_HEADER_BYTES
+        self.referenced_bytes = 0
+        """Payload that its records refer to. It counts when the part is filled, because a start
+        replays it."""
         self.capacity = 0
         """Bytes that are allocated on disk. A part made from a spare starts with the spare's size,
         which is durable and stated in the header; any other starts with 0 and grows."""
@@ -61,6 +67,14 @@ class Part:
         """True if `witness` durably records a round of this part, or an earlier run wrote it."""
         self.entries: dict[int, int] = {}
         """Group -> its last index in this part that is not truncated."""
+
+    def padding(self, start: int, end: int) -> list[memoryview]:
+        """Zeros up to the end of the page, if a write reaches one that the file has and no round is
+        in. Given only a part of it, the kernel would first read the rest from the disk."""
+        rest = -end % PAGE_BYTES
+        if rest and end + rest - PAGE_BYTES >= start and end + rest <= self.capacity:
+            return [_ZEROS[:rest]]
+        return []
 
 
 class GroupState:
@@ -75,6 +89,7 @@ class GroupState:
         "held",
         "last",
         "offline",
+        "referenced",
         "safe_trusted",
         "trusted",
     )
@@ -90,11 +105,20 @@ class GroupState:
         self.checkpoint: Checkpoint | None = None
         self.trusted = 0
         """Index up to which the GroupLog's own files are durable and part of the current log."""
+        self.referenced = 0
+        """No entry after this index was staged as a reference by this process."""
         self.last = 0
         self.held = [NOT_RECORDED] * len(Fact)
         """The round of the newest durable record, for each Fact."""
         self.safe_trusted = 0
         """The value of `trusted` that is durable in the log."""
+
+    def truncate(self, last: int) -> None:
+        """A truncation is staged that keeps the entries up to `last`."""
+        self.last = min(self.last, last)
+        self.trusted = min(self.trusted, last)
+        self.safe_trusted = min(self.safe_trusted, last)
+        self.referenced = min(self.referenced, last)
 
     def held_in(self, part: Part) -> bool:
         """True if a fact has no durable record after `part`."""
@@ -147,6 +171,7 @@ class WalStatistics(NamedTuple):
     last_round: int
     durable_round: int
     unsynced_bytes: int
+    """With the payload that references refer to."""
     staged_bytes: int
     parts: int
     part_bytes_used: int
@@ -158,3 +183,5 @@ class WalStatistics(NamedTuple):
     """Bytes that can be written without allocating disk space."""
     spare_failed: str
     """Why the last spare could not be allocated (disk full), or ""."""
+    referenced_bytes: int = 0
+    """Payload that was written only to the groups' files."""

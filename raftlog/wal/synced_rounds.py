@@ -112,8 +112,9 @@ class SyncedRounds:
 
 
 def _encode(number: int) -> bytes:
+    """A whole page, which the kernel need not read before it is written."""
     fixed = _CLAIM.pack(MAGIC, VERSION, number)
-    return fixed + _CRC.pack(crc32c(fixed))
+    return (fixed + _CRC.pack(crc32c(fixed))).ljust(SLOT_BYTES, b"\0")
 
 
 def _decode(path: str, slot: bytes) -> int:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from crc32c import crc32c
 
 from raftlog.seams import FileSystem
@@ -11,12 +13,18 @@ from raftlog.wal.format import (
     encode_part_header,
     encode_round_header,
 )
+from raftlog.wal.references import Payloads
 from raftlog.wal.scan import Round, chunks, rounds_of
 from raftlog.wal.state import Part
 
 
 def copy_tail(
-    fs: FileSystem, directory: str, name: str, tail: list[Part], header: PartHeader
+    fs: FileSystem,
+    directory: str,
+    name: str,
+    tail: list[Part],
+    header: PartHeader,
+    payloads: Payloads,
 ) -> Part:
     """Copy all rounds of the parts `tail` to one new part, which is durable when this returns.
 
@@ -27,7 +35,10 @@ def copy_tail(
     copy = Part(name, file, header.sequence, header.epoch, header.first_round)
     for part in tail:
         for found in rounds_of(part):
-            _copy_round(part, found, copy)
+            restored = payloads.restore(part, found)
+            begin = found.position + ROUND_HEADER_BYTES + len(found.table)
+            table, body = restored or (found.table, chunks(part.file, begin, found.end))
+            _copy_round(found, table, body, copy)
         copy.entries.update(part.entries)
         copy.last_round = part.last_round
     file.sync()
@@ -38,17 +49,15 @@ def copy_tail(
     return copy
 
 
-def _copy_round(part: Part, found: Round, copy: Part) -> None:
-    crc = crc32c(found.table, copy.salt)
-    at = copy.end + ROUND_HEADER_BYTES
-    copy.file.pwrite([found.table], at)
-    at += len(found.table)
-    for chunk in chunks(
-        part.file, found.end - found.header.body_bytes + len(found.table), found.end
-    ):
+def _copy_round(found: Round, table: bytes, payloads: Iterable[bytes], copy: Part) -> None:
+    crc = crc32c(table, copy.salt)
+    begin = copy.end + ROUND_HEADER_BYTES
+    copy.file.pwrite([table], begin)
+    at = begin + len(table)
+    for chunk in payloads:
         crc = crc32c(chunk, crc)
         copy.file.pwrite([chunk], at)
         at += len(chunk)
-    header = found.header._replace(body_crc=crc)
+    header = found.header._replace(body_bytes=at - begin, body_crc=crc)
     copy.file.pwrite([encode_round_header(copy.epoch, header)], copy.end)
     copy.end = at

@@ -22,7 +22,8 @@ then turns the file into a spare (or deletes it) in the background.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from random import Random
 from typing import Final
 
@@ -32,7 +33,7 @@ from raftlog import former_names
 from raftlog.core.membership import encode_configuration
 from raftlog.errors import DiskFailed
 from raftlog.seams import File, FileSystem
-from raftlog.storage import Checkpoint
+from raftlog.storage import Checkpoint, PinnedFile
 from raftlog.types import Buffer, Entry, HardState, SnapshotMeta
 from raftlog.wal import opening
 from raftlog.wal.closed_file import OPEN_PARTS, close_part
@@ -49,10 +50,12 @@ from raftlog.wal.format import (
     RecordKind,
     RoundHeader,
     encode_part_header,
+    encode_reference,
     encode_round_header,
     new_epoch,
 )
 from raftlog.wal.part_contents import PartContents
+from raftlog.wal.references import ReferencedFiles, RunAll, in_order
 from raftlog.wal.replay import Recovered, RecoveredGroup
 from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import (
@@ -99,6 +102,9 @@ class Wal:
         self._payload_bytes = 0
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
+        self.references = ReferencedFiles()
+        self.run_all: RunAll = in_order
+        """Syncs the log and the files that it refers to; a host with threads replaces it."""
         self._fs = fs
         self._directory = directory
         self._spares = spares
@@ -141,6 +147,7 @@ class Wal:
         except OSError as error:
             raise DiskFailed(f"write-ahead log {directory}: {error}") from error
         wal = cls(fs, directory, spares, opened, part_bytes=part_bytes, random=random)
+        opened.recovered.truncate = wal.stage_truncate
         return wal, opened.recovered
 
     # Staging --------------------------------------------------------------------------
@@ -177,6 +184,25 @@ class Wal:
         self._payloads += payloads
         self._payload_bytes += staged_bytes
 
+    def stage_references(
+        self, group: int, entries: Sequence[Entry], file: PinnedFile, positions: Mapping[int, int]
+    ) -> None:
+        """Like `stage_entries`, but only refer to the payloads that are in `file` already, at
+        `positions` by index. The group needs a checkpoint. The log releases the file."""
+        self.stage_entries(group, entries)
+        size = 0
+        for slot, (index, term, kind, base, span, payload) in enumerate(entries, -len(entries)):
+            if index in positions:
+                reference = self._payloads[slot] = encode_reference(
+                    file.path, positions[index], payload
+                )
+                fields = (len(reference), group, index, term, base, span)
+                self._rows[slot] = _pack_row(RecordKind.REFERENCE, kind, 0, *fields)
+                self._payload_bytes += len(reference) - len(payload)
+                self._open[group].referenced = index
+                size += len(payload)
+        self.references.stage(group, file, size)
+
     def stage_hard_state(self, group: int, hard_state: HardState) -> None:
         """Record term and vote together. ValueError if that contradicts an earlier record."""
         state = self._open[group]
@@ -192,17 +218,15 @@ class Wal:
     def stage_truncate(self, group: int, first_index: int) -> None:
         """Truncate the group's log at `first_index`, which is removed too.
 
-        When `first_index` <= the index of the newest staged checkpoint, this record must be
-        durable before the GroupLog cuts its files: until then recovery expects them to reach
-        the checkpoint, from then on to `first_index - 1` (RecoveredGroup.trusted).
+        When `first_index` <= `trusted_index`, this record must be durable before the GroupLog cuts
+        its files: until then recovery expects them to reach the newest checkpoint and reference,
+        from then on at most to `first_index - 1`.
         """
         state = self._open[group]
         if first_index < 1:
             raise ValueError(f"group {group}: cannot truncate at {first_index}")
         self._row(RecordKind.TRUNCATE, group, first_index)
-        state.last = min(state.last, first_index - 1)
-        state.trusted = min(state.trusted, first_index - 1)
-        state.safe_trusted = min(state.safe_trusted, first_index - 1)
+        state.truncate(first_index - 1)
         for change in (*self._contents.pending, *self._changes):
             if change.state is state and change.fact is Fact.CHECKPOINT:
                 # A checkpoint that is not durable yet must not raise `safe_trusted` again.
@@ -280,7 +304,18 @@ class Wal:
 
     def trusted_index(self, group: int) -> int:
         """Index up to which recovery relies on the group's own files; see `stage_truncate`."""
-        return self._open[group].trusted
+        state = self._open[group]
+        return max(state.trusted, state.referenced)
+
+    def has_checkpoint(self, group: int) -> bool:
+        """Whether a recovery would open the group's files, instead of creating them."""
+        state = self._open[group]
+        return state.checkpoint is not None or state.trusted > 0
+
+    def has_references(self, group: int) -> bool:
+        """Whether the group has references that no checkpoint covers."""
+        state = self._open[group]
+        return state.referenced > state.trusted
 
     def term(self, group: int) -> int:
         """The group's last recorded term."""
@@ -378,6 +413,7 @@ class Wal:
             else:
                 end = start + RECORDS_MAX
                 self._add_round(vectors, part, flags, rows[start:end], payloads[start:end])
+        vectors += part.padding(at, part.end + size)
         try:
             part.file.pwrite(vectors, at)
         except OSError as error:
@@ -418,7 +454,10 @@ class Wal:
         self._payload_bytes = 0
         self._staged_last.clear()
         self._owed = False
-        self._unsynced.append((number, size))
+        referenced = self.references.staged_bytes
+        self.references.written(number)
+        part.referenced_bytes += referenced
+        self._unsynced.append((number, size + referenced))
         self._rounds += 1
         self._written_bytes += size
 
@@ -426,7 +465,7 @@ class Wal:
         """The part for a round of `size`; a new part's header goes in front of `vectors`."""
         if not self._sealed:
             part = self._contents.parts[-1]
-            if part.end + size <= self._part_bytes:
+            if self.part_used_bytes + size + self.references.staged_bytes <= self._part_bytes:
                 return part
         spare = self._spares.take(PART_HEADER_BYTES + size)
         try:
@@ -494,11 +533,15 @@ class Wal:
     def _sync_job(self, claim: int) -> Callable[[], None]:
         target = self._last_round
         parts = [part for part in self._contents.parts if part.last_round > self._durable]
+        files = self.references.jobs()
 
         def work() -> None:
             self._check()
             try:
-                make_durable(self._fs, self._directory, parts)
+                if files:
+                    self.run_all([partial(make_durable, self._fs, self._directory, parts), *files])
+                else:
+                    make_durable(self._fs, self._directory, parts)
                 self._synced_rounds.record_sync(claim, parts)
             except OSError as error:
                 raise self._refuse(error) from error
@@ -509,7 +552,7 @@ class Wal:
     def synced(self, round_number: int) -> None:
         """Report that a sync job which was made after `round_number` was written has returned.
 
-        Raises ValueError if none has.
+        Raises ValueError if none has. The groups in `references.damaged` must not acknowledge.
         """
         self._check()
         completed, self._completed = self._completed, []
@@ -518,6 +561,7 @@ class Wal:
         if durable > self._durable:
             self._durable = durable
             self._contents.durable(durable)
+            self.references.durable(durable)
             while self._unsynced and self._unsynced[0][0] <= durable:
                 self._unsynced.popleft()
         if round_number > self._durable:
@@ -593,8 +637,11 @@ class Wal:
 
     @property
     def part_used_bytes(self) -> int:
-        """Bytes written since the last roll."""
-        return 0 if self._sealed else self._contents.parts[-1].end
+        """Bytes written since the last roll, with the payload that references refer to."""
+        if self._sealed:
+            return 0
+        part = self._contents.parts[-1]
+        return part.end + part.referenced_bytes
 
     def statistics(self) -> WalStatistics:
         """Current counters and sizes."""
@@ -613,6 +660,7 @@ class Wal:
             rolls_without_spare=self._cold_rolls,
             room_bytes=self.room_bytes(),
             spare_failed=self._spares.failed,
+            referenced_bytes=self.references.written_bytes,
         )
 
     def close(self, *, clean: bool = True) -> None:

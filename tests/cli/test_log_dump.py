@@ -344,3 +344,25 @@ def test_a_catalog_is_listed_and_its_damage_is_harmless(quorate: Runner, tmp_pat
     path.write_bytes(b"x" + path.read_bytes()[1:])
     code, lines = dump(quorate, str(path))
     assert (code, [each["what"] for each in lines]) == (0, ["file", "unsettled", "segment"])
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_referenced_batch_is_shown_and_checked(
+    quorate: Runner, data: Path, is_damaged: bool
+) -> None:
+    fs = OsFileSystem(data, sync=False)
+    wal, recovered = Wal.open(fs, "wal", part_bytes=1 << 20, random=Random(2))
+    log = CREATION.open_log(fs, 1, recovered.groups[1], LogConfig(segment_bytes=100), FileCache(fs))
+    recovered.replay({1: log.last()}, lambda group, entries: log.append(entries))
+    entry = Entry(SEGMENTS + 1, 1, EntryKind.DATA, 2 * SEGMENTS, 2, batch(SEGMENTS))
+    log.append([entry])
+    wal.stage_references(1, [entry], log.pin_end().file, {entry.index: 0})
+    wal.close()
+    log.close()
+    if is_damaged:
+        segment(data, SEGMENTS).write_bytes(entry.payload[:-1] + b"?")
+    code, lines = dump(quorate, str(data), "--records")
+    (found,) = [each for each in lines if each["what"] == "payload"]
+    assert (data / found["path"], found["position"]) == (segment(data, SEGMENTS), 0)
+    (group,) = [each for each in lines if each["what"] == "group"]
+    assert bool(code) == ("had been durable" in (group["damage"] or "")) == is_damaged

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from random import Random
 from typing import NamedTuple
@@ -11,11 +12,13 @@ from cli.offline.dump.lines import Line
 from cli.offline.dump.readonly import ReadOnlyFileSystem
 from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.replicas.creation import Creation
+from partitions.storage.snapshot_manifest import MANIFEST_NAME, decode_manifest
 from partitions.storage.syncing import decode_detail
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import FILE_NAME
 from raftlog.errors import CorruptLog, DiskFailed
-from raftlog.wal.wal import PART_BYTES, RecoveredGroup, Wal
+from raftlog.types import LogPosition
+from raftlog.wal.wal import PART_BYTES, Recovered, RecoveredGroup, Wal
 
 WAL = "wal"
 EVERYTHING = 2**63
@@ -32,6 +35,8 @@ class RecoveredState:
         self.known = groups is not None
         self.damage = damage
         """Why a broker would refuse to start with this write-ahead log."""
+        self.lost: dict[int, str] = {}
+        """Groups that lack batches which the write-ahead log refers to, with the reason."""
 
     def index(self, group: int) -> int:
         """The last entry up to which the group's own files must be valid."""
@@ -74,7 +79,7 @@ class RecoveredState:
                 "trusted": found.trusted,
                 "last": found.last_index,
             }
-            damage = f"out of service: {found.offline}" if found.offline else None
+            damage = f"out of service: {found.offline}" if found.offline else self.lost.get(group)
             yield Line(WAL, None, "group", facts, damage)
 
 
@@ -115,5 +120,24 @@ def examine(fs: ReadOnlyFileSystem) -> RecoveredState:
         )
     except (CorruptLog, DiskFailed, OSError) as error:
         return RecoveredState(None, f"a broker refuses to start with it: {error}")
+    state = RecoveredState(recovered.groups, None)
+    for group in sorted(recovered.incomplete & recovered.groups.keys()):
+        try:
+            _check_references(fs, recovered, group)
+        except (CorruptLog, OSError) as error:
+            state.lost[group] = str(error)
     wal.close(clean=False)
-    return RecoveredState(recovered.groups, None)
+    return state
+
+
+def _check_references(fs: ReadOnlyFileSystem, recovered: Recovered, group: int) -> None:
+    """Raise CorruptLog if a partition lacks referenced batches after its snapshot."""
+    known = recovered.groups[group]
+    if known.offline:
+        return
+    begin = LogPosition(known.trusted, 0, 0)
+    path = f"{Creation.decode(known.creation).path(group)}/{MANIFEST_NAME}"
+    if fs.exists(path):
+        with closing(fs.open(path)) as file:
+            begin = max(begin, decode_manifest(file.pread(file.size(), 0), path).meta.position)
+    recovered.replay({group: begin}, lambda group, entries: None)

@@ -16,10 +16,13 @@ from metadata.quorum.groups import STORE_GROUP
 from partitions.records.header import HEADER_BYTES, parse_header
 from raftlog.types import METADATA_GROUP, EntryKind
 from raftlog.wal.format import (
+    FLAG_LOST,
+    FLAG_TORN,
     PART_HEADER_BYTES,
     PartHeader,
     RecordKind,
     decode_part_header,
+    decode_reference,
 )
 from raftlog.wal.scan import Round, Row, proves_durable, read_round
 from raftlog.wal.state import Part
@@ -46,7 +49,12 @@ def part(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
 
 
 def _payload(name: str, file: ReadOnlyFile, row: Row) -> Iterator[Line]:
-    """The decoded payload of an entry: metadata records, or a batch's header."""
+    """The decoded payload of an entry: metadata records, a batch's header, or where it is."""
+    if row.kind == RecordKind.REFERENCE:
+        position, length, _, path = decode_reference(file.pread(row.length, row.position))
+        missing = {FLAG_TORN: "torn", FLAG_LOST: "lost"}.get(row.flags)
+        facts = {"path": path, "position": position, "bytes": length, "missing": missing}
+        yield Line(name, row.position, "payload", facts)
     if row.kind != RecordKind.ENTRY or row.entry_kind != EntryKind.DATA:
         return
     if row.group == STORE_GROUP:
@@ -112,7 +120,7 @@ def _round_facts(found: Round) -> dict[str, Any]:
 
 def _row_facts(row: Row) -> dict[str, Any]:
     facts: dict[str, Any] = {"group": row.group}
-    if row.kind == RecordKind.ENTRY:
+    if row.kind in (RecordKind.ENTRY, RecordKind.REFERENCE):
         kinds = EntryKind._value2member_map_
         entry = kinds.get(row.entry_kind)
         facts["entry"] = entry.name if entry is not None else row.entry_kind

@@ -53,9 +53,11 @@ from partitions.storage import FileLimits
 from raftlog.addresses import split
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
+from raftlog.engine.references import PARALLEL_SYNCS
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor
 from raftlog.host.loop_watch import LoopWatch
+from raftlog.host.parallel import ParallelJobs
 from raftlog.host.peer_listener import listen, make_mesh
 from raftlog.host.tls_context import TlsContext
 
@@ -188,6 +190,7 @@ class _Process:
         gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
         broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, *limits)
         mesh.events, broker.refuses = broker, mesh.refuses
+        broker.engine.wal.run_all = ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all
         LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
         broker.on_peers_changed = lambda: mesh.set_peers(_peer_addresses(broker))
         broker.on_peers_changed()

@@ -15,7 +15,7 @@ from partitions.storage.snapshot_manifest import (
 )
 from partitions.storage.syncing import encode_detail
 from raftlog.seams import FileSystem
-from raftlog.storage import Checkpoint
+from raftlog.storage import Checkpoint, FileEnd
 from raftlog.types import (
     SnapshotMeta,
 )
@@ -73,6 +73,12 @@ class PartitionLog(TrimmedLog):
         active = self._segments[-1]
         detail = encode_detail(self._birth, active.base, active.size, active.side_size)
         return Checkpoint(self.last(), detail)
+
+    def pin_end(self) -> FileEnd | None:
+        """See `raftlog.storage.ReferableLog`."""
+        active = self._segments[-1]
+        file = self.sync.pin(active.log_path)
+        return None if file is None else FileEnd(file, active.first_index, active.size)
 
     def close(self) -> None:
         """Release files; nothing is synced. The directory may be removed after running jobs."""

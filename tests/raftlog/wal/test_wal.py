@@ -9,6 +9,7 @@ import pytest
 
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
+from raftlog.testing.disk import VirtualFile
 from raftlog.types import Configuration, HardState, ReplicaId, SnapshotMeta
 from raftlog.wal import wal as wal_module
 from raftlog.wal.wal import Wal
@@ -351,3 +352,31 @@ def test_parts_that_wait_for_recycling_need_no_descriptors() -> None:
     fs.crash()
     _, recovered = Wal.open(fs, "wal", part_bytes=4096, random=Random(2))
     assert replayed(recovered, 7, position(0)) == entries
+
+
+def test_no_write_begins_a_page_of_a_spare_without_filling_it(monkeypatch) -> None:
+    """The kernel would read that page from the disk, while the loop waits."""
+    fs = disk()
+    wal, _ = Wal.open(fs, "wal", part_bytes=1 << 16, random=Random(1))
+    wal.prepare_spare_job()()
+    cached, pwrite = set(), VirtualFile.pwrite
+
+    def checked(file, buffers, offset):
+        end = offset + sum(map(len, buffers))
+        for page in range(offset // 4096, -(-end // 4096)):
+            assert (file, page) in cached or offset <= page * 4096 <= end - 4096
+            cached.add((file, page))
+        pwrite(file, buffers, offset)
+
+    wal.stage_create(1, b"")
+    wal._synced_rounds.mark_used()
+    monkeypatch.setattr(VirtualFile, "pwrite", checked)
+    entries = [entry(index, bytes([index]) * 333 * index) for index in range(1, 16)]
+    for each in entries:
+        wal.stage_entries(1, [each])
+        durable(wal)
+    monkeypatch.undo()
+    fs.crash()
+    found = []
+    open_wal(fs)[1].replay({1: position(0)}, lambda group, more: found.extend(more))
+    assert found == entries

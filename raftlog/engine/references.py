@@ -1,0 +1,88 @@
+"""Decides which entries are written only to their group's file; see `raftlog.wal.references`.
+
+A reference saves writing the bytes again, and costs a sync of one more file, for which all groups
+wait. So it is chosen where it saves more than it costs:
+
+- The first PARALLEL_SYNCS files of a sync need `min_bytes` each, the next ones twice as much, and
+  so on. Further entries in one of these files cost nothing.
+- The sync also writes what the file got before without references, so large appends must be a fair
+  share of the group's bytes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from raftlog.engine.group import Group
+from raftlog.ready import Ready
+from raftlog.storage import FileEnd, ReferableLog
+from raftlog.types import Entry, EntryKind
+from raftlog.wal.wal import PART_BYTES, Wal
+
+PARALLEL_SYNCS = 8
+"""Files that hosts sync at the same time, besides the write-ahead log."""
+ENTRY_BYTES_MIN = 1024
+"""A smaller payload is hardly longer than a reference."""
+BACKLOG_PER_BYTE = 8
+"""Earlier unsynced bytes of a file that one byte of a large append makes up for."""
+
+
+class References:
+    """Stages the entries of Readies, as references where that pays."""
+
+    def __init__(self, wal: Wal, checkpoint: Callable[[Group], None]) -> None:
+        self.min_bytes = 0
+        """The least payload of a group in one pass that is worth a sync; 0: no references."""
+        self._wal = wal
+        self._checkpoint = checkpoint
+
+    def stage(self, group: Group, ready: Ready) -> None:
+        """Stage the entries. For references they are first appended to the group's log, and
+        `group.appended` says so."""
+        entries, end = ready.entries, None
+        if self.min_bytes and self._pays(group, ready):
+            log = group.log
+            if isinstance(log, ReferableLog) and self._has_checkpoint(group):
+                log.append(entries)
+                group.appended = ready.number
+                end = log.pin_end()
+        if end is None:
+            self._wal.stage_entries(group.id, entries)
+        else:
+            self._wal.stage_references(group.id, entries, end.file, self._positions(entries, end))
+
+    def _pays(self, group: Group, ready: Ready) -> bool:
+        size = 0
+        for entry in ready.entries:
+            size += len(entry.payload)
+        synced = self._wal.references.groups
+        if ready.truncate_from or ready.snapshot is not None:
+            return False  # the log is cut later in this pass
+        if group.id in synced:
+            return size >= min(self.min_bytes, ENTRY_BYTES_MIN)
+        if size < self.min_bytes * (1 + len(synced) // PARALLEL_SYNCS):
+            group.backlog_bytes += size
+            return False
+        backlog = min(group.backlog_bytes, PART_BYTES)  # checkpoints have synced the rest
+        group.backlog_bytes = max(0, backlog - BACKLOG_PER_BYTE * size)
+        return not group.backlog_bytes
+
+    def _has_checkpoint(self, group: Group) -> bool:
+        """Without one, a start creates the log anew and needs all its entries, also those whose
+        files a trim has removed. If there is none, it is requested."""
+        if self._wal.has_checkpoint(group.id):
+            return True
+        if not group.checkpoint_requested:
+            group.checkpoint_requested = True
+            self._checkpoint(group)
+        return False
+
+    def _positions(self, entries: Sequence[Entry], end: FileEnd) -> dict[int, int]:
+        positions, position = {}, end.size
+        least = min(self.min_bytes, ENTRY_BYTES_MIN)
+        for entry in reversed(entries):
+            if entry.index >= end.first_index and entry.kind is EntryKind.DATA:
+                position -= len(entry.payload)
+                if len(entry.payload) >= least:
+                    positions[entry.index] = position
+        return positions

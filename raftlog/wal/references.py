@@ -1,0 +1,157 @@
+"""References: entries whose payload is only in a file of their group, so that it is written once.
+
+A REFERENCE record has the payload's path, position, length and checksum. Its round is durable when
+the log, that file and the file's name are synced (`ReferencedFiles`), and no claim says so earlier.
+
+Recovery reads the payloads that no checkpoint covers, and writes them into its copy of the log's
+end as ordinary entries (`Payloads`). So nothing rests on the page cache, and a GroupLog is cut and
+replayed as if there had been no references. A payload that is not there is flagged in the copy:
+
+- FLAG_TORN if its round is not proven durable. The group's log ends before this entry, which was
+  never acknowledged. Other records stay, because the same is seen after a trim has removed the file
+  of a round that was durable.
+- FLAG_LOST otherwise. This one replica is corrupt.
+
+Neither counts if the GroupLog's snapshot covers the entry, which only the replay knows.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Final
+
+from crc32c import crc32c
+
+from raftlog.errors import CorruptLog
+from raftlog.seams import FileSystem
+from raftlog.storage import PinnedFile
+from raftlog.wal.format import (
+    FLAG_LOST,
+    FLAG_TORN,
+    ROW,
+    RecordKind,
+    Reference,
+    decode_reference,
+)
+from raftlog.wal.recovered_groups import ScannedGroups
+from raftlog.wal.scan import Round, Row
+from raftlog.wal.state import Part
+
+Job = Callable[[], None]
+RunAll = Callable[[Sequence[Job]], None]
+"""Runs blocking jobs, at once if it can. Returns when all have succeeded, or raises an error."""
+
+_NO_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
+
+def in_order(jobs: Sequence[Job]) -> None:
+    """A `RunAll` without threads."""
+    for job in jobs:
+        job()
+
+
+class ReferencedFiles:
+    """The files that records refer to, until these records are durable."""
+
+    def __init__(self) -> None:
+        self.staged_bytes = 0
+        """Payload that staged records refer to."""
+        self.written_bytes = 0
+        self.groups: set[int] = set()
+        """Groups with references that no sync job has yet."""
+        self.damaged: list[tuple[int, str]] = []
+        """(group, reason) of files that could not be made durable; appended to by threads."""
+        self._staged: list[tuple[int, PinnedFile]] = []
+        self._written: deque[tuple[int, int, PinnedFile]] = deque()
+        """(round, group, file), oldest first."""
+
+    def stage(self, group: int, file: PinnedFile, size: int) -> None:
+        """Staged records refer to `size` bytes of `file`."""
+        self._staged.append((group, file))
+        self.groups.add(group)
+        self.staged_bytes += size
+
+    def written(self, number: int) -> None:
+        """The staged records are in round `number`, or in those just before it."""
+        self._written.extend([(number, *each) for each in self._staged])
+        self._staged.clear()
+        self.written_bytes += self.staged_bytes
+        self.staged_bytes = 0
+
+    def jobs(self) -> list[Job]:
+        """One sync for each file, also for those of earlier jobs, which may not have ended.
+
+        A file that was replaced by another one of its name has only truncated entries.
+        """
+        if not self._written:
+            return []
+        self.groups.clear()
+        newest = {file.path: (group, file) for _, group, file in self._written}
+        return [partial(self._sync, *each) for each in newest.values()]
+
+    def _sync(self, group: int, file: PinnedFile) -> None:
+        try:
+            file.sync()
+        except CorruptLog as error:
+            self.damaged.append((group, str(error)))
+
+    def durable(self, number: int) -> None:
+        """Release the files of the rounds up to `number`."""
+        while self._written and self._written[0][0] <= number:
+            self._written.popleft()[2].release()
+
+
+class Payloads:
+    """Replaces the references that a replay needs by entries, round by round."""
+
+    def __init__(self, fs: FileSystem, groups: ScannedGroups, proven: int) -> None:
+        """`proven`: the last round that is known to have been durable."""
+        self._fs = fs
+        self._groups = groups
+        self._proven = proven
+        self._needed = groups.needed_references()
+
+    def needed_in(self, part: Part) -> bool:
+        """Whether `part` has such references."""
+        return any(part.first_round <= number <= part.last_round for number in self._needed)
+
+    def restore(self, part: Part, found: Round) -> tuple[bytes, list[bytes]] | None:
+        """The new table and payloads of a round; None if it stays as it is."""
+        needed = self._needed.get(found.header.round)
+        if needed is None:
+            return None
+        rows, payloads = [], []
+        for row in found.rows():
+            record = row, part.file.pread(row.length, row.position)
+            if row.kind == RecordKind.REFERENCE and row.position in needed:
+                record = self._entry(found.header.round, *record)
+            rows.append(ROW.pack(*record[0][:-1]))
+            payloads.append(record[1])
+        return b"".join(rows), payloads
+
+    def _entry(self, number: int, row: Row, encoded: bytes) -> tuple[Row, bytes]:
+        flag = FLAG_LOST if number <= self._proven else FLAG_TORN
+        try:
+            payload = self._read(decode_reference(encoded))
+        except OSError as error:
+            if error.errno in _NO_RESOURCES:
+                raise
+            payload, flag = None, FLAG_LOST  # no crash makes a file unreadable
+        if payload is not None:
+            return row._replace(kind=RecordKind.ENTRY, length=len(payload)), payload
+        self._groups.incomplete.add(row.group)
+        return row._replace(flags=flag), encoded
+
+    def _read(self, reference: Reference) -> bytes | None:
+        try:
+            file = self._fs.open(reference.path)
+        except FileNotFoundError:
+            return None
+        with closing(file):
+            payload = file.pread(reference.length, reference.position)
+        is_whole = len(payload) == reference.length and crc32c(payload) == reference.crc
+        return payload if is_whole else None

@@ -1,0 +1,1 @@
+"""Large batches, which are written only to their segments."""
