@@ -10,6 +10,7 @@ from partitions.broker.watchdog import Watchdog
 from partitions.replicas import manager
 from partitions.storage import reading, segment
 from partitions.storage.readers.pool import ReadPool
+from partitions.storage.syncing import PinnedSegment
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.offline import OfflineGroups
 from raftlog.wal import scan
@@ -25,6 +26,12 @@ def never_sync(patch: Patch) -> None:
         return lambda: self._completed.append(target)
 
     patch.setattr(Wal, "sync_job", empty)
+
+
+@mutant(fault=1)
+def sync_only_the_reference(patch: Patch) -> None:
+    """A batch that is only in its segment is acknowledged without a sync of the segment."""
+    patch.setattr(PinnedSegment, "sync", lambda self: None)
 
 
 @mutant(fault=16)

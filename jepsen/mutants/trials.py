@@ -25,6 +25,7 @@ SIMULATED: Final = (
     Trial("count-itself-before-sync", "simulated", "power", 2),
     Trial("never-sync", "simulated", "power"),
     Trial("ack-before-quorum", "simulated", "cut"),
+    Trial("sync-only-the-reference", "simulated", "power"),
     Trial("count-a-minority", "simulated", "cut"),
     Trial("forget-term-and-vote", "simulated", "power"),
     Trial("vote-for-shorter-logs", "simulated", "storm"),

@@ -83,6 +83,17 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         kafka=False,
     ),
     ConfigDef(
+        "wal.reference.min.bytes",
+        ConfigType.LONG,
+        str(128 * 1024),
+        Scope.BROKER,
+        Whole(0, INT64),
+        "Batches of a partition that arrive together and have this size are written only to their "
+        "segment, at the price of one more sync; more is needed if many partitions have such "
+        "batches. 0 writes all batches to the write-ahead log too. From feature level 6 on.",
+        kafka=False,
+    ),
+    ConfigDef(
         "metadata.log.max.record.bytes.between.snapshots",
         ConfigType.LONG,
         str(20 * _MIB),

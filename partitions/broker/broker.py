@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 import structlog
 
 from metadata.cluster.decisions import Capacity
-from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES
+from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES, LARGE_DATA
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Listener, ResourceType
@@ -342,6 +342,11 @@ class Broker:
         ):  # a new log has no partitions: it does not show that a directory is orphaned
             self.manager.remove_orphans(recovered.groups)
         self._recovered = True
+        self._allow_references(self.metadata.image)
+
+    def _allow_references(self, image: MetadataImage) -> None:
+        if image.feature_level >= LARGE_DATA:
+            self.engine.references.min_bytes = self._settings.integer("wal.reference.min.bytes")
 
     # --- running
 
@@ -438,6 +443,7 @@ class Broker:
         self.on_reconfigured()
 
     def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        self._allow_references(image)
         if self.live.touched(delta):
             self._reconfigure(image)
         self.manager.image_changed(image, delta)

@@ -50,6 +50,8 @@ SETTINGS = {
 CHUNK_BYTES = 1024
 """Files are small: reads from the disk are too, so that an operation needs several."""
 _SEGMENT = re.compile(r"partitions/(\d+)-.*/(\d+)\.log")
+REFERENCE_BYTES = (1, 1, 1, 80, 400, 0)
+"""Each broker draws its `wal.reference.min.bytes` from these: simulated batches are small."""
 DRAIN_LIMIT_US = 5_000_000
 _CLOCK_SPREAD_US = 3_600_000_000
 
@@ -81,7 +83,9 @@ class SimBroker:
         self.failure: str | None = None
         """The reason why the last incarnation ended itself."""
         self._world = world
-        self.settings = {**SETTINGS, **(settings or {}), "node.id": str(node)}
+        least = Random(f"references/{world.seed}/{node}").choice(REFERENCE_BYTES)
+        drawn = {"wal.reference.min.bytes": str(least)}
+        self.settings = {**SETTINGS, **drawn, **(settings or {}), "node.id": str(node)}
         """Settings for the next start."""
         self._connections = self._disks = self._formattings = 0
         self._led: dict[int, tuple[int, int]] = {}

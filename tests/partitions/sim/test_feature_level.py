@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_FEATURE
+from metadata.cluster.feature_levels import FORMER_FEATURES, LARGE_DATA, LEVEL_FEATURE
 from metadata.quorum import client as registering
 from metadata.quorum import controller
 from partitions.errors import ErrorCode
@@ -24,7 +24,9 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> SimCluster:
     with monkeypatch.context() as former:
         former.setattr(controller, "LEVEL_MAX", 1)
         former.setattr(registering, "FEATURES", FORMER_FEATURES)
-        created = SimCluster(1, settings={"log.cleanup.policy": "compact"})
+        created = SimCluster(
+            1, settings={"log.cleanup.policy": "compact", "wal.reference.min.bytes": "1"}
+        )
         created.start()
         created.run(created.client().create_topic(TOPIC, 1, 3, {"segment.bytes": "2000"}))
     return created
@@ -89,3 +91,12 @@ def test_nothing_is_compacted_before_the_upgrade(cluster: SimCluster) -> None:
 
     cluster.run(story())
     assert compacted(cluster) == [1, 2, 3]
+
+
+def test_references_are_written_from_their_level_on(cluster: SimCluster) -> None:
+    client = cluster.client()
+    for level in (LARGE_DATA - 1, LARGE_DATA):
+        cluster.run(client.update_features(LEVEL_FEATURE, level))
+        cluster.run(write(client, 0))
+        found = [b.broker.engine.wal.statistics().referenced_bytes > 0 for b in cluster.running()]
+        assert found == [level == LARGE_DATA] * 3
