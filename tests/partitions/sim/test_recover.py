@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,6 +16,7 @@ from partitions.testing.consumer import Consumer
 from raftlog.disk import forced_recovery
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import VirtualDisk
+from raftlog.testing.disk_nodes import Inode
 from raftlog.types import METADATA_GROUP
 from raftlog.wal.wal import Wal
 from tests.partitions.kit import batch_of
@@ -219,6 +221,10 @@ def force_without_durability(patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(Wal, "sync_job", empty)
     patch.setattr(Wal, "_sync_job", empty)
+    crash_page, drops = Inode._crash_page, SimpleNamespace(random=lambda: 0.5)
+    patch.setattr(
+        Inode, "_crash_page", lambda self, page, old, _: crash_page(self, page, old, drops)
+    )
 
 
 @pytest.mark.parametrize(
