@@ -305,8 +305,9 @@ class ReadPool:
             if not self.buffer.shrink(room, unread_too=True):
                 if self.running or self._woken:
                     return
-                if others and self.buffer.size:  # the operation that holds memory has to end
-                    queue, block = others, next(reversed(others))
+                if others and self.buffer.size:  # operations that hold memory have to end
+                    is_over = self.buffer.size > self.limits.buffer_bytes  # due to the last one
+                    queue, block = others, next(reversed(others) if is_over else iter(others))
             del queue[block]
             self._urgent_is_next = queue is clients
             self.counters.reads += 1
