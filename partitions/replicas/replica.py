@@ -390,7 +390,7 @@ class PartitionReplica:
         """
         self.release_snapshot()
         node, stable = self.group_handle.node, self.last_stable_offset
-        found = self.log.compactable(node.commit, stable, newest_ms)
+        found = self.log.compactable(self.group_handle.commit, stable, newest_ms)
         if node.role is not Role.LEADER:
             return found
         patience = 2 * (found.clean_bytes + self.log.config.segment_bytes)

@@ -165,9 +165,7 @@ class Session:
         self._throttled_until_us = 0
         self._abandoned = False
         """The client has closed the connection: answers are dropped."""
-        self._requests = 0
-        self._received_bytes = 0
-        self._sent_bytes = 0
+        self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self.peer = peer
         self.address = peer.rpartition(":")[0]

@@ -229,6 +229,10 @@ class Node:
         elif type(state) is Follower and follower is None:
             following.resume(replica, state)
 
+    def repeat_commit(self) -> None:
+        """The host has not applied the last Ready's commit index: there shall be another Ready."""
+        self._reported_commit = -1
+
     def renew_term(self, now_us: int) -> None:
         """Begin a new term, as the leader that is the only voter."""
         replica = self._replica

@@ -13,6 +13,7 @@ from raftlog.engine.network import frames
 from raftlog.engine.network.links import Links
 from raftlog.engine.network.transport import Transport
 from raftlog.engine.offline import OfflineGroups
+from raftlog.engine.pacing.late_cuts import LateCuts
 from raftlog.engine.pacing.log_reads import CoreReader, LogReads
 from raftlog.engine.pacing.write_back import WriteBack
 from raftlog.engine.reachability import Reachability
@@ -84,9 +85,9 @@ class Engine:
         self.write_back = WriteBack(reactor, self.after_durable, self._checkpoint)
         self._recycler = self._make_recycler()
         self._reads = LogReads(reactor, timing.heartbeat_us)
+        self._late = LateCuts(self._reads, self._write_log, self._stored)
         self._snapshot_transfer = self._make_snapshot_transfer()
         self.references = References(wal, self.checkpoint)
-        self._must_sync = False
         self._turns = self._passes = self._in = self._unknown = 0
         self.reachability = Reachability(me, timing)
         self.links = self._make_links(transport)
@@ -254,7 +255,9 @@ class Engine:
             return
         if (self._refusing or self.write_back.refuses) and self._drops(group_id, message):
             return  # as if lost: the leader continues with the other followers, and resends
-        if type(message) is SnapshotChunk and self._snapshot_transfer.must_wait(group, message):
+        if type(message) is SnapshotChunk and (
+            group in self._late.queues or self._snapshot_transfer.must_wait(group, message)
+        ):
             return
         self._guard(group, group.node.receive, self.reactor.now_us(), replica, message)
         if not group.dirty:
@@ -341,7 +344,7 @@ class Engine:
         self.links.flush()
         self._sync.finish()
         for group, ready in decided:
-            if ready.must_store:
+            if ready.must_store and group not in self._late.queues:
                 self._guard(group, self._write_log, group, ready)
         for group, ready in decided:
             self._guard(group, self._notify, group, ready)
@@ -385,9 +388,6 @@ class Engine:
             if ready.must_store:
                 self._guard(group, self._stage, group, ready)
                 readies.append((group, ready.number))
-        if self._must_sync:
-            self._must_sync = False
-            self._sync_now()
         callbacks, self._durable_callbacks = self._durable_callbacks, []
         self._sync.write(readies, callbacks)
         self._sync.begin()
@@ -399,8 +399,10 @@ class Engine:
             wal.stage_hard_state(group.id, ready.hard_state)
         if ready.snapshot is not None:
             self._snapshot_transfer.take_chunk(group, ready.snapshot, ready.number)
+        must_wait = 0 < ready.truncate_from <= wal.trusted_index(group.id)
+        if must_wait or group in self._late.queues:
+            self._late.add(group, ready, must_wait=must_wait)
         if ready.truncate_from:
-            self._must_sync |= ready.truncate_from <= wal.trusted_index(group.id)
             wal.stage_truncate(group.id, ready.truncate_from)
         if ready.entries:
             self.references.stage(group, ready)
@@ -431,7 +433,10 @@ class Engine:
                 self.take_offline(self.groups[group_id], reason)
         for round_ in rounds:
             for group, number in round_.readies:
-                self._stored(group, number)
+                if group in self._late.queues:
+                    self._late.durable(group, number)
+                else:
+                    self._stored(group, number)
             for callback in round_.callbacks:
                 callback()
         self._scheduled = before

@@ -129,8 +129,8 @@ class Group:
         self.syncs_running = 0
         """Sync jobs of the log that have not reported their success."""
         self.installing = 0
-        """Number of the Ready whose snapshot replaced the log, until it is stored. The commit index
-        may refer to the old log meanwhile, so nothing is applied."""
+        """Number of the Ready whose snapshot or late cut replaces entries, until it is stored. The
+        commit index may not refer to the log's files meanwhile, so nothing is applied."""
         self.replacing = 0
         """While a snapshot is installed in the background: the newest Ready from `installing` on
         whose round is durable. The core is told of it afterwards."""

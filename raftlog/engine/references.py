@@ -56,8 +56,8 @@ class References:
         for entry in ready.entries:
             size += len(entry.payload)
         synced = self._wal.references.groups
-        if ready.truncate_from or ready.snapshot is not None:
-            return False  # the log is cut later in this pass
+        if ready.truncate_from or ready.snapshot is not None or group.installing:
+            return False  # the log is cut later
         if group.id in synced:
             return size >= min(self.min_bytes, ENTRY_BYTES_MIN)
         if size < self.min_bytes * (1 + len(synced) // PARALLEL_SYNCS):

@@ -96,6 +96,13 @@ def nowait(log: GroupLog) -> AbstractContextManager[object]:
     return context
 
 
+def prepare_truncate(log: GroupLog, first: int) -> None:
+    """`NonBlockingLog.prepare_truncate`, if the log has it. Raises WouldBlock."""
+    if (prepare := getattr(log, "prepare_truncate", None)) is not None:
+        with nowait(log):
+            prepare(first)
+
+
 class CoreReader:
     """A group's log as its core reads it; implements `raftlog.storage.LogReader`."""
 
@@ -131,6 +138,4 @@ class CoreReader:
 
     def prepare_truncate(self, first: int) -> None:
         """See `NonBlockingLog.prepare_truncate`."""
-        if (prepare := getattr(self._log, "prepare_truncate", None)) is not None:
-            with nowait(self._log):
-                prepare(first)
+        prepare_truncate(self._log, first)

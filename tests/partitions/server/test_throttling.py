@@ -190,3 +190,21 @@ def test_every_api_tells_the_time(api: Api, version: int) -> None:
         assert not hasattr(body, "throttle_time")
     else:
         assert (body.throttle_time > 0) == (version >= TOLD_SINCE.get(api.key, api.first))
+
+
+@pytest.mark.parametrize("hangs_up", [False, True])
+def test_produce_requests_wait_while_the_disk_is_behind(
+    services: FakeServices, replica: FakeReplica, hangs_up: bool
+) -> None:
+    producer, other = Client(services), Client(services)
+    services.state.disk_backlog.is_behind = True
+    send_batch(producer)
+    assert producer.session.is_delayed and replica.end_offset == 0
+    other.send(1, 12, fetch(("t", 0, 0), max_wait=0))
+    assert other.session.statistics().requests == 1
+    if hangs_up:
+        producer.session.hung_up()
+    else:
+        services.state.disk_backlog.caught_up()
+    producer._go_on()
+    assert replica.end_offset == 1

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from partitions.server.host.machine_limits import MIB, memory_limit
+from partitions.server.host.machine_limits import MIB, memory_limit, unsynced_bytes_max
 from raftlog.errors import Misconfigured
 from raftlog.host.threads import in_thread
 
@@ -36,6 +36,7 @@ def test_the_lowest_limit_of_the_cgroups_counts(
     limit = memory_limit(machine(tmp_path, cgroups, files))
     assert (limit.budget_bytes, limit.replicas) == (32 * MIB, 8192)
     assert limit.name.endswith("of 512 MiB")
+    assert unsynced_bytes_max(tmp_path) == 16 * MIB
 
 
 def test_without_cgroups_the_settings_count(tmp_path: Path) -> None:

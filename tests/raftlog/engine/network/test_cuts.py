@@ -54,3 +54,23 @@ def test_what_a_checkpoint_covers_is_cut_durably_before_the_files_are(
     old.crash()  # the round with the cut, were it left to the storage thread, is not synced
     old.start()
     everywhere(rig, writer)
+
+
+def test_the_loop_does_not_wait_for_that() -> None:
+    rig = Rig(1)
+    writer = Writer(rig)
+    old = deposed(rig, writer)
+    rig.run(0.2)
+    old.process.latency = lambda random, background: 1_000_000
+    rig.cut.clear()
+    group, limit_us = old.group(1), rig.reactor.now_us() + 9_000_000
+    assert rig.reactor.run_until(lambda: bool(group.installing), limit_us=limit_us)
+    syncs = old.disk.syncs
+    writer.write(3)
+    writer.wait()
+    rig.run(0.5)
+    assert old.disk.syncs == syncs and not cut_off(old)
+    assert group.node.leader == rig.leader().id and group.node.commit > group.commit
+    assert rig.reactor.run_until(lambda: group.commit == group.node.commit, limit_us=limit_us)
+    old.process.latency = lambda random, background: SLOW_US
+    everywhere(rig, writer)

@@ -17,7 +17,7 @@ SEEN = {
     "recycles_parts_too_early": 6,
     "covers_followers_that_are_behind": 10,
     "installs_a_snapshot_over_newer_entries": 45,
-    "pledges_nothing": 16,
+    "pledges_nothing": 3,
     "counts_its_lease_from_the_answer": 7,
     "takes_all_clocks_for_equal": 7,
     "keeps_its_lease_while_it_hands_over": 47,
@@ -28,7 +28,7 @@ SEEN = {
     "commits_an_unverified_tail": 9,
     "never_asks_again": 10,
     "believes_completions_of_what_was_cut": 41,
-    "append_while_a_snapshot_is_installed": 21,
+    "append_while_a_snapshot_is_installed": 22,
     "elected_by_the_new_voters_alone": 2,
     "leaves_the_joint_configuration_too_early": 2,
 }
