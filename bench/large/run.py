@@ -10,6 +10,7 @@ import tempfile
 import time
 import traceback
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,7 @@ ROWS = {
     "growth": growth,
 }
 """Those that leave the disk busy come last."""
+REMOVERS = 32
 SPARE_BYTES = 2 * GB
 """For write-ahead logs, and the reserve below which brokers refuse records."""
 
@@ -91,12 +93,19 @@ def _measure(row: str, sizes: Sizes, report: Report) -> bool:
     try:
         with tempfile.TemporaryDirectory(prefix="quorate-bench-") as directory:
             ROWS[row].measure(Path(directory), sizes, report)
+            _remove_partitions(Path(directory))
     except Exception as error:
         traceback.print_exc()
         report.note(f"{row}: NOT MEASURED to its end: {error!r}")
         return False
     progress(f"the row {row} took", seconds=round(time.monotonic() - begin))
     return True
+
+
+def _remove_partitions(directory: Path) -> None:
+    """Many at a time: a file system that discards blocks waits for the disk at each file."""
+    with ThreadPoolExecutor(REMOVERS) as threads:
+        threads.map(shutil.rmtree, list(directory.glob("*/partitions/*")))
 
 
 def bench_large() -> None:
