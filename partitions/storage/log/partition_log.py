@@ -65,7 +65,11 @@ class PartitionLog(TrimmedLog):
         the last point of the index. Raises CorruptLog naming the file.
         """
         files = files or FileCache(fs)
-        return cls(files, path, config, load_log(files, path, config, checkpoint, trusted_index))
+        loaded = load_log(files, path, config, checkpoint, trusted_index)
+        if trusted_index is not None and loaded.meta.position.index > trusted_index:
+            # A killed process may have renamed the manifest without syncing the directory.
+            files.fs.sync_directory(path)
+        return cls(files, path, config, loaded)
 
     # --- durability
 
