@@ -266,6 +266,7 @@ def _why(error: Exception, login: Login, ssh: Ssh) -> str:
     if isinstance(error, TimeoutError):
         return f"no login within {ssh.timeout_s:g} s: is it up, and is sshd on this port?"
     if isinstance(error, OSError):
-        said = os.strerror(error.errno) if (error.errno or 0) > 0 else error.strerror or error
+        number = error.errno or 0
+        said = os.strerror(number) if number > 0 else error.strerror or error
         return f"cannot read {error.filename}: {said}" if error.filename else f"unreachable: {said}"
     return str(error)

@@ -123,7 +123,7 @@ class Machines(Links):
         _for_each(self._active, apply)
 
     def hits(self, effect: Effect, links: Iterable[Link]) -> int | None:
-        links, counts = list(links), []
+        links, counts = list(links), list[int]()
 
         def count(node: int) -> None:
             if rules := _rules(node, effect, links):
