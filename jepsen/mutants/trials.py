@@ -53,7 +53,7 @@ SIMULATED: Final = (
     Trial("delete-replicas-before-the-move", "simulated", "reassign"),
     Trial("trust-old-assignments", "simulated", "reassign", 8),
     Trial("vote-without-the-log", "simulated", "reassign", 9),
-    Trial("count-learners", "simulated", "reassign", 10),
+    Trial("count-learners", "simulated", "reassign", 78),
     Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
     Trial("recover-without-checksums", "simulated", "power", 2),
     Trial("trust-the-disk", "simulated", "rot", 3),

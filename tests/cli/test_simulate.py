@@ -42,7 +42,7 @@ def test_a_failure_is_kept_and_its_command_repeats_it(
 
 def test_a_single_run_is_kept(quorate: Runner) -> None:
     result = quorate("jepsen", "simulate", "--nemesis", "none", "--seed", "3")
-    assert (result.code, result.out.split()[8:12]) == (0, ["queue", "none", "1", "0"])
+    assert (result.code, result.out.splitlines()[1].split()[:4]) == (0, ["queue", "none", "1", "0"])
     names = {path.name for path in Path("store/latest").iterdir()}
     assert names == {"history.jsonl", "results.json", "report.html", "trace.txt"}
 

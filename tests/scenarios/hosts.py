@@ -57,8 +57,8 @@ def believes_the_page_cache(patch: MonkeyPatch) -> None:
     """Recovery treats all data that it can read as durable, and does not write it again."""
     patch.setattr(
         opening,
-        "_replace_unproven",
-        lambda fs, directory, listing, result, random: result.parts,
+        "_replace_tail",
+        lambda fs, directory, listing, result, payloads, random: result.parts,
     )
 
 

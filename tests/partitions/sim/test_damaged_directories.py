@@ -15,6 +15,7 @@ from raftlog.testing.disk import VirtualDisk
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_offline import (
     BATCHES,
+    SCRUBBING,
     SECOND_US,
     TOPIC,
     fill,
@@ -74,7 +75,7 @@ async def wait_offline(cluster: SimCluster, broker: SimBroker) -> None:
     ids=["gone", "file", "first-sidecar", "last-sidecar", "last-segment", "first-segment"],
 )
 def test_at_the_start(damage: Callable[[VirtualDisk, str], None]) -> None:
-    cluster, client = started(20)
+    cluster, client = started(20, **SCRUBBING)
     broker = leader_of(cluster)
 
     async def story() -> None:
@@ -85,9 +86,7 @@ def test_at_the_start(damage: Callable[[VirtualDisk, str], None]) -> None:
         broker.start()
         await fill(client, first=BATCHES)
         await everything(cluster, 2 * BATCHES)
-        if cluster.leader(TOPIC, 0) is broker:
-            await wait_offline(cluster, broker)
-        assert broker.running
+        await wait_offline(cluster, broker)
         assert broker.broker.engine.groups
 
     cluster.run(story())

@@ -22,6 +22,8 @@ from tests.soak import first
 TOPIC = "words"
 SECOND_US = 1_000_000
 SMALL = {"segment.bytes": "2000"}
+SCRUBBING = {"log.scrub.interval.ms": "1000"}
+"""Damage to sealed segments that no reader meets is found soon."""
 BATCHES = 30
 
 
@@ -233,7 +235,7 @@ def test_it_stays_offline_after_a_restart_and_goes_with_its_topic() -> None:
 @pytest.mark.parametrize("end", ["kill", "crash", "stop"])
 @pytest.mark.parametrize("suffix", [".log", ".raft"])
 def test_damage_done_while_a_broker_is_down_is_one_partitions_affair(suffix: str, end: str) -> None:
-    cluster, client = started(8)
+    cluster, client = started(8, **SCRUBBING)
     broker = leader_of(cluster)
 
     async def story() -> None:
@@ -248,10 +250,9 @@ def test_damage_done_while_a_broker_is_down_is_one_partitions_affair(suffix: str
         assert not cluster.offline(TOPIC, 0), "a start reads no sealed segment"
         await fill(client, first=BATCHES)
         assert TOPIC in {replica.topic for replica in broker.broker.manager.replicas.values()}
-        if cluster.leader(TOPIC, 0) is not broker:  # have it serve, so that it reads
-            return
         await everything(cluster, 2 * BATCHES)
-        assert cluster.offline(TOPIC, 0) == {broker.node}
+        while cluster.offline(TOPIC, 0) != {broker.node}:
+            await cluster.sleep(SECOND_US // 10)
 
     cluster.run(story())
     cluster.run(everything(cluster, 2 * BATCHES))

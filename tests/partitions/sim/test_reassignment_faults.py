@@ -279,21 +279,22 @@ def test_an_offline_replica_is_replaced_after_its_broker_was_away() -> None:
 
 def test_an_old_compaction_does_not_remove_a_new_replica(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, client = seven(3)
-    old, manager = cluster.replicas(TOPIC, 0)[3], cluster.brokers[3].broker.manager
-    create = ReplicaManager._create
+    compacting, manager = [cluster.replicas(TOPIC, 0)[3]], cluster.brokers[3].broker.manager
+    consider = ReplicaManager._consider
 
-    def late(self: ReplicaManager, group: int, wanted: Any) -> bool:
-        if self is manager:
-            self.remove_again(old)  # its compaction ends in the same pass
-        return create(self, group, wanted)
+    def late(self: ReplicaManager, *assignment: Any) -> None:
+        if self is manager and compacting:
+            self.remove_again(compacting.pop())  # its compaction ends in the same pass
+        consider(self, *assignment)
 
     async def story() -> None:
         await client.reassign(TOPIC, 0, [1, 2])
         await settled(cluster, [1, 2])
-        monkeypatch.setattr(ReplicaManager, "_create", late)
+        monkeypatch.setattr(ReplicaManager, "_consider", late)
         await client.reassign(TOPIC, 0, [1, 2, 3])
         await settled(cluster, [1, 2, 3])
         await cluster.sleep(SECOND_US)
         assert any(TOPIC in name for name in cluster.brokers[3].disk.listdir("partitions"))
 
     cluster.run(story())
+    assert not compacting
