@@ -6,6 +6,7 @@ Files of other programs may have more fields, which are ignored, or be one array
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from functools import lru_cache, partial
@@ -38,6 +39,9 @@ class _WiderLine(_Line, forbid_unknown_fields=False):
     """The same with other fields, which are ignored."""
 
 
+_EDN = re.compile(rb"\s*(?:[\[(]\s*)?(?:[;#]|\{\s*:)")
+"""How a history in EDN begins, and none in JSON."""
+_NOT_JSON = "this is not JSON; the name of a file in Jepsen's format ends with .edn"
 _ENCODER = msgspec.json.Encoder()
 _DECODER = msgspec.json.Decoder(_Line)
 _WIDER, _ANY = msgspec.json.Decoder(_WiderLine), msgspec.json.Decoder(dict[str, msgspec.Raw])
@@ -90,6 +94,8 @@ class Recording:
             return
         blocks = files.blocks(self.path, HISTORY)
         for block in blocks:
+            if not begun and (start := _EDN.match(block)):
+                raise InvalidFile(self.path, _NOT_JSON, number + start[0].count(b"\n"))
             if not begun and block.lstrip().startswith(b"["):
                 self._whole = list(self._array(chain([b"\n" * (number - 1), block], blocks)))
                 yield from self._whole
@@ -113,8 +119,7 @@ class Recording:
         self.truncated = (begun or bool(whole)) and _is_cut(last)
         for number, line in enumerate(whole if self.truncated else [*whole, last], first):
             if line.lstrip().startswith((b"{:", b"#")):
-                cause = "this is not JSON; the name of a file in Jepsen's format ends with .edn"
-                raise InvalidFile(self.path, cause, number)
+                raise InvalidFile(self.path, _NOT_JSON, number)
             if line.strip():
                 found = files.parse_json(files.decoded(line, self.path, number), self.path, number)
                 try:

@@ -28,7 +28,7 @@ def judge(history: Iterable[Op]) -> Verdict:
             continue
         if op.type == INVOKE:
             if op.f not in ("add", "read"):
-                raise ValueError(f"a counter has no {op.f}")
+                raise ValueError(f"a counter has the operations add and read, not {op.f}")
             running[op.process] = op, done[0], done[1]
             if op.f == "add" and number not in failed:
                 begun[op.value < 0] += op.value

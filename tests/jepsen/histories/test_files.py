@@ -108,3 +108,11 @@ def test_a_line_nests_up_to_the_limit(opens: str, closes: str, tmp_path: Path) -
     path.write_text(line(100) + line(101))
     with pytest.raises(ValueError, match="line 2: nested too deep"):
         list(Recording(path))
+
+
+@pytest.mark.parametrize("start", ["", "; a comment\n", "[", "[\n ", "(", "[#jepsen.history.Op"])
+def test_edn_under_another_name_is_refused_with_the_name_that_it_needs(tmp_path, start):
+    path = tmp_path / "history.txt"
+    path.write_text(start + "{:type :ok, :f :read}\n")
+    with pytest.raises(ValueError, match=r"line \d: .* ends with \.edn"):
+        list(Recording(path))
