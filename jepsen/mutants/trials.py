@@ -52,7 +52,7 @@ SIMULATED: Final = (
     Trial("fence-members-that-join-again", "simulated", "rejoin", workload="offsets"),
     Trial("delete-replicas-before-the-move", "simulated", "reassign"),
     Trial("trust-old-assignments", "simulated", "reassign", 8),
-    Trial("vote-without-the-log", "simulated", "reassign", 9),
+    Trial("vote-without-the-log", "simulated", "reassign", 28),
     Trial("count-learners", "simulated", "reassign", 78),
     Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
     Trial("recover-without-checksums", "simulated", "power", 2),

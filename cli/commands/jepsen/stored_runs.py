@@ -115,7 +115,10 @@ def _judge(
     except (ValueError, OSError) as error:
         raise Unsuitable(str(error)) from error
     except (TypeError, LookupError, AttributeError, RecursionError) as error:
-        cause = f"{path} has no history of the workload {options.workload}: {error!r}"
+        cause = (
+            f"{path} has no history of the workload {options.workload}: its operations have values "
+            f"of another shape ({error}). Check --workload"
+        )
         raise Unsuitable(cause) from error
     if stored:
         runs.add_stored(verdict, stored)
