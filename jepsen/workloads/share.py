@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 from random import Random
 from typing import Any, ClassVar, Final
@@ -31,6 +31,9 @@ KEPT, RENEWED, PARTLY = 0.05, 0.15, 0.3
 acknowledged."""
 LATE: Final = 0.05
 """The probability that kept records are acknowledged after all. Some locks have ended by then."""
+READS_PER_POLL: Final = 10
+"""While dead letters are missing, their keys are polled again after so many empty reads: a new
+leader only loads its share partition, and writes the letters that it owes, when it is polled."""
 
 _Place = tuple[int, int]
 """Key and offset."""
@@ -63,6 +66,8 @@ class Share:
         """By process and key."""
         self._idle_reads = Counter[int | str]()
         """Reads without dead letters, by process."""
+        self._due = defaultdict[int | str, set[int]](set)
+        """The keys that each process has to poll before it reads dead letters again."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._members:
@@ -108,6 +113,7 @@ class Share:
             return "subscribe", list(KEYS)
         keys = {key for key, _ in self._open - self._failed}
         left = [key for key in sorted(keys) if self._idle_polls[process, key] < IDLE_POLLS]
+        left = left or sorted(self._due[process])
         if process not in self._held:
             if left:
                 return self._poll(left[0], POLLED_MAX)
@@ -129,6 +135,8 @@ class Share:
             if op.value:
                 self._idle_reads[op.process] = 0
             self._close({(key, offset) for key, offset in op.value})
+            if self._idle_reads[op.process] % READS_PER_POLL == READS_PER_POLL - 1:
+                self._due[op.process] = {key for key, _ in self._open}
         elif op.f in ("poll", "acknowledge"):
             self._acknowledged(op)
             if op.f == "poll" and op.type == OK:
@@ -147,6 +155,7 @@ class Share:
     def _polled(self, process: int | str, value: Any) -> None:
         key, records = value["key"], value["records"]
         place = process, key
+        self._due[process].discard(key)
         self._idle_polls[place] = 0 if records else self._idle_polls[place] + 1
         if records:
             self._held[process] = key, {offset: value for offset, value, _ in records}

@@ -7,10 +7,12 @@ from random import Random
 
 import pytest
 
+from jepsen.checkers.deliveries import REJECT
 from jepsen.clients.client import Client, Failed
 from jepsen.histories.operation import FAIL, INVOKE, OK, Op
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.queue import KEYS, Queue
+from jepsen.workloads.share import Share
 from jepsen.workloads.workload import Invocation, Workload
 from tests.jepsen.memory import (
     Forgetful,
@@ -179,3 +181,21 @@ def test_nobody_waits_for_records_that_were_deleted() -> None:
     queue.ended(Op(OK, 2, "trim", [[0, 5]]))
     assert queue.last(3) == ("assign", list(KEYS))
     assert queue.last(3) is None
+
+
+def test_a_worker_polls_again_while_a_dead_letter_is_missing() -> None:
+    """A new leader loads its share partition, and writes the letters it owes, at the first poll."""
+    share = Share()
+    share.ended(Op(OK, 1, "subscribe", [0]))
+    share.ended(Op(OK, 1, "send", [["send", 0, [4, 5]]]))
+    share.ended(Op(OK, 1, "acknowledge", {"key": 0, "done": [[4, REJECT]]}))
+    outcomes, is_loaded = iter([FAIL, FAIL, OK]), False
+    while wanted := share.last(1):
+        f, value = wanted
+        if f == "poll":
+            outcome = next(outcomes)
+            is_loaded = outcome == OK
+            share.ended(Op(outcome, 1, f, {**value, "records": []}))
+        else:
+            share.ended(Op(OK, 1, f, [[0, 4]] if is_loaded else []))
+    assert is_loaded
