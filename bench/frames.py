@@ -111,7 +111,7 @@ def commit(group: str, topic: str, partitions: Iterable[int], offset: int) -> by
 
 def commit_errors(answer: bytes) -> set[int]:
     """The error codes in the answer to a commit."""
-    _, body = wire.decode_response(ApiKey.OFFSET_COMMIT, COMMIT_VERSION, answer)
+    _, body = wire.decode_response(wire.offset_commit.OffsetCommitResponse, COMMIT_VERSION, answer)
     return {part.error_code for topic in body.topics for part in topic.partitions}
 
 
@@ -125,6 +125,6 @@ def fetch(group: str, topic: str, partition: int) -> bytes:
 
 def fetched(answer: bytes) -> tuple[int, int]:
     """(error code, committed offset or -1) of its answer."""
-    _, body = wire.decode_response(ApiKey.OFFSET_FETCH, FETCH_VERSION, answer)
+    _, body = wire.decode_response(wire.offset_fetch.OffsetFetchResponse, FETCH_VERSION, answer)
     offsets = [part.committed_offset for topic in body.topics for part in topic.partitions]
     return body.error_code, offsets[0] if offsets else -1

@@ -122,7 +122,9 @@ def _produce(broker: Brokers, size: float) -> None:
                 connection.send(request)
                 sent += 1
             for response in connection.receive():
-                _, body = wire.decode_response(ApiKey.PRODUCE, PRODUCE_VERSION, response)
+                _, body = wire.decode_response(
+                    wire.produce.ProduceResponse, PRODUCE_VERSION, response
+                )
                 for part in body.responses[0].partition_responses:
                     if part.error_code:
                         raise ConnectionError(f"a batch was refused: {part}")

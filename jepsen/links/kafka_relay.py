@@ -10,7 +10,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from threading import Lock
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from jepsen.links.relay import CLOSED, Chunk
 from partitions import wire
@@ -129,6 +129,7 @@ class KafkaRelay:
         is_answered = True
         if key == ApiKey.PRODUCE and wire.supports(key, version):
             _, body = wire.decode_request(frame)
+            assert isinstance(body, wire.produce.ProduceRequest)
             is_answered = body.acks != 0
             if error is None and self._follows_refused(body):
                 error = AGAIN
@@ -140,7 +141,7 @@ class KafkaRelay:
             self._open.append(_Open(is_lost=fault is not None))
         yield Chunk(_sized(frame), to_client=False, after_s=after_s)
 
-    def _follows_refused(self, body: Any) -> bool:
+    def _follows_refused(self, body: wire.produce.ProduceRequest) -> bool:
         """True if the preceding records were refused here, and have not been sent again.
 
         A partition that has no state of their producer would accept these records. Then it could
@@ -154,7 +155,7 @@ class KafkaRelay:
     def _refuse(self, frame: bytes, error: ErrorCode) -> bytes:
         """A response with this error for every part of the request."""
         header, body = wire.decode_request(frame)
-        if header.api_key == ApiKey.PRODUCE:
+        if isinstance(body, wire.produce.ProduceRequest):
             for origin, batch in _batches(body):
                 self._refused.note(origin, batch, error)
         context = RequestContext(
@@ -166,7 +167,7 @@ class KafkaRelay:
         )
 
 
-def _batches(body: Any) -> Iterator[tuple[Origin, BatchHeader]]:
+def _batches(body: wire.produce.ProduceRequest) -> Iterator[tuple[Origin, BatchHeader]]:
     """The partitions of a Produce request, with their batches."""
     for topic in body.topic_data:
         for part in topic.partition_data:

@@ -16,53 +16,50 @@ milliseconds), times are int milliseconds, error codes int, uuids 16 raw bytes (
 none), `records` a memoryview into the frame: copy what must outlive the request. Arrays
 default to `()`. Absent tagged structs are None.
 
+Types: every struct is `wire.<schema>.<Struct>`, such as `wire.metadata.MetadataRequest`, in
+annotations and as its constructor. A schema's classes are built when it is first named at run time.
+Type checkers read their fields in `stubs/`, which `stubgen` writes. A request knows its `API_KEY`
+and the class of its `RESPONSE`.
+
 Struct names that are ambiguous within an API are prefixed: `RequestPartitionData`,
 `ResponsePartitionData`. Start reading at `frames.decode_request`.
 """
 
 from __future__ import annotations
 
-from partitions.wire.apikeys import ApiKey
-from partitions.wire.client import FRAME_BYTES_MAX, Client, Frames
-from partitions.wire.decoding import REQUEST_ELEMENTS_MAX
-from partitions.wire.errorcodes import error_finder
-from partitions.wire.errors import MalformedFrame, UnsupportedApi
-from partitions.wire.frames import (
-    RequestHeader,
-    api_versions,
-    data_messages,
-    decode_data,
-    decode_request,
-    decode_response,
-    encode_data,
-    encode_request,
-    encode_response,
-    messages,
-    peek_header,
-    supports,
-)
-from partitions.wire.messages import Message
+from typing import TYPE_CHECKING
 
-__all__ = [
-    "ApiKey",
-    "Client",
-    "FRAME_BYTES_MAX",
-    "Frames",
-    "REQUEST_ELEMENTS_MAX",
-    "MalformedFrame",
-    "Message",
-    "RequestHeader",
-    "UnsupportedApi",
-    "api_versions",
-    "data_messages",
-    "decode_data",
-    "decode_request",
-    "decode_response",
-    "encode_data",
-    "encode_request",
-    "encode_response",
-    "error_finder",
-    "messages",
-    "peek_header",
-    "supports",
-]
+from partitions.wire.apikeys import ApiKey as ApiKey
+from partitions.wire.client import FRAME_BYTES_MAX as FRAME_BYTES_MAX
+from partitions.wire.client import Client as Client
+from partitions.wire.client import Frames as Frames
+from partitions.wire.decoding import REQUEST_ELEMENTS_MAX as REQUEST_ELEMENTS_MAX
+from partitions.wire.errorcodes import error_finder as error_finder
+from partitions.wire.errors import MalformedFrame as MalformedFrame
+from partitions.wire.errors import UnsupportedApi as UnsupportedApi
+from partitions.wire.frames import RequestHeader as RequestHeader
+from partitions.wire.frames import decode_data as decode_data
+from partitions.wire.frames import decode_request as decode_request
+from partitions.wire.frames import decode_response as decode_response
+from partitions.wire.frames import encode_data as encode_data
+from partitions.wire.frames import encode_request as encode_request
+from partitions.wire.frames import encode_response as encode_response
+from partitions.wire.frames import messages as messages
+from partitions.wire.frames import peek_header as peek_header
+from partitions.wire.frames import supports as supports
+from partitions.wire.frames import version_range as version_range
+from partitions.wire.messages import Message as Message
+from partitions.wire.messages import Request as Request
+from partitions.wire.messages import Response as Response
+from partitions.wire.messages import message_classes
+
+if TYPE_CHECKING:
+    from partitions.wire.stubs import *  # noqa: F403
+else:
+
+    def __getattr__(name: str) -> object:
+        try:
+            classes = globals()[name] = message_classes(name)
+        except FileNotFoundError:
+            raise AttributeError(f"{__name__} has neither a name nor a schema {name!r}") from None
+        return classes

@@ -13,6 +13,7 @@ from typing import Any, Final
 from partitions.wire.apikeys import ApiKey
 from partitions.wire.errors import MalformedFrame
 from partitions.wire.frames import decode_response, encode_request
+from partitions.wire.messages import Response
 from raftlog.types import Buffer
 
 FRAME_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -56,7 +57,7 @@ class Client:
 
     def __init__(self, client_id: str, answer_bytes_max: int = FRAME_BYTES_MAX) -> None:
         self._client_id = client_id
-        self._open: deque[tuple[int, int, int]] = deque()
+        self._open: deque[tuple[int, type[Response], int]] = deque()
         self.frames = Frames(answer_bytes_max)
         """Splits received bytes into frames, for callers that handle responses one by one."""
         self.last_id = 0
@@ -67,15 +68,15 @@ class Client:
         self.last_id = self.last_id % _ID_MAX + 1
         frame = b"".join(encode_request(key, version, self.last_id, self._client_id, body))
         if key != ApiKey.PRODUCE or body.acks:  # there is no response with acks=0
-            self._open.append((self.last_id, key, version))
+            self._open.append((self.last_id, body.RESPONSE, version))
         return frame
 
     def answer(self, frame: Buffer) -> tuple[int, Any]:
         """Correlation id and body of the next response. Raises MalformedFrame."""
         if not self._open:
             raise MalformedFrame("a response without a request")
-        wanted, key, version = self._open.popleft()
-        answered, body = decode_response(key, version, frame)
+        wanted, kind, version = self._open.popleft()
+        answered, body = decode_response(kind, version, frame)
         if answered != wanted:
             raise MalformedFrame(f"a response to request {answered} instead of {wanted}")
         return answered, body

@@ -9,12 +9,12 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from partitions.wire.decoding import compile_decoder
 from partitions.wire.encoding import compile_encoder
 from partitions.wire.errors import MalformedFrame, UnsupportedApi
-from partitions.wire.messages import message_classes
+from partitions.wire.messages import Message, Request, Response, message_classes
 from partitions.wire.schema import Schema, load_index, load_schema
 from raftlog.types import Buffer
 
@@ -24,12 +24,16 @@ HEADER_BYTES_MIN = 8
 _HEAD = struct.Struct(">hhi").unpack_from
 _CORRELATION = struct.Struct(">i").unpack_from
 _INDEX = load_index()
-_NAMES = {api.name for api in _INDEX.values()}
 
+_M = TypeVar("_M", bound=Message)
+_R = TypeVar("_R", bound=Response)
 _Codec = Callable[..., Any]
 _request_decoders: dict[tuple[int, int], _Codec] = {}
 _response_encoders: dict[tuple[int, int], _Codec] = {}
-_others: dict[tuple[str, str, int], _Codec] = {}
+_request_encoders: dict[tuple[int, int], _Codec] = {}
+_response_decoders: dict[tuple[type[Response], int], _Codec] = {}
+_data_encoders: dict[tuple[type[Message], int], _Codec] = {}
+_data_decoders: dict[tuple[type[Message], int], _Codec] = {}
 
 
 class RequestHeader(NamedTuple):
@@ -41,7 +45,7 @@ class RequestHeader(NamedTuple):
     client_id: str | None
 
 
-def api_versions(api_key: int) -> tuple[int, int]:
+def version_range(api_key: int) -> tuple[int, int]:
     """First and last version with a schema. Raises KeyError for an unknown key."""
     api = _INDEX[api_key]
     return api.first, api.last
@@ -66,7 +70,7 @@ def peek_header(frame: Buffer) -> tuple[int, int, int]:
     return key, version, correlation_id
 
 
-def decode_request(frame: Buffer) -> tuple[RequestHeader, Any]:
+def decode_request(frame: Buffer) -> tuple[RequestHeader, Request[Response]]:
     """Decode a whole request frame, without its size prefix.
 
     `records` values are memoryviews of the frame. Raises MalformedFrame, or UnsupportedApi
@@ -77,12 +81,16 @@ def decode_request(frame: Buffer) -> tuple[RequestHeader, Any]:
     if decode is None:
         if not supports(key, version):
             raise UnsupportedApi(key, version, correlation_id)
-        decode = _request_decoders[key, version] = _decoder(_schema(key), version, "request")
+        schema = _schema(key)
+        decode = _decoder(schema, schema.request, version, "request")
+        _request_decoders[key, version] = decode
     client_id, body = _decoded(decode, frame, key, version)
     return RequestHeader(key, version, correlation_id, client_id), body
 
 
-def encode_response(api_key: int, version: int, correlation_id: int, body: Any) -> list[Buffer]:
+def encode_response(
+    api_key: int, version: int, correlation_id: int, body: Response
+) -> list[Buffer]:
     """Encode a response with its size prefix.
 
     `records` values may be one buffer or a list of buffers; large ones are returned as they
@@ -91,46 +99,58 @@ def encode_response(api_key: int, version: int, correlation_id: int, body: Any) 
     encode = _response_encoders.get((api_key, version))
     if encode is None:
         schema = _schema(api_key)
-        encode = _encoder(schema, version, "response")
+        encode = _encoder(schema, schema.response, version, "response")
         _response_encoders[api_key, version] = encode
     buffers: list[Buffer] = encode(correlation_id, body)
     return buffers
 
 
 def encode_request(
-    api_key: int, version: int, correlation_id: int, client_id: str | None, body: Any
+    api_key: int, version: int, correlation_id: int, client_id: str | None, body: Request[Response]
 ) -> list[Buffer]:
     """Encode a request with its size prefix (what a client sends)."""
-    encode = _cached("request", _encoder, _schema(api_key), version)
+    encode = _request_encoders.get((api_key, version))
+    if encode is None:
+        schema = _schema(api_key)
+        encode = _encoder(schema, schema.request, version, "request")
+        _request_encoders[api_key, version] = encode
     buffers: list[Buffer] = encode(correlation_id, client_id, body)
     return buffers
 
 
-def decode_response(api_key: int, version: int, frame: Buffer) -> tuple[int, Any]:
+def decode_response(kind: type[_R], version: int, frame: Buffer) -> tuple[int, _R]:
     """Decode a response frame without its size prefix: (correlation id, body)."""
     if len(frame) < 4:
         raise MalformedFrame(f"a response of {len(frame)} bytes has no correlation id")
-    decode = _cached("response", _decoder, _schema(api_key), version)
-    _, body = _decoded(decode, frame, api_key, version)
-    correlation_id: int = _CORRELATION(frame)[0]
-    return correlation_id, body
+    decode = _response_decoders.get((kind, version))
+    if decode is None:
+        decode = _response_decoders[kind, version] = _decoder(
+            kind.SCHEMA, kind.__name__, version, "response"
+        )
+    _, body = _decoded(decode, frame, kind.API_KEY, version)
+    return _CORRELATION(frame)[0], body
 
 
-def data_messages(name: str) -> SimpleNamespace:
-    """The classes of a data schema, for example `consumer_protocol_subscription`."""
-    return message_classes(_data_schema(name).name)
+def encode_data(message: Message, version: int) -> bytes:
+    """Encode a struct of a data schema; the caller writes the version number before it, if any."""
+    kind = type(message)
+    encode = _data_encoders.get((kind, version))
+    if encode is None:
+        encode = _data_encoders[kind, version] = _encoder(
+            kind.SCHEMA, kind.__name__, version, "data"
+        )
+    return b"".join(encode(message))
 
 
-def encode_data(name: str, version: int, body: Any) -> bytes:
-    """Encode a data schema's struct; the caller writes the version number before it, if any."""
-    encode = _cached("data", _encoder, _data_schema(name), version)
-    return b"".join(encode(body))
-
-
-def decode_data(name: str, version: int, buffer: Buffer) -> Any:
-    """Decode a data schema's struct that fills `buffer`; raises MalformedFrame."""
-    decode = _cached("data", _decoder, _data_schema(name), version)
-    return _decoded(decode, buffer, name, version)[1]
+def decode_data(kind: type[_M], version: int, buffer: Buffer) -> _M:
+    """Decode a struct of a data schema that fills `buffer`; raises MalformedFrame."""
+    decode = _data_decoders.get((kind, version))
+    if decode is None:
+        decode = _data_decoders[kind, version] = _decoder(
+            kind.SCHEMA, kind.__name__, version, "data"
+        )
+    message: _M = _decoded(decode, buffer, kind.SCHEMA.name, version)[1]
+    return message
 
 
 def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> Any:
@@ -151,34 +171,16 @@ def _schema(api_key: int) -> Schema:
     return load_schema(_INDEX[api_key].name)
 
 
-def _data_schema(name: str) -> Schema:
-    if name in _NAMES:
-        raise KeyError(f"{name} is an API, not a data schema")
-    return load_schema(name)
-
-
-def _cached(
-    prefix: str, make: Callable[[Schema, int, str], _Codec], schema: Schema, version: int
-) -> _Codec:
-    key = (f"{make.__name__} {prefix}", schema.name, version)
-    codec = _others.get(key)
-    if codec is None:
-        codec = _others[key] = make(schema, version, prefix)
-    return codec
-
-
 def _check_version(schema: Schema, version: int) -> None:
     if not schema.first <= version <= schema.last:
         raise ValueError(f"{schema.name} has versions {schema.first}-{schema.last}, not {version}")
 
 
-def _decoder(schema: Schema, version: int, prefix: str) -> _Codec:
+def _decoder(schema: Schema, struct_name: str, version: int, prefix: str) -> _Codec:
     _check_version(schema, version)
-    struct_name = schema.response if prefix == "response" else schema.request
     return compile_decoder(schema, message_classes(schema.name), version, struct_name, prefix)
 
 
-def _encoder(schema: Schema, version: int, prefix: str) -> _Codec:
+def _encoder(schema: Schema, struct_name: str, version: int, prefix: str) -> _Codec:
     _check_version(schema, version)
-    struct_name = schema.response if prefix == "response" else schema.request
     return compile_encoder(schema, version, struct_name, prefix)

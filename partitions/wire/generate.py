@@ -3,7 +3,7 @@
 kio is needed here and in tests only; a broker never imports it. kio has one class per struct and
 version; differences between versions become version ranges, so that the files have every struct
 once. Versions newer than kio's are in `NEWER`, older ones in `OLDER`. A test checks that the files
-are up to date.
+are up to date. Their types are written afterwards, by `stubgen`.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, NamedTuple, get_args, get_origin
 
+from partitions.wire import stubgen
 from partitions.wire.schema import implicit_default
 
 _WIRE_TYPES = {
@@ -336,3 +337,4 @@ def write(directory: Path) -> None:
 
 if __name__ == "__main__":
     write(Path(__file__).parent / "schemas")
+    stubgen.write()

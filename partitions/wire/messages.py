@@ -2,22 +2,26 @@
 
 Fields that a version lacks have their default after decoding and are omitted when encoding.
 Absent tagged structs are None: a default object would be shared and could be changed by
-accident.
+accident. The classes are built when their schema is first used; a type checker reads `stubs/`.
 """
 
 from __future__ import annotations
 
 from functools import cache
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, ClassVar, Generic, Protocol, TypeVar, dataclass_transform
 
-from partitions.wire.schema import Field, Schema
+from partitions.wire.apikeys import ApiKey
+from partitions.wire.schema import Schema, load_schema
+from raftlog.types import Buffer
 
 
+@dataclass_transform(kw_only_default=True)
 class Message:
     """Base of all structs: keyword construction, comparison field by field, a short repr."""
 
     __slots__: tuple[str, ...] = ()
+    SCHEMA: ClassVar[Schema]
 
     def __init__(self, **values: Any) -> None:
         raise TypeError(f"{type(self).__name__} can only be created from a schema")
@@ -36,6 +40,33 @@ class Message:
         return f"{type(self).__name__}({values})"
 
 
+class Response(Message):
+    """The outermost struct of a response."""
+
+    __slots__ = ()
+    API_KEY: ClassVar[ApiKey]
+
+
+_R_co = TypeVar("_R_co", bound=Response, covariant=True)
+
+
+class Request(Message, Generic[_R_co]):
+    """The outermost struct of a request, generic in the type of its response."""
+
+    __slots__ = ()
+    API_KEY: ClassVar[ApiKey]
+    RESPONSE: ClassVar[type[_R_co]]
+
+
+class Records(Protocol):
+    """For the stubs: a field of record data. It is decoded as a view of the frame, and encoded
+    from one buffer or from several that follow each other."""
+
+    def __get__(self, message: Message, owner: object) -> memoryview | None: ...
+
+    def __set__(self, message: Message, value: Buffer | list[Buffer] | None) -> None: ...
+
+
 def _plain(value: object) -> object:
     """A tuple of messages equals a list of them: the default of arrays is ()."""
     return list(value) if isinstance(value, tuple) else value
@@ -44,20 +75,22 @@ def _plain(value: object) -> object:
 @cache
 def message_classes(schema_name: str) -> SimpleNamespace:
     """The classes of one schema, by struct name."""
-    from partitions.wire.schema import load_schema
+    schema = load_schema(schema_name)
+    classes = {}
+    if schema.response:
+        key = ApiKey(schema.key)
+        response = _message_class(schema, schema.response, Response, API_KEY=key)
+        request = _message_class(schema, schema.request, Request, API_KEY=key, RESPONSE=response)
+        classes = {schema.request: request, schema.response: response}
+    for name in schema.structs:
+        if name not in classes:
+            classes[name] = _message_class(schema, name, Message)
+    return SimpleNamespace(**classes)
 
-    return build_classes(load_schema(schema_name))
 
-
-def build_classes(schema: Schema) -> SimpleNamespace:
-    """Create a class for each struct of `schema`."""
-    return SimpleNamespace(
-        **{name: _message_class(name, fields) for name, fields in schema.structs.items()}
-    )
-
-
-def _message_class(name: str, fields: tuple[Field, ...]) -> type[Message]:
+def _message_class(schema: Schema, name: str, base: type, **constants: object) -> type:
     """A slotted class whose `__init__` is compiled: one assignment per field, no loop."""
+    fields = schema.structs[name]
     names = [field.name for field in fields]
     defaults = {f"_{field.name}": field.default for field in fields}
     parameters = ", ".join(f"{n}=_{n}" for n in names)
@@ -71,5 +104,6 @@ def _message_class(name: str, fields: tuple[Field, ...]) -> type[Message]:
         "__init__": scope["__init__"],
         "__module__": __name__,
         "__doc__": None,
+        "SCHEMA": schema,
     }
-    return type(name, (Message,), members)
+    return type(name, (base,), members | constants)

@@ -2,7 +2,8 @@
 
 There is one file per API (and per data schema that is embedded in others' bytes fields). It has
 every struct merged over all versions; each field has its range of versions. The files are written
-by `partitions.wire.generate` and are trusted, unlike the bytes they describe.
+by `partitions.wire.generate`, those in `schemas/coordinators` by hand. They are trusted, unlike the
+bytes they describe.
 """
 
 from __future__ import annotations
@@ -139,7 +140,10 @@ def load_index() -> dict[int, ApiRange]:
 @cache
 def load_schema(name: str) -> Schema:
     """Read one schema by its snake_case name, for example `list_offsets`. Cached."""
-    raw = _read(name)
+    try:
+        raw = _read(name)
+    except FileNotFoundError:
+        raw = _read(f"coordinators/{name}")
     structs = raw.pop("structs")
     assert isinstance(structs, dict)
     fields = {struct: tuple(_field(row) for row in rows) for struct, rows in structs.items()}

@@ -104,7 +104,7 @@ def test_good_requests_before_the_bad_one_are_answered(broker: Broker) -> None:
     with connected(broker.kafka) as connection:
         connection.send(good + good + b"\xff" * 64 + good)
         for _ in range(2):
-            _, answer = wire.decode_response(ApiKey.METADATA, 9, connection.frame())
+            _, answer = wire.decode_response(wire.metadata.MetadataResponse, 9, connection.frame())
             assert len(answer.brokers) == 3
         assert connection.is_closed()
 
@@ -114,7 +114,7 @@ def test_a_request_may_come_byte_by_byte(broker: Broker) -> None:
     with connected(broker.kafka) as connection:
         for position in range(len(whole)):
             connection.send(whole[position : position + 1])
-        _, answer = wire.decode_response(ApiKey.METADATA, 9, connection.frame())
+        _, answer = wire.decode_response(wire.metadata.MetadataResponse, 9, connection.frame())
     assert len(answer.brokers) == 3
 
 
@@ -132,7 +132,9 @@ def test_the_version_question_of_a_newer_client_is_answered(broker: Broker) -> N
     """KIP-511: version 0 says which versions there are, and the connection stays."""
     with connected(broker.kafka) as connection:
         connection.send(framed(head(ApiKey.API_VERSIONS, 99)))
-        _, answer = wire.decode_response(ApiKey.API_VERSIONS, 0, connection.frame())
+        _, answer = wire.decode_response(
+            wire.api_versions.ApiVersionsResponse, 0, connection.frame()
+        )
         assert answer.error_code == 35
         (own,) = [each for each in answer.api_keys if each.api_key == ApiKey.API_VERSIONS]
         assert own.max_version >= 3

@@ -151,7 +151,7 @@ def test_a_thousand_connections_that_do_nothing_are_served_when_they_ask(
         for connection in connections:
             connection.send(asked[7:])
         for connection in connections:
-            _, answer = wire.decode_response(ApiKey.METADATA, 9, connection.frame())
+            _, answer = wire.decode_response(wire.metadata.MetadataResponse, 9, connection.frame())
             assert len(answer.brokers) == 3
     finally:
         for connection in connections:

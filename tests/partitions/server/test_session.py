@@ -151,7 +151,9 @@ def test_unknown_api_versions_version_is_answered_in_version_0(services: FakeSer
     struct.pack_into(">h", frame, 6, 99)
     client.feed(bytes(frame))
     data = b"".join(client.session.take_output())
-    correlation_id, response = wire.decode_response(18, 0, data[4:])
+    correlation_id, response = wire.decode_response(
+        wire.api_versions.ApiVersionsResponse, 0, data[4:]
+    )
     assert correlation_id == 1
     assert response.error_code == 35
     assert [(k.api_key, k.min_version, k.max_version) for k in response.api_keys] == [(18, 0, 5)]

@@ -126,7 +126,7 @@ def kio_bytes(value: Any) -> bytes:
 def to_message(value: Any, name: str, side: str) -> Any:
     """Our message for a kio object. A default tagged struct becomes None, as decoded."""
     schema = load_schema(name)
-    classes = wire.data_messages(name) if side == "data" else wire.messages(schema.key)
+    classes = getattr(wire, name)
     top = schema.response if side == "response" else schema.request
     return _message(value, schema, classes, top)
 

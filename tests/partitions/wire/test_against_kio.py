@@ -48,7 +48,7 @@ def _check(key: int, name: str, version: int, side: str, random: Random) -> None
         assert header == (key, version, correlation, client_id)
     else:
         buffers = wire.encode_response(key, version, correlation, message)
-        echoed, decoded = wire.decode_response(key, version, memoryview(expected)[4:])
+        echoed, decoded = wire.decode_response(type(message), version, memoryview(expected)[4:])
         assert echoed == correlation
     assert b"".join(buffers) == expected, (name, version, side, message)
     assert decoded == message, (name, version, side)
@@ -62,5 +62,5 @@ def test_data_schemas_are_kio_s_bytes_both_ways(name: str) -> None:
             value = oracle.random_instance(generate.entity(name, version, "data"), random)
             message = oracle.to_message(value, name, "data")
             expected = oracle.kio_bytes(value)
-            assert wire.encode_data(name, version, message) == expected
-            assert wire.decode_data(name, version, expected) == message
+            assert wire.encode_data(message, version) == expected
+            assert wire.decode_data(type(message), version, expected) == message

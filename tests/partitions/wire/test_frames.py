@@ -47,7 +47,7 @@ def test_large_records_are_not_copied_when_encoded(version: int) -> None:
     assert any(buffer is pieces[0] for buffer in buffers)
     assert any(buffer is pieces[1] for buffer in buffers)
     assert len(buffers) == 6, "head, two pieces, head, 5000 bytes, tail"
-    _, decoded = wire.decode_response(ApiKey.FETCH, version, b"".join(buffers)[4:])
+    _, decoded = wire.decode_response(wire.fetch.FetchResponse, version, b"".join(buffers)[4:])
     records = [p.records for p in decoded.responses[0].partitions]
     assert records == [b"a" * 6000 + b"b" * 70, b"c" * 5000, b"small", None]
 
@@ -63,7 +63,7 @@ def _fetch_response(records: list[object]) -> object:
 
 def test_an_empty_list_of_record_buffers_is_empty_not_null() -> None:
     buffers = wire.encode_response(ApiKey.FETCH, 16, 1, _fetch_response([[]]))
-    _, decoded = wire.decode_response(ApiKey.FETCH, 16, b"".join(buffers)[4:])
+    _, decoded = wire.decode_response(wire.fetch.FetchResponse, 16, b"".join(buffers)[4:])
     assert decoded.responses[0].partitions[0].records == b""
 
 
@@ -90,7 +90,7 @@ def test_fields_a_version_lacks_are_omitted_and_decode_to_defaults() -> None:
     broker = METADATA.MetadataResponseBroker(node_id=1, host="h", port=9, rack="r1")
     body = METADATA.MetadataResponse(brokers=[broker], cluster_id="c", controller_id=4)
     frame = b"".join(wire.encode_response(ApiKey.METADATA, 0, 1, body))
-    _, decoded = wire.decode_response(ApiKey.METADATA, 0, frame[4:])
+    _, decoded = wire.decode_response(wire.metadata.MetadataResponse, 0, frame[4:])
     assert decoded.brokers[0].rack is None
     assert decoded.cluster_id is None
     assert decoded.controller_id == -1
@@ -125,7 +125,7 @@ def test_absent_tagged_structs_are_none_and_defaults_are_not_written() -> None:
     spelled = FETCH.PartitionData(current_leader=FETCH.LeaderIdAndEpoch())
     assert _encoded_partition(plain) == _encoded_partition(spelled)
     named = FETCH.PartitionData(current_leader=FETCH.LeaderIdAndEpoch(leader_id=2))
-    _, decoded = wire.decode_response(ApiKey.FETCH, 12, _encoded_partition(named))
+    _, decoded = wire.decode_response(wire.fetch.FetchResponse, 12, _encoded_partition(named))
     partition = decoded.responses[0].partitions[0]
     assert partition.current_leader.leader_id == 2
     assert partition.diverging_epoch is None
@@ -138,7 +138,7 @@ def _encoded_partition(partition: object) -> bytes:
 
 
 def test_versions_of_the_schemas() -> None:
-    assert wire.api_versions(ApiKey.PRODUCE) == (3, 13)
+    assert wire.version_range(ApiKey.PRODUCE) == (3, 13)
     assert wire.supports(ApiKey.PRODUCE, 3)
     assert not wire.supports(ApiKey.PRODUCE, 2)
     assert not wire.supports(ApiKey.PRODUCE, 14)
@@ -168,10 +168,10 @@ def test_uuids_have_sixteen_bytes(size: int) -> None:
 
 
 def test_consumer_protocol_is_there_for_those_who_look_inside_groups() -> None:
-    classes = wire.data_messages("consumer_protocol_subscription")
+    classes = wire.consumer_protocol_subscription
     body = classes.ConsumerProtocolSubscription(topics=["a", "b"], user_data=b"\x01")
-    data = wire.encode_data("consumer_protocol_subscription", 0, body)
-    assert wire.decode_data("consumer_protocol_subscription", 0, data) == body
+    data = wire.encode_data(body, 0)
+    assert wire.decode_data(type(body), 0, data) == body
 
 
 def test_a_process_that_uses_the_codec_does_not_import_kio() -> None:

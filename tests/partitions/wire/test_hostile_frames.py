@@ -28,7 +28,7 @@ def test_responses_that_are_cut_are_refused() -> None:
     frame = oracle.kio_frame(1, 16, "response", value, 5, None)[4:]
     for cut in range(len(frame) - 1, 0, -97):
         with pytest.raises(MalformedFrame):
-            wire.decode_response(1, 16, frame[:cut])
+            wire.decode_response(wire.fetch.FetchResponse, 16, frame[:cut])
 
 
 def test_a_count_is_refused_before_its_elements_are_made() -> None:
@@ -76,7 +76,7 @@ def test_responses_have_no_budget_of_elements() -> None:
     topic = classes.MetadataResponseTopic(name="t", partitions=[partition])
     body = classes.MetadataResponse(topics=[topic])
     frame = b"".join(wire.encode_response(ApiKey.METADATA, 12, 1, body))[4:]
-    assert wire.decode_response(ApiKey.METADATA, 12, frame)[1] == body
+    assert wire.decode_response(wire.metadata.MetadataResponse, 12, frame)[1] == body
 
 
 def test_unknown_tags_are_skipped() -> None:

@@ -25,4 +25,7 @@ def test_delete_groups_3() -> None:
     first = b"\x02g" + b"\x00\x44" + b"\x03no" + b"\x00"
     second = b"\x02h" + b"\x00\x00" + b"\x00" + b"\x00"
     assert frame.endswith(b"\x00\x00\x00\x00" + b"\x03" + first + second + b"\x00")
-    assert list(wire.decode_response(42, 3, frame[4:])[1].results) == results
+    assert (
+        list(wire.decode_response(wire.delete_groups.DeleteGroupsResponse, 3, frame[4:])[1].results)
+        == results
+    )

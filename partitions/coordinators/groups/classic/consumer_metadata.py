@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from struct import Struct
-from typing import Any, Final
+from typing import Final, TypeVar
 
 from partitions import wire
 from partitions.coordinators.runtime.state import BadRecord
@@ -18,41 +18,49 @@ CONSUMER: Final = "consumer"
 """The protocol type of consumers."""
 _VERSION: Final = Struct(">h")
 _VERSION_MAX: Final = 3
-_SUBSCRIPTION, _ASSIGNMENT = "consumer_protocol_subscription", "consumer_protocol_assignment"
+_M = TypeVar("_M", bound=wire.Message)
 
 
-def decode_subscription(data: bytes) -> Any:
-    """A ConsumerProtocolSubscription; raises BadRecord."""
-    return _decode(_SUBSCRIPTION, data)
+def decode_subscription(
+    data: bytes,
+) -> wire.consumer_protocol_subscription.ConsumerProtocolSubscription:
+    """Raises BadRecord."""
+    return _decode(wire.consumer_protocol_subscription.ConsumerProtocolSubscription, data)
 
 
 def decode_assignment(data: bytes) -> list[tuple[str, int]]:
     """Topics and partitions; raises BadRecord."""
-    return flat(_decode(_ASSIGNMENT, data).assigned_partitions) if data else []
+    kind = wire.consumer_protocol_assignment.ConsumerProtocolAssignment
+    return flat(_decode(kind, data).assigned_partitions) if data else []
 
 
-def flat(topics: Iterable[Any]) -> list[tuple[str, int]]:
+def flat(
+    topics: Iterable[
+        wire.consumer_protocol_assignment.TopicPartition
+        | wire.consumer_protocol_subscription.TopicPartition
+    ],
+) -> list[tuple[str, int]]:
     """Topics and partitions, from structs with the partitions of one topic each."""
     return [(each.topic, partition) for each in topics for partition in each.partitions]
 
 
 def encode_assignment(partitions: Mapping[str, Sequence[int]]) -> bytes:
     """In the first version, which all clients read."""
-    types = wire.data_messages(_ASSIGNMENT)
+    types = wire.consumer_protocol_assignment
     topics = [
         types.TopicPartition(topic=name, partitions=list(numbers))
         for name, numbers in partitions.items()
     ]
     body = types.ConsumerProtocolAssignment(assigned_partitions=topics)
-    return _VERSION.pack(0) + wire.encode_data(_ASSIGNMENT, 0, body)
+    return _VERSION.pack(0) + wire.encode_data(body, 0)
 
 
-def _decode(name: str, data: bytes) -> Any:
+def _decode(kind: type[_M], data: bytes) -> _M:
     """Later versions only have more fields at the end."""
     if len(data) < _VERSION.size:
         raise BadRecord("a consumer's metadata has no version")
     (version,) = _VERSION.unpack_from(data)
     try:
-        return wire.decode_data(name, max(0, min(version, _VERSION_MAX)), data[_VERSION.size :])
+        return wire.decode_data(kind, max(0, min(version, _VERSION_MAX)), data[_VERSION.size :])
     except MalformedFrame as error:
         raise BadRecord(str(error)) from error

@@ -25,10 +25,10 @@ class Mixed(Group):
     """A group that both protocols may join."""
 
     def classic(self, name: str, *owned: int, protocol: str = "range", **fields: Any) -> JoinAnswer:
-        types = wire.data_messages("consumer_protocol_subscription")
+        types = wire.consumer_protocol_subscription
         reads = [types.TopicPartition(topic="t", partitions=list(owned))]
         said = types.ConsumerProtocolSubscription(topics=["t"], owned_partitions=reads)
-        data = b"\0\1" + wire.encode_data("consumer_protocol_subscription", 1, said)
+        data = b"\0\1" + wire.encode_data(said, 1)
         values = {
             "member_id": name,
             "new_member_id": "new",

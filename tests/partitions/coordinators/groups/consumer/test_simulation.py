@@ -107,13 +107,13 @@ class ClassicClient(Client):
         if not self.cooperative:
             self.reads = NOTHING
         names = {topic_id: name for name, topic_id in world.topics.ids.items()}
-        types = wire.data_messages("consumer_protocol_subscription")
+        types = wire.consumer_protocol_subscription
         owned = [
             types.TopicPartition(topic=names[topic_id], partitions=[number])
             for topic_id, number in self.reads
         ]
         said = types.ConsumerProtocolSubscription(topics=self.topics, owned_partitions=owned)
-        data = b"\0\1" + wire.encode_data("consumer_protocol_subscription", 1, said)
+        data = b"\0\1" + wire.encode_data(said, 1)
         request = JoinRequest(
             self.member_id, "", None, "", "", SESSION_MS, 5 * SESSION_MS, "consumer", (("p", data),)
         )
