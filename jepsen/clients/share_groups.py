@@ -12,7 +12,7 @@ from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.connection import BROKEN, Address, Connection, Refused, with_any
 from jepsen.clients.members import Group, coordinator
 from partitions import wire
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.wire import ApiKey

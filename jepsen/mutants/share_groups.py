@@ -6,9 +6,9 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
-from partitions.coordinators.share_groups.leader import LedSharePartition
-from partitions.coordinators.share_groups.reading import ShareReader
-from partitions.coordinators.share_groups.share_partition import DurableState, SharePartition
+from partitions.coordinators.groups.share.leader import LedSharePartition
+from partitions.coordinators.groups.share.reading import ShareReader
+from partitions.coordinators.groups.share.share_partition import DurableState, SharePartition
 from partitions.errors import ErrorCode
 
 

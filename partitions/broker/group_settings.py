@@ -18,8 +18,8 @@ from partitions.coordinators.groups.settings import (
     StreamsGroupSettings,
     Times,
 )
-from partitions.coordinators.share_groups.leader import GroupRules
-from partitions.coordinators.share_groups.share_partition import Limits
+from partitions.coordinators.groups.share.leader import GroupRules
+from partitions.coordinators.groups.share.share_partition import Limits
 
 Made = TypeVar("Made")
 Value = Callable[[str], Any]

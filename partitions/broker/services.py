@@ -31,17 +31,16 @@ from partitions.api.state import HandlerState
 from partitions.broker.component_settings import VOTERS, quota_windows
 from partitions.broker.controller_access import ControllerAccess
 from partitions.broker.group_settings import OwnSettings, coordinator_settings, share_rules
-from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.coordinators.groups.share.existence import ShareGroupExistence
-from partitions.coordinators.runtime.coordinators import CatchUp
-from partitions.coordinators.share_groups.dead_letters import DeadLetterWriter
-from partitions.coordinators.share_groups.leader import GroupRules, ShareLeader
-from partitions.coordinators.share_groups.records import ShareKey
-from partitions.coordinators.share_groups.share_partition import Limits
-from partitions.coordinators.share_groups.state_coordinators import (
+from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
+from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
+from partitions.coordinators.groups.share.leader import GroupRules, ShareLeader
+from partitions.coordinators.groups.share.share_partition import Limits
+from partitions.coordinators.groups.share.state_coordinators import (
     ShareStateCoordinators,
     ShareStates,
 )
+from partitions.coordinators.groups.share.state_records import ShareKey
+from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.transactions.admission import Admission
 from partitions.coordinators.transactions.coordinator import TransactionSettings
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators

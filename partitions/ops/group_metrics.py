@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.coordinators.share_groups.traffic import GROUPS_MAX
+from partitions.coordinators.groups.share.traffic import GROUPS_MAX
 from raftlog.metrics.metric import PARTITION, Kind, Metric, Section, alias
 
 KAFKA_COUNTS = "kafka_server_group_coordinator_metrics_{}group_count"

@@ -9,10 +9,10 @@ from heapq import nsmallest
 from operator import attrgetter
 from typing import NamedTuple
 
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType
+from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey
+from partitions.coordinators.groups.share.traffic import GroupTraffic, ShareTraffic
 from partitions.coordinators.runtime.coordinator import State
-from partitions.coordinators.share_groups.records import NO_OFFSET, ShareKey
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType
-from partitions.coordinators.share_groups.traffic import GroupTraffic, ShareTraffic
 from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import Row, Rows
 

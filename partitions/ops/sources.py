@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from metadata.cluster.leaders import Leader
 from metadata.quorum.replica import MetadataReplica
 from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.coordinators.share_groups.leader import ShareLeader
-from partitions.coordinators.share_groups.state_coordinators import ShareStateCoordinators
+from partitions.coordinators.groups.share.leader import ShareLeader
+from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.ops.health import ReadinessFacts
 from partitions.ops.requests import RequestCounters

@@ -9,8 +9,8 @@ from typing import Any
 
 from cli.offline.dump.lines import Line, content, plain
 from partitions.coordinators.groups import records as groups
+from partitions.coordinators.groups.share import state_records as share_groups
 from partitions.coordinators.runtime.state import BadRecord, Schema
-from partitions.coordinators.share_groups import records as share_groups
 from partitions.coordinators.transactions import records as transactions
 from partitions.errors import KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE

@@ -16,7 +16,7 @@ from partitions.api.framework.authorization import is_allowed, require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.services import Services
-from partitions.coordinators.groups.classic import GroupDescription, GroupState
+from partitions.coordinators.groups.classic.messages import GroupDescription, GroupState
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource

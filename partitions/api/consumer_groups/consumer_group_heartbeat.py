@@ -20,11 +20,7 @@ from partitions.api.consumer_groups.heartbeats import (
 from partitions.api.consumer_groups.membership import check_names
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
-from partitions.coordinators.groups.consumer.requests import (
-    JOINS,
-    LEAVES_FOR_NOW,
-    Heartbeat,
-)
+from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW, Heartbeat
 from partitions.errors import ErrorCode, KafkaError
 
 OWN_ID_VERSION = 1

@@ -9,9 +9,9 @@ from partitions.api.framework import authorized_operations
 from partitions.api.framework.authorization import is_allowed, refusal, require
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.services import Services
+from partitions.coordinators.groups.assigned.members import Assignment, by_topic
+from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.members import Assignment, by_topic
-from partitions.coordinators.groups.consumer.requests import MemberDescription
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 

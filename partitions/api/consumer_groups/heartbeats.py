@@ -11,9 +11,9 @@ from partitions.api.consumer_groups.visible_topics import VisibleTopics
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
 from partitions.api.framework.services import Services
+from partitions.coordinators.groups.assigned.members import by_topic
+from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
 from partitions.coordinators.groups.consumer.groups import Answered
-from partitions.coordinators.groups.consumer.members import by_topic
-from partitions.coordinators.groups.consumer.requests import Heartbeat, HeartbeatAnswer, Topics
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 

@@ -13,7 +13,7 @@ from partitions.api.consumer_groups.visible_topics import VisibleTopics
 from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
 from partitions.api.framework.services import Services
-from partitions.coordinators.groups.classic import (
+from partitions.coordinators.groups.classic.messages import (
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,

@@ -12,9 +12,9 @@ from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.coordinators.groups.coordinators import GroupCoordinators
+from partitions.coordinators.groups.share.leader import ShareLeader
+from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.runtime.coordinators import CatchUp
-from partitions.coordinators.share_groups.leader import ShareLeader
-from partitions.coordinators.share_groups.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.transactions.admission import Admission
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.coordinators.transactions.markers import MarkerWriter

@@ -18,11 +18,11 @@ from partitions.api.framework.leadership import (
 )
 from partitions.api.framework.services import Services
 from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH
-from partitions.coordinators.share_groups.records import ShareKey
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
 )
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.security import Operation, group_resource, topic_resource

@@ -16,7 +16,7 @@ from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.leadership import asked_topic, current_leader, leading_replica
 from partitions.api.framework.services import Services
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
-from partitions.coordinators.share_groups.dead_letters import Destination, OnWritten
+from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import AppendOutcome, Replica
 from raftlog.cbor_schema import Bytes, Id, Int, OneOf, Text, tuple_of
@@ -31,7 +31,7 @@ _ANSWER = tuple_of(error=OneOf(ErrorCode), message=Text(10_000))
 
 
 class DeadLetterAccess:
-    """One per broker. Implements `partitions.coordinators.share_groups.dead_letters`'s
+    """One per broker. Implements `partitions.coordinators.groups.share.dead_letters`'s
     DeadLetterTopics."""
 
     def __init__(self, services: Services, rpc: Rpc) -> None:

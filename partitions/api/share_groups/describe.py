@@ -16,7 +16,7 @@ from partitions.api.consumer_groups.descriptions import (
 )
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
-from partitions.coordinators.groups.consumer.requests import MemberDescription
+from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.errors import ErrorCode, KafkaError
 
 _M = wire.messages(wire.ApiKey.SHARE_GROUP_DESCRIBE)

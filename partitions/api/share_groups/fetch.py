@@ -31,8 +31,8 @@ from partitions.api.share_groups.acknowledge import (
     leader_of,
 )
 from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Place, ShareSession
-from partitions.coordinators.share_groups.leader import LedSharePartition
-from partitions.coordinators.share_groups.reading import Wanted
+from partitions.coordinators.groups.share.leader import LedSharePartition
+from partitions.coordinators.groups.share.reading import Wanted
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from raftlog.timeouts import Timeout, Timeouts

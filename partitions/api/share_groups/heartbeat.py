@@ -16,12 +16,8 @@ from partitions.api.consumer_groups.heartbeats import (
 from partitions.api.consumer_groups.membership import check_names
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
-from partitions.coordinators.groups.consumer.members import NOTHING
-from partitions.coordinators.groups.consumer.requests import (
-    JOINS,
-    LEAVES,
-    Heartbeat,
-)
+from partitions.coordinators.groups.assigned.members import NOTHING
+from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES, Heartbeat
 from partitions.errors import KafkaError
 
 _M = wire.messages(wire.ApiKey.SHARE_GROUP_HEARTBEAT)

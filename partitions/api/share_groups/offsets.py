@@ -19,10 +19,10 @@ from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.services import Services
 from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.share.leader import AGAIN_US, NOT_READY
+from partitions.coordinators.groups.share.state_coordinators import Progress
+from partitions.coordinators.groups.share.state_records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.runtime.state import Done
-from partitions.coordinators.share_groups.leader import AGAIN_US, NOT_READY
-from partitions.coordinators.share_groups.records import NO_EPOCH, NO_OFFSET, ShareKey
-from partitions.coordinators.share_groups.state_coordinators import Progress
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 

@@ -10,8 +10,8 @@ from collections import Counter
 from typing import Any, Final
 
 from partitions.api.framework.context import RequestContext
-from partitions.coordinators.share_groups.leader import ShareLeader
-from partitions.coordinators.share_groups.records import ShareKey
+from partitions.coordinators.groups.share.leader import ShareLeader
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode, KafkaError
 
 FIRST_EPOCH, FINAL_EPOCH = 0, -1

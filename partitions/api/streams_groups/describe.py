@@ -17,7 +17,7 @@ from partitions.api.consumer_groups.descriptions import (
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
 from partitions.api.streams_groups.heartbeat import task_ids
-from partitions.coordinators.groups.consumer.requests import MemberDescription
+from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.requests import Instance
 from partitions.coordinators.groups.streams.tasks import Role, Tasks

@@ -19,8 +19,8 @@ from partitions.api.consumer_groups.heartbeats import (
 from partitions.api.consumer_groups.membership import check_names
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.services import Services
-from partitions.coordinators.groups.consumer.members import NOTHING
-from partitions.coordinators.groups.consumer.requests import JOINS, LEAVES_FOR_NOW
+from partitions.coordinators.groups.assigned.members import NOTHING
+from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW
 from partitions.coordinators.groups.streams.internal_topics import invalid
 from partitions.coordinators.groups.streams.requests import (
     Endpoint,

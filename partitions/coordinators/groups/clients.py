@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple, Protocol
 
-from partitions.coordinators.groups.classic.answers import JoinAnswer, SyncAnswer
+from partitions.coordinators.groups.classic.messages import JoinAnswer, SyncAnswer
 
 GroupAnswer = JoinAnswer | SyncAnswer
 

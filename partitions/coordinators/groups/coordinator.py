@@ -16,20 +16,24 @@ from itertools import chain
 import structlog
 
 from partitions.coordinators.groups import offset_deletion, records
-from partitions.coordinators.groups.assigned_groups import AssignedGroups
-from partitions.coordinators.groups.classic.answers import (
-    GroupDescription,
-    GroupSnapshot,
-    GroupState,
-    Persist,
+from partitions.coordinators.groups.assigned.requests import (
+    JOINS,
+    Heartbeat,
+    HeartbeatAnswer,
+    Topics,
 )
+from partitions.coordinators.groups.assigned_groups import AssignedGroups
 from partitions.coordinators.groups.classic.consumer_metadata import CONSUMER
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.classic.members import size_of
-from partitions.coordinators.groups.classic.requests import (
+from partitions.coordinators.groups.classic.messages import (
+    GroupDescription,
+    GroupSnapshot,
+    GroupState,
     HeartbeatRequest,
     JoinRequest,
     LeaveRequest,
+    Persist,
     SyncRequest,
 )
 from partitions.coordinators.groups.clients import Member, Requester
@@ -38,15 +42,8 @@ from partitions.coordinators.groups.consumer.classic_members import TopicName
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.consumer.groups import Answered, ConsumerGroups
 from partitions.coordinators.groups.consumer.records import ConsumerKey
-from partitions.coordinators.groups.consumer.requests import (
-    JOINS,
-    Heartbeat,
-    HeartbeatAnswer,
-    Topics,
-)
-from partitions.coordinators.groups.expiry import expired
 from partitions.coordinators.groups.member_memory import HeldMemory, MemberMemory
-from partitions.coordinators.groups.offsets import CommittedGroups, TopicPartition
+from partitions.coordinators.groups.offsets import CommittedGroups, TopicPartition, expired
 from partitions.coordinators.groups.records import (
     CommittedOffset,
     GroupKey,

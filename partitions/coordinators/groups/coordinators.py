@@ -4,21 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from metadata.cluster.image import ImageDelta, MetadataImage
+from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.member_memory import MemberMemory
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.runtime.coordinator import State
-from partitions.coordinators.runtime.coordinators import CatchUp, Coordinators
-from partitions.errors import ErrorCode
+from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
+from partitions.coordinators.runtime.coordinators import (
+    ID_BYTES_MAX,
+    CatchUp,
+    Coordinators,
+    Leaders,
+)
+from partitions.coordinators.runtime.state import Done
+from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.replicas.interface import Replica
+from raftlog.cbor_schema import Text, tuple_of
 from raftlog.seams import Reactor
+from raftlog.types import ReplicaId
 
 CATCH_UP_AGAIN_US = 5_000_000
 """Retry interval when the controller's position is unknown. It is short, because until then offsets
 of deleted topics are kept, and could be taken for those of a new topic with the same name."""
+SHARE_GROUP_EXISTS = "share_group_exists"
 
 
 class GroupCoordinators(Coordinators[Coordinator]):
@@ -87,3 +99,31 @@ class GroupCoordinators(Coordinators[Coordinator]):
             gone = {topic.name: topic.topic_id for topic in delta.topics_deleted}
             for coordinator in self._coordinators.values():
                 coordinator.forget_topics(gone)
+
+
+class ShareGroupExistence:
+    """One per broker: asks coordinators whether a share group exists, and answers for those here.
+
+        share_group_exists  [group]  ->  error
+
+    The leaders of partitions ask before they read for a new group: otherwise any group id that a
+    client makes up would leave states behind.
+    """
+
+    def __init__(self, rpc: Rpc, leaders: Leaders, coordinators: GroupCoordinators) -> None:
+        self._calls = CoordinatorCalls(rpc, leaders, coordinators)
+        self._coordinators = coordinators
+        rpc.serve(SHARE_GROUP_EXISTS, tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve)
+
+    def ask(self, group_id: str, done: Done) -> None:
+        """Call `done` with NONE if there is such a share group, else with GROUP_ID_NOT_FOUND."""
+        self._calls.call(group_id, SHARE_GROUP_EXISTS, [group_id], done, failed=done)
+
+    def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        (group_id,) = arguments
+        try:
+            exists = self._coordinators.find(group_id).share_groups.get(group_id) is not None
+            error = ErrorCode.NONE if exists else ErrorCode.GROUP_ID_NOT_FOUND
+        except KafkaError as refused:
+            error = refused.code
+        on_answer(Answer(int(error)))

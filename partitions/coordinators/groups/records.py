@@ -11,7 +11,7 @@ from __future__ import annotations
 from struct import Struct
 from typing import NamedTuple, TypeVar
 
-from partitions.coordinators.groups.classic.answers import GroupSnapshot, MemberSnapshot
+from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
 from partitions.coordinators.groups.consumer.records import KINDS_WITH_NAME, ConsumerKey, Kind
 from partitions.coordinators.runtime.record_reader import RecordReader, read, value_reader
 from partitions.coordinators.runtime.record_writer import text as flexible_text

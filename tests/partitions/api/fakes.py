@@ -30,12 +30,11 @@ from partitions.api import (
 )
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
 from partitions.api.state import HandlerState
-from partitions.coordinators.groups.coordinators import GroupCoordinators
+from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
 from partitions.coordinators.groups.settings import CoordinatorSettings
-from partitions.coordinators.groups.share.existence import ShareGroupExistence
-from partitions.coordinators.share_groups.dead_letters import DeadLetterWriter
-from partitions.coordinators.share_groups.leader import GroupRules, ShareLeader
-from partitions.coordinators.share_groups.state_coordinators import (
+from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
+from partitions.coordinators.groups.share.leader import GroupRules, ShareLeader
+from partitions.coordinators.groups.share.state_coordinators import (
     ShareStateCoordinators,
     ShareStates,
 )

@@ -7,8 +7,8 @@ from typing import Any
 
 from metadata.cluster.image import Cluster
 from partitions import wire
-from partitions.coordinators.groups.classic import GroupSnapshot, MemberSnapshot
-from partitions.coordinators.groups.consumer.members import Position, Subscription
+from partitions.coordinators.groups.assigned.members import Position, Subscription
+from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
 from partitions.coordinators.groups.consumer.records import (
     ConsumerKey,
     GroupEpoch,

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.share_groups import traffic
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share import traffic
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
 from partitions.ops import groups, share_groups
 from raftlog.metrics.exposition import Row, Rows
 from tests.partitions.api.fakes import FakeServices

@@ -4,26 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from partitions.coordinators.groups.classic.answers import (
+from partitions.coordinators.groups.classic.consumer_metadata import topics_of
+from partitions.coordinators.groups.classic.members import Member
+from partitions.coordinators.groups.classic.messages import (
+    UNKNOWN_MEMBER,
     Effect,
     GroupDescription,
     GroupSnapshot,
     GroupState,
-    JoinAnswer,
-    SyncAnswer,
-    Ticket,
-)
-from partitions.coordinators.groups.classic.members import Member
-from partitions.coordinators.groups.classic.rebalance import Phases
-from partitions.coordinators.groups.classic.requests import (
-    UNKNOWN_MEMBER,
     HeartbeatRequest,
+    JoinAnswer,
     JoinRequest,
     LeaveRequest,
+    SyncAnswer,
     SyncRequest,
+    Ticket,
 )
-from partitions.coordinators.groups.classic.static_members import join_replacing
-from partitions.coordinators.groups.classic.subscriptions import topics_of
+from partitions.coordinators.groups.classic.rebalance import Phases, join_replacing
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from partitions.coordinators.groups.classic.answers import (
+from partitions.coordinators.groups.classic.messages import (
     JoinedMember,
+    JoinRequest,
     MemberDescription,
     MemberSnapshot,
     Protocols,
     Ticket,
 )
-from partitions.coordinators.groups.classic.requests import JoinRequest
 from partitions.errors import ErrorCode
 
 PROTOCOL_BYTES = 200

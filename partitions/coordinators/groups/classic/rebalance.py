@@ -7,19 +7,23 @@ member.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from functools import partial
+from typing import NamedTuple, TypeAlias
 
-from partitions.coordinators.groups.classic.answers import (
+from partitions.coordinators.groups.classic.members import Member, Members
+from partitions.coordinators.groups.classic.messages import (
+    UNKNOWN_MEMBER,
+    Effect,
     GroupSnapshot,
     GroupState,
     JoinAnswer,
+    JoinRequest,
+    Persist,
     SyncAnswer,
     Ticket,
 )
-from partitions.coordinators.groups.classic.members import Member, Members
-from partitions.coordinators.groups.classic.pending_answers import PendingAnswers
-from partitions.coordinators.groups.classic.pending_records import PendingRecords, Then
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.coordinators.runtime.state import to_client
 from partitions.errors import ErrorCode
@@ -27,6 +31,8 @@ from partitions.errors import ErrorCode
 POSTPONE_US_MIN = 1_000_000
 """Minimum interval before a rebalance without members is repeated."""
 _REBALANCING = ErrorCode.REBALANCE_IN_PROGRESS
+Then: TypeAlias = Callable[[int, ErrorCode], None]
+"""Called with the time when the record is committed (NONE) or refused."""
 
 
 class Phases:
@@ -359,3 +365,176 @@ class Phases:
         self._unsynced.clear()
         self._join_deadline_us = self._sync_deadline_us = self._initial_end_us = None
         self.due_us = None
+
+
+class PendingAnswers:
+    """Tickets and their members. An answer removes the ticket from its member, so no request is
+    answered twice. A member's second request answers its first one, so none is left open."""
+
+    __slots__ = ("_by_ticket", "effects")
+
+    def __init__(self) -> None:
+        self.effects: list[Effect] = []
+        """The answers and the group's records, in order."""
+        self._by_ticket: dict[Ticket, Member] = {}
+
+    def join(self, members: Members, member: Member, ticket: Ticket) -> None:
+        """The member waits for a generation. Raises ValueError if the ticket is in use."""
+        self.refuse_join(members, member, ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)
+        self._register(ticket, member)
+        members.set_join_ticket(member, ticket)
+
+    def sync(self, member: Member, ticket: Ticket) -> None:
+        """The member waits for its assignment. Raises ValueError if the ticket is in use."""
+        self.refuse_sync(member, ErrorCode.REBALANCE_IN_PROGRESS)
+        self._register(ticket, member)
+        member.sync_ticket = ticket
+
+    def answer_join(self, members: Members, member: Member, answer: JoinAnswer) -> None:
+        """Answer the member's JoinGroup."""
+        del self._by_ticket[member.join_ticket]
+        members.set_join_ticket(member, None)
+        self.effects.append(answer)
+
+    def answer_sync(self, member: Member, answer: SyncAnswer) -> None:
+        """Answer the member's SyncGroup."""
+        del self._by_ticket[member.sync_ticket]
+        member.sync_ticket = None
+        self.effects.append(answer)
+
+    def refuse_join(
+        self, members: Members, member: Member, error: ErrorCode, member_id: str
+    ) -> None:
+        """Answer the member's JoinGroup with an error, if it waits for one."""
+        if member.join_ticket is not None:
+            self.answer_join(members, member, JoinAnswer(member.join_ticket, error, member_id))
+
+    def refuse_sync(self, member: Member, error: ErrorCode) -> None:
+        """Answer the member's SyncGroup with an error, if it waits for one."""
+        if member.sync_ticket is not None:
+            self.answer_sync(member, SyncAnswer(member.sync_ticket, error))
+
+    def forget(self, members: Members, ticket: Ticket) -> Member | None:
+        """Drop the ticket of a closed connection; returns the member that waited, if any."""
+        member = self._by_ticket.pop(ticket, None)
+        if member is None:
+            return None
+        if member.join_ticket == ticket:
+            members.set_join_ticket(member, None)
+        else:
+            member.sync_ticket = None
+        return member
+
+    def _register(self, ticket: Ticket, member: Member) -> None:
+        if ticket is None or ticket in self._by_ticket:
+            raise ValueError(f"ticket {ticket!r} is in use: every request needs its own")
+        self._by_ticket[ticket] = member
+
+
+class _Write(NamedTuple):
+    snapshot: GroupSnapshot | None
+    then: Then
+
+
+class PendingRecords:
+    """The pending records in order, and the group's state once all are committed."""
+
+    __slots__ = ("_committed", "_committed_token", "_under_way", "_written")
+
+    def __init__(self, committed: GroupSnapshot | None = None) -> None:
+        """`committed`: the loaded record."""
+        self._committed = committed
+        self._committed_token = 0
+        self._written = 0  # the last token
+        self._under_way: dict[int, _Write] = {}
+
+    @property
+    def busy(self) -> bool:
+        """Is any record pending?"""
+        return bool(self._under_way)
+
+    @property
+    def last(self) -> GroupSnapshot | None:
+        """The group's last record, committed or pending; None if there is none, or a tombstone."""
+        if self._under_way:
+            return next(reversed(self._under_way.values())).snapshot
+        return self._committed
+
+    def write(self, snapshot: GroupSnapshot | None, then: Then) -> Persist:
+        """The effect that writes the record; `then` is called with its outcome."""
+        self._written += 1
+        self._under_way[self._written] = _Write(snapshot, then)
+        return Persist(self._written, snapshot)
+
+    def done(self, now_us: int, token: int, error: ErrorCode) -> None:
+        """The outcome of `token`; ignored if the record was abandoned."""
+        write = self._under_way.pop(token, None)
+        if write is None:
+            return
+        if error is ErrorCode.NONE and token > self._committed_token:
+            self._committed_token, self._committed = token, write.snapshot
+        write.then(now_us, error)
+
+    def give_up(self) -> None:
+        """Abandon the pending records: their outcomes are ignored."""
+        self._under_way.clear()
+
+
+# --- static members that rejoin (KIP-345): the instance gets a new id, and the old one is fenced
+
+
+def join_replacing(
+    phases: Phases, now_us: int, ticket: Ticket, request: JoinRequest, old: Member
+) -> None:
+    """The client of `old` joins without a member id. A stable group stays stable if its protocol
+    does not change: the answer waits until the new id is committed. While the leader makes
+    assignments, they are for the old id, so another rebalance is necessary."""
+    led_by = phases.members.leader or ""
+    new = replace(Member.asking(request.new_member_id, request), assignment=old.assignment)
+    phases.replace(old, new)
+    phases.wait_join(now_us, new, ticket)
+    if phases.state is GroupState.STABLE and phases.members.choose_protocol() == phases.protocol:
+        replacement = Replacement(
+            phases, phases.generation, old, new, led_by, request.can_skip_assignment
+        )
+        phases.write_members(replacement.written)
+    else:
+        phases.changed(now_us)
+
+
+@dataclass(frozen=True, slots=True)
+class Replacement:
+    """A replacement whose record is not committed yet."""
+
+    phases: Phases
+    generation: int
+    old: Member
+    new: Member
+    led_by: str
+    can_skip: bool
+
+    def written(self, now_us: int, error: ErrorCode) -> None:
+        """The record is committed, or refused: then the old id is restored."""
+        phases, new = self.phases, self.new
+        overtaken = phases.state is not GroupState.STABLE or phases.generation != self.generation
+        if overtaken or phases.members.get(new.member_id) is not new:
+            return  # a rebalance in between answers the new id
+        if error is not ErrorCode.NONE:
+            phases.waiting.refuse_join(phases.members, new, to_client(error), UNKNOWN_MEMBER)
+            phases.replace(new, self.old)
+            phases.alive(now_us, self.old)
+            if phases.writing.busy:  # a record behind this one names the new id
+                phases.write_members(lambda _now_us, _error: None)
+        elif new.join_ticket is not None:
+            self._answer(now_us, new.join_ticket)
+
+    def _answer(self, now_us: int, ticket: Ticket) -> None:
+        """The answer must not make the leader assign again: it says so, or names another leader."""
+        phases, new = self.phases, self.new
+        answer = phases.generation_for(new, ticket)
+        if self.can_skip:
+            answer = replace(answer, skip_assignment=phases.members.leader == new.member_id)
+        else:
+            answer = replace(answer, leader=self.led_by, members=())
+        phases.waiting.answer_join(phases.members, new, answer)
+        phases.alive(now_us, new)

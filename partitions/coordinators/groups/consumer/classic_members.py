@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
-from partitions.coordinators.groups.classic.answers import (
-    GroupSnapshot,
-    JoinAnswer,
-    MemberSnapshot,
-    SyncAnswer,
-    Ticket,
+from partitions.coordinators.groups.assigned.members import (
+    Assignment,
+    ClassicProtocols,
+    Member,
+    MemberState,
+    Subscription,
 )
+from partitions.coordinators.groups.assigned.requests import Topics
 from partitions.coordinators.groups.classic.consumer_metadata import (
     CONSUMER,
     decode_assignment,
@@ -23,21 +24,18 @@ from partitions.coordinators.groups.classic.consumer_metadata import (
     encode_assignment,
     flat,
 )
-from partitions.coordinators.groups.classic.requests import (
+from partitions.coordinators.groups.classic.messages import (
+    GroupSnapshot,
     HeartbeatRequest,
+    JoinAnswer,
     JoinRequest,
     LeaveRequest,
+    MemberSnapshot,
+    SyncAnswer,
     SyncRequest,
+    Ticket,
 )
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.members import (
-    Assignment,
-    ClassicProtocols,
-    Member,
-    MemberState,
-    Subscription,
-)
-from partitions.coordinators.groups.consumer.requests import Topics
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import BadRecord
 from partitions.errors import ErrorCode, KafkaError

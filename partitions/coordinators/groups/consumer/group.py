@@ -12,14 +12,13 @@ from collections.abc import Iterable, Mapping, Set
 from math import inf
 from typing import Any, ClassVar, Self
 
-from partitions.coordinators.groups.consumer import records
-from partitions.coordinators.groups.consumer.assignors import (
+from partitions.coordinators.groups.assigned.assignors import (
     ASSIGNORS,
     Assignments,
     Assignor,
     Subscriber,
 )
-from partitions.coordinators.groups.consumer.members import (
+from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     Assignment,
     Member,
@@ -27,9 +26,8 @@ from partitions.coordinators.groups.consumer.members import (
     Position,
     Subscription,
 )
-from partitions.coordinators.groups.consumer.reconciliation import reconcile
-from partitions.coordinators.groups.consumer.records import ConsumerKey, GroupEpoch, Kind, Since
-from partitions.coordinators.groups.consumer.requests import (
+from partitions.coordinators.groups.assigned.reconciliation import reconcile
+from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES_FOR_NOW,
     ConsumerGroupDescription,
@@ -38,7 +36,9 @@ from partitions.coordinators.groups.consumer.requests import (
     MemberDescription,
     Topics,
 )
-from partitions.coordinators.groups.consumer.subscribed_topics import SubscribedTopics
+from partitions.coordinators.groups.assigned.subscribed_topics import SubscribedTopics
+from partitions.coordinators.groups.consumer import records
+from partitions.coordinators.groups.consumer.records import ConsumerKey, GroupEpoch, Kind, Since
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError

@@ -7,10 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from partitions.coordinators.groups.classic.answers import GroupSnapshot, JoinAnswer
+from partitions.coordinators.groups.assigned.requests import (
+    JOINS,
+    LEAVES,
+    LEAVES_FOR_NOW,
+    Heartbeat,
+    HeartbeatAnswer,
+    Topics,
+)
 from partitions.coordinators.groups.classic.members import size_of as protocols_size
-from partitions.coordinators.groups.classic.requests import (
+from partitions.coordinators.groups.classic.messages import (
+    GroupSnapshot,
     HeartbeatRequest,
+    JoinAnswer,
     JoinRequest,
     LeaveRequest,
     SyncRequest,
@@ -20,14 +29,6 @@ from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.classic_members import TopicName
 from partitions.coordinators.groups.consumer.group import MEMBER_BYTES, ConsumerGroup
 from partitions.coordinators.groups.consumer.records import ConsumerKey
-from partitions.coordinators.groups.consumer.requests import (
-    JOINS,
-    LEAVES,
-    LEAVES_FOR_NOW,
-    Heartbeat,
-    HeartbeatAnswer,
-    Topics,
-)
 from partitions.coordinators.groups.member_memory import HeldMemory
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change, Done

@@ -12,7 +12,7 @@ from enum import IntEnum
 from struct import Struct
 from typing import Any, NamedTuple, TypeAlias
 
-from partitions.coordinators.groups.consumer.members import (
+from partitions.coordinators.groups.assigned.members import (
     Assignment,
     ClassicProtocols,
     MemberState,

@@ -1,6 +1,11 @@
-"""The members of share groups (KIP-932).
+"""Share groups (KIP-932): queues on topics. Many members read one partition, and each record is
+acknowledged by itself.
 
-They are like those of consumer groups of the protocol `consumer`, except that several may read the
-same partition: so a member gets its new assignment at once. What they read and acknowledge is not
-known here, but at the partitions' leaders (`partitions.coordinators.share_groups`).
+- `group` has the members and their partitions, at the group's coordinator. Several may read the
+  same partition, so a member gets its new assignment at once.
+- `share_partition` has the rules: which records are acquired by whom, and which are done. There is
+  one for each partition and group, at the partition's `leader`.
+- Its state is kept by a `state_coordinator`, in `__share_group_state`.
+
+Start reading at `share_partition`.
 """

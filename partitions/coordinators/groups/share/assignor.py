@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from partitions.coordinators.groups.consumer.assignors import (
+from partitions.coordinators.groups.assigned.assignors import (
     Assignments,
     Subscriber,
     assign_uniform,
     by_subscribers,
 )
-from partitions.coordinators.groups.consumer.members import Assignment, TopicIdPartition
+from partitions.coordinators.groups.assigned.members import Assignment, TopicIdPartition
 
 
 def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Set
 from typing import ClassVar
 
-from partitions.coordinators.groups.consumer.assignors import Assignor
+from partitions.coordinators.groups.assigned.assignors import Assignor
+from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, Member
+from partitions.coordinators.groups.assigned.requests import Heartbeat
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.members import NOTHING, Assignment, Member
-from partitions.coordinators.groups.consumer.requests import Heartbeat
 from partitions.coordinators.groups.share.assignor import assign_simple
 from partitions.coordinators.groups.share.records import LAYOUT
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from struct import Struct
 
-from partitions.coordinators.groups.consumer.members import MemberState, Position, Subscription
+from partitions.coordinators.groups.assigned.members import MemberState, Position, Subscription
 from partitions.coordinators.groups.consumer.records import (
     GroupEpoch,
     Kind,

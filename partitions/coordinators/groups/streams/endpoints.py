@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Iterable
 from itertools import groupby
 
-from partitions.coordinators.groups.consumer.members import Member, Subscription
+from partitions.coordinators.groups.assigned.members import Member, Subscription
 from partitions.coordinators.groups.streams.requests import Endpoint, Instance, Located
 from partitions.coordinators.groups.streams.tasks import Role
 from partitions.coordinators.groups.streams.topology import Topology

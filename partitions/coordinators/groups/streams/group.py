@@ -9,8 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import ClassVar, Self
 
-from partitions.coordinators.groups.consumer.group import WAITING_MS, ConsumerGroup
-from partitions.coordinators.groups.consumer.members import (
+from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     Assignment,
     Member,
@@ -18,13 +17,14 @@ from partitions.coordinators.groups.consumer.members import (
     Position,
     Subscription,
 )
-from partitions.coordinators.groups.consumer.records import ConsumerKey, Kind
-from partitions.coordinators.groups.consumer.requests import (
+from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     Heartbeat,
     HeartbeatAnswer,
     Topics,
 )
+from partitions.coordinators.groups.consumer.group import WAITING_MS, ConsumerGroup
+from partitions.coordinators.groups.consumer.records import ConsumerKey, Kind
 from partitions.coordinators.groups.settings import (
     ConsumerGroupSettings,
     Sharing,

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from struct import Struct
 from typing import NamedTuple, TypeVar
 
-from partitions.coordinators.groups.consumer.members import MemberState, Position
+from partitions.coordinators.groups.assigned.members import MemberState, Position
 from partitions.coordinators.groups.consumer.records import (
     GroupEpoch,
     Kind,

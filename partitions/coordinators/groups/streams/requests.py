@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
-from partitions.coordinators.groups.consumer.members import Subscription
-from partitions.coordinators.groups.consumer.requests import Heartbeat, HeartbeatAnswer
+from partitions.coordinators.groups.assigned.members import Subscription
+from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
 
 

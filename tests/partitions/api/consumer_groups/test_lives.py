@@ -9,7 +9,7 @@ import pytest
 from partitions import wire
 from partitions.api.consumer_groups import descriptions
 from partitions.coordinators.groups import offset_deletion
-from partitions.coordinators.groups.classic.answers import GroupSnapshot
+from partitions.coordinators.groups.classic.messages import GroupSnapshot
 from partitions.coordinators.groups.records import GroupKey, GroupValue, encode_group
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.runtime import appending, loading

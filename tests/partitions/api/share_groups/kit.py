@@ -7,8 +7,8 @@ from math import inf
 from typing import Any
 
 from partitions import wire
-from partitions.coordinators.share_groups.leader import GroupRules
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType
+from partitions.coordinators.groups.share.leader import GroupRules
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices

@@ -6,8 +6,8 @@ from math import inf
 
 import pytest
 
-from partitions.coordinators.share_groups.leader import AGAIN_US, GroupRules
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share.leader import AGAIN_US, GroupRules
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import go_on

@@ -8,16 +8,16 @@ import pytest
 from structlog.testing import capture_logs
 
 from metadata.settings import BrokerLayers, topic_config
-from partitions.coordinators.share_groups import dead_letter_batch
-from partitions.coordinators.share_groups.dead_letters import AGAIN_MAX_US, PATIENCE_US, REPEAT_US
-from partitions.coordinators.share_groups.records import ShareKey
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share import dead_letter_batch
+from partitions.coordinators.groups.share.dead_letters import AGAIN_MAX_US, PATIENCE_US, REPEAT_US
+from partitions.coordinators.groups.share.share_partition import (
     AcknowledgeType,
     DurableState,
     Limits,
     RecordState,
     StateBatch,
 )
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records
 from tests.partitions.api.fakes import FakeReplica, FakeServices

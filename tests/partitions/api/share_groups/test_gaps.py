@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.share_groups import reading
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share import reading
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
 from partitions.records import Codec, Record, build_batch
 from tests.partitions.api.fakes import FakeReplica
 from tests.partitions.api.share_groups.kit import Member, sharing

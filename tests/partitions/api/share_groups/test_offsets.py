@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices

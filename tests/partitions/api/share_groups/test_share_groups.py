@@ -6,8 +6,8 @@ from math import inf
 
 import pytest
 
-from partitions.coordinators.share_groups.records import ShareKey
-from partitions.coordinators.share_groups.share_partition import AcknowledgeType, DurableState
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, DurableState
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.records import (

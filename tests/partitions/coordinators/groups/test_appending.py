@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from partitions.coordinators.groups import records
-from partitions.coordinators.groups.classic import GroupSnapshot
+from partitions.coordinators.groups.classic.messages import GroupSnapshot
 from partitions.coordinators.groups.offsets import CommittedGroups
 from partitions.coordinators.groups.records import (
     CommittedOffset,

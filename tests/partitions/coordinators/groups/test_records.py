@@ -6,7 +6,7 @@ import struct
 
 import pytest
 
-from partitions.coordinators.groups.classic import GroupSnapshot, MemberSnapshot
+from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
 from partitions.coordinators.groups.records import (
     CommittedOffset,
     GroupKey,

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from partitions.coordinators.groups.classic import (
+from partitions.coordinators.groups.classic.messages import (
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,
     LeaveRequest,
     SyncAnswer,
 )
-from partitions.coordinators.groups.classic import SyncRequest as Sync
+from partitions.coordinators.groups.classic.messages import SyncRequest as Sync
 from partitions.errors import ErrorCode
 from tests.partitions.coordinators.groups.classic.oracle import require
 

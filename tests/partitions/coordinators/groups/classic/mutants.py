@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from partitions.coordinators.groups.classic import ClassicGroup, GroupState, SyncRequest
+from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.classic.members import Member, Members
-from partitions.coordinators.groups.classic.pending_answers import PendingAnswers
-from partitions.coordinators.groups.classic.pending_records import PendingRecords
-from partitions.coordinators.groups.classic.rebalance import Phases
-from partitions.coordinators.groups.classic.static_members import Replacement
+from partitions.coordinators.groups.classic.messages import GroupState, SyncRequest
+from partitions.coordinators.groups.classic.rebalance import (
+    PendingAnswers,
+    PendingRecords,
+    Phases,
+    Replacement,
+)
 from partitions.errors import ErrorCode
 
 Mutant = tuple[type, str, Callable[..., Any]]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from partitions.coordinators.groups.classic import (
-    ClassicGroup,
+from partitions.coordinators.groups.classic.group import ClassicGroup
+from partitions.coordinators.groups.classic.messages import (
     Effect,
     GroupSnapshot,
     GroupState,

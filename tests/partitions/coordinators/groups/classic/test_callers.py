@@ -7,7 +7,9 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.classic import ClassicGroup, ClassicGroupSettings, JoinRequest
+from partitions.coordinators.groups.classic.group import ClassicGroup
+from partitions.coordinators.groups.classic.messages import JoinRequest
+from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.coordinators.runtime.state import to_client
 from partitions.errors import ErrorCode
 

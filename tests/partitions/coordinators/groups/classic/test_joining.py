@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.coordinators.groups.classic import ClassicGroupSettings
+from partitions.coordinators.groups.settings import ClassicGroupSettings
 from tests.partitions.coordinators.groups.classic.transcript import check
 
 

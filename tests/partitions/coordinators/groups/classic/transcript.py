@@ -26,9 +26,8 @@ from __future__ import annotations
 import textwrap
 from dataclasses import dataclass, field
 
-from partitions.coordinators.groups.classic import (
-    ClassicGroup,
-    ClassicGroupSettings,
+from partitions.coordinators.groups.classic.group import ClassicGroup
+from partitions.coordinators.groups.classic.messages import (
     Effect,
     GroupSnapshot,
     GroupState,
@@ -40,6 +39,7 @@ from partitions.coordinators.groups.classic import (
     SyncAnswer,
     SyncRequest,
 )
+from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
 
 

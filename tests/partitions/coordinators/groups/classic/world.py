@@ -6,15 +6,15 @@ import heapq
 from collections.abc import Callable
 from random import Random
 
-from partitions.coordinators.groups.classic import (
-    ClassicGroup,
-    ClassicGroupSettings,
+from partitions.coordinators.groups.classic.group import ClassicGroup
+from partitions.coordinators.groups.classic.messages import (
     GroupSnapshot,
     GroupState,
     JoinAnswer,
     Persist,
     SyncAnswer,
 )
+from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
 from tests.partitions.coordinators.groups.classic.client import Client
 from tests.partitions.coordinators.groups.classic.oracle import Oracle, require

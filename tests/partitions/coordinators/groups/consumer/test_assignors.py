@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 
-from partitions.coordinators.groups.consumer.assignors import (
+from partitions.coordinators.groups.assigned.assignors import (
     Subscriber,
     assign_range,
     assign_uniform,
 )
-from partitions.coordinators.groups.consumer.members import NOTHING
+from partitions.coordinators.groups.assigned.members import NOTHING
 
 A, B, C = b"a", b"b", b"c"
 

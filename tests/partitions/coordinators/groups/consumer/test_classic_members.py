@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from partitions import wire
-from partitions.coordinators.groups.classic import (
+from partitions.coordinators.groups.classic.consumer_metadata import decode_assignment
+from partitions.coordinators.groups.classic.messages import (
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,
     LeaveRequest,
     SyncRequest,
 )
-from partitions.coordinators.groups.classic.consumer_metadata import decode_assignment
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.errors import ErrorCode

@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.members import Assignment, MemberState
-from partitions.coordinators.groups.consumer.requests import (
+from partitions.coordinators.groups.assigned.members import Assignment, MemberState
+from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
     LEAVES_FOR_NOW,
     Heartbeat,
     HeartbeatAnswer,
 )
+from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.settings import ConsumerGroupSettings, Times
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics

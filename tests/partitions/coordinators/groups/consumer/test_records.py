@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.consumer import records
-from partitions.coordinators.groups.consumer.members import (
+from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     ClassicProtocols,
     MemberState,
     Position,
     Subscription,
 )
+from partitions.coordinators.groups.consumer import records
 from partitions.coordinators.groups.consumer.records import ConsumerKey, GroupEpoch, Kind, Matches
 from partitions.coordinators.groups.records import decode, encode_key
 from partitions.coordinators.runtime.state import BadRecord, Change

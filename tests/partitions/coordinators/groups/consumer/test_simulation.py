@@ -8,18 +8,23 @@ from random import Random
 import pytest
 
 from partitions import wire
-from partitions.coordinators.groups.classic import HeartbeatRequest, JoinRequest, SyncRequest
-from partitions.coordinators.groups.classic.consumer_metadata import decode_assignment
-from partitions.coordinators.groups.consumer import classic_members, reconciliation
-from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.members import NOTHING, Assignment, Position
-from partitions.coordinators.groups.consumer.records import ConsumerKey
-from partitions.coordinators.groups.consumer.requests import (
+from partitions.coordinators.groups.assigned import reconciliation
+from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, Position
+from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
     LEAVES_FOR_NOW,
     Heartbeat,
 )
+from partitions.coordinators.groups.classic.consumer_metadata import decode_assignment
+from partitions.coordinators.groups.classic.messages import (
+    HeartbeatRequest,
+    JoinRequest,
+    SyncRequest,
+)
+from partitions.coordinators.groups.consumer import classic_members
+from partitions.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.coordinators.groups.consumer.records import ConsumerKey
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError

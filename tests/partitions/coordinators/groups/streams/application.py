@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions.coordinators.groups.consumer.requests import JOINS
+from partitions.coordinators.groups.assigned.requests import JOINS
 from partitions.coordinators.groups.streams.requests import StreamsHeartbeat
 from partitions.coordinators.groups.streams.tasks import Role, Tasks, Work
 from partitions.coordinators.groups.streams.topology import InternalTopic, Subtopology, Topology

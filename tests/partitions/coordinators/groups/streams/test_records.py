@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.consumer.members import MemberState, Position
+from partitions.coordinators.groups.assigned.members import MemberState, Position
 from partitions.coordinators.groups.consumer.records import GroupEpoch
 from partitions.coordinators.groups.streams import records
 from partitions.coordinators.groups.streams.records import Assessed

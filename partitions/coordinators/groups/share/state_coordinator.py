@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from partitions.coordinators.groups.share import state_records
+from partitions.coordinators.groups.share.share_partition import DurableState, RecordState
+from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
 from partitions.coordinators.runtime.coordinator import PartitionCoordinator
 from partitions.coordinators.runtime.state import Change, Done
-from partitions.coordinators.share_groups import records
-from partitions.coordinators.share_groups.records import NO_OFFSET, ShareKey, ShareSnapshot
-from partitions.coordinators.share_groups.share_partition import DurableState, RecordState
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
 from raftlog.seams import Reactor
@@ -47,16 +47,16 @@ class ShareStateCoordinator(PartitionCoordinator):
         self._live_bytes = 0
         self._know_topics = know_topics
         self._remind = remind
-        super().__init__(replica, reactor, records, self._apply, later)
+        super().__init__(replica, reactor, state_records, self._apply, later)
         self._start()
 
     def _apply(self, change: Change) -> None:
         before = self.committed.pop(change.key, None)
         if before is not None:
-            self._live_bytes -= records.size_of(Change(change.key, before))
+            self._live_bytes -= state_records.size_of(Change(change.key, before))
         if change.value is not None:
             self.committed[change.key] = change.value
-            self._live_bytes += records.size_of(change)
+            self._live_bytes += state_records.size_of(change)
 
     def get(self, key: ShareKey) -> ShareSnapshot | None:
         """The last state, if there is one."""
@@ -68,7 +68,7 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     def _write(self, key: ShareKey, value: ShareSnapshot | None, done: Done) -> None:
         change = Change(key, value)
-        if records.size_of(change) > self._replica.max_message_bytes:
+        if state_records.size_of(change) > self._replica.max_message_bytes:
             self._reactor.call_soon(lambda: done(ErrorCode.MESSAGE_TOO_LARGE))
             return
         self._pending[key] = value
@@ -124,7 +124,7 @@ class ShareStateCoordinator(PartitionCoordinator):
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
         """The group continues at `start`, in a new state epoch."""
         known = self.get(key)
-        state_epoch, leader_epoch = 0, records.NO_EPOCH
+        state_epoch, leader_epoch = 0, state_records.NO_EPOCH
         if known is not None:
             state_epoch, leader_epoch = known.state_epoch + 1, known.leader_epoch
         value = ShareSnapshot(DurableState(start), 0, state_epoch, leader_epoch)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from itertools import takewhile
 from typing import NamedTuple
 
-from partitions.coordinators.share_groups.share_partition import Failed
+from partitions.coordinators.groups.share.share_partition import Failed
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,

@@ -12,11 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from partitions.coordinators.groups.consumer.members import (
-    Assignment,
-    MemberState,
-    Position,
-)
+from partitions.coordinators.groups.assigned.members import Assignment, MemberState, Position
 
 
 def reconcile(

@@ -6,15 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from partitions.coordinators.runtime.state import BadRecord, Change
-from partitions.coordinators.share_groups import records
-from partitions.coordinators.share_groups.records import NO_OFFSET, ShareKey, ShareSnapshot
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share import state_records as records
+from partitions.coordinators.groups.share.share_partition import (
     DurableState,
     RecordState,
     StateBatch,
 )
-from partitions.coordinators.share_groups.state_coordinator import ShareStateCoordinator
+from partitions.coordinators.groups.share.state_coordinator import ShareStateCoordinator
+from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
+from partitions.coordinators.runtime.state import BadRecord, Change
 from partitions.errors import ErrorCode
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.records import build_batch, parse_header

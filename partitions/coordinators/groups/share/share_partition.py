@@ -31,7 +31,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple
 
-from partitions.coordinators.share_groups.traffic import ShareTraffic
+from partitions.coordinators.groups.share.traffic import ShareTraffic
 from partitions.errors import ErrorCode, KafkaError
 
 

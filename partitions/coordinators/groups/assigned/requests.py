@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from partitions.coordinators.groups.consumer.members import (
+from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     Assignment,
     Position,

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from partitions.coordinators.share_groups.share_partition import Acquired, Read
+from partitions.coordinators.groups.share.share_partition import Acquired, Read
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, BatchHeader, decompress, with_visibility
 from partitions.records.record import invalid, read_varint

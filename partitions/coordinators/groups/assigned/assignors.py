@@ -13,7 +13,7 @@ from heapq import heapify, heappop, heappush
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeAlias
 
-from partitions.coordinators.groups.consumer.members import NOTHING, Assignment, TopicIdPartition
+from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, TopicIdPartition
 
 PASSES_MAX: Final = 10
 """Rounds of `uniform` over topics with different subscribers."""

@@ -15,9 +15,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from partitions.coordinators.share_groups.dead_letter_batch import Letters, build_letters
-from partitions.coordinators.share_groups.leader import GroupRules, LedSharePartition
-from partitions.coordinators.share_groups.share_partition import Failed
+from partitions.coordinators.groups.share.dead_letter_batch import Letters, build_letters
+from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
+from partitions.coordinators.groups.share.share_partition import Failed
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import read_error

@@ -9,13 +9,13 @@ from __future__ import annotations
 from struct import Struct
 from typing import NamedTuple
 
-from partitions.coordinators.runtime.record_reader import RecordReader, read, value_reader
-from partitions.coordinators.runtime.state import BadRecord, Change
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share.share_partition import (
     DurableState,
     RecordState,
     StateBatch,
 )
+from partitions.coordinators.runtime.record_reader import RecordReader, read, value_reader
+from partitions.coordinators.runtime.state import BadRecord, Change
 from partitions.wire.varints import write_uvarint
 
 NO_EPOCH = -1

@@ -15,11 +15,8 @@ from collections.abc import Callable, Iterable, Iterator
 from math import inf
 from typing import NamedTuple
 
-from partitions.coordinators.runtime.coordinators import CatchUp
-from partitions.coordinators.runtime.state import Done
-from partitions.coordinators.share_groups.reading import ShareReader, Wanted, with_records
-from partitions.coordinators.share_groups.records import NO_OFFSET, ShareKey, ShareSnapshot
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share.reading import ShareReader, Wanted, with_records
+from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     Acquired,
     DurableState,
@@ -28,8 +25,11 @@ from partitions.coordinators.share_groups.share_partition import (
     RecordState,
     SharePartition,
 )
-from partitions.coordinators.share_groups.state_coordinators import ShareStates
-from partitions.coordinators.share_groups.traffic import GroupTraffic
+from partitions.coordinators.groups.share.state_coordinators import ShareStates
+from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
+from partitions.coordinators.groups.share.traffic import GroupTraffic
+from partitions.coordinators.runtime.coordinators import CatchUp
+from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import read_error

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
     DurableState,

@@ -25,6 +25,16 @@ from typing import Any, NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.rpc import Answer, OnAnswer, Rpc
+from partitions.coordinators.groups.share.state_coordinator import (
+    OnSnapshot,
+    ShareStateCoordinator,
+)
+from partitions.coordinators.groups.share.state_records import (
+    ShareKey,
+    ShareSnapshot,
+    decode_value,
+    encode_value,
+)
 from partitions.coordinators.runtime.coordinator_calls import TIMEOUT_US, CoordinatorCalls
 from partitions.coordinators.runtime.coordinators import (
     ID_BYTES_MAX,
@@ -34,16 +44,6 @@ from partitions.coordinators.runtime.coordinators import (
 )
 from partitions.coordinators.runtime.record_reader import read
 from partitions.coordinators.runtime.state import BadRecord, Done
-from partitions.coordinators.share_groups.records import (
-    ShareKey,
-    ShareSnapshot,
-    decode_value,
-    encode_value,
-)
-from partitions.coordinators.share_groups.state_coordinator import (
-    OnSnapshot,
-    ShareStateCoordinator,
-)
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.replicas.interface import Replica

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.share_groups import share_partition
-from partitions.coordinators.share_groups.share_partition import (
+from partitions.coordinators.groups.share import share_partition
+from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
     DurableState,
@@ -23,7 +23,7 @@ from partitions.coordinators.share_groups.share_partition import (
 )
 from partitions.errors import ErrorCode, KafkaError
 from tests import soak
-from tests.partitions.coordinators.share_groups.one_by_one import History
+from tests.partitions.coordinators.groups.share.one_by_one import History
 
 ACCEPT, RELEASE, REJECT = (
     [AcknowledgeType.ACCEPT],
