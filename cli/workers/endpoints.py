@@ -9,19 +9,16 @@ from __future__ import annotations
 import json
 import ssl
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 import trio
 
 from cli.workers.merged_metrics import merged
+from cli.workers.worker import Worker
 from metadata.settings.addresses import Endpoint
 from partitions.ops import health, http
 from partitions.ops.endpoints import PATHS, Answer, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
 from raftlog.metrics import exposition
-
-if TYPE_CHECKING:
-    from cli.workers.supervisor import Worker
 
 WORKER_S = 5.0
 BODY_BYTES_MAX = 64 * 1024 * 1024

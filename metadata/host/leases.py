@@ -10,21 +10,27 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from random import SystemRandom
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final, Protocol
 
 import trio
 
 from metadata.store.errors import LeaseLost, LeaseNotFound, StoreError
-from metadata.store.operations import Grant, Revoke
-
-if TYPE_CHECKING:
-    from metadata.host.store import Store
+from metadata.store.operations import Grant, Operation, Revoke
 
 DRIFT: Final = 0.01
 KEEP_ALIVES: Final = 3
 """Keep-alives per time-to-live, so that one may be lost."""
 REVOKE_S: Final = 1.0
 _random = SystemRandom()
+
+
+class LeaseStore(Protocol):
+    """What a lease needs of a `Store`."""
+
+    nursery: trio.Nursery
+
+    async def _write(self, operation: Operation) -> tuple[int, Any]: ...
+    async def keep_alive(self, lease: int) -> float: ...
 
 
 def new_id() -> int:
@@ -58,7 +64,7 @@ class Lease:
 
 
 @asynccontextmanager
-async def keep(store: Store, ttl: int) -> AsyncIterator[Lease]:
+async def keep(store: LeaseStore, ttl: int) -> AsyncIterator[Lease]:
     with trio.CancelScope() as scope:
         lease = Lease(ttl, scope)
         since = trio.current_time()
@@ -75,7 +81,7 @@ async def keep(store: Store, ttl: int) -> AsyncIterator[Lease]:
         raise LeaseLost(f"lease {lease.id} of {ttl} s was not kept alive in time, and may be over")
 
 
-async def _keep_alive(store: Store, lease: Lease, keeper: trio.CancelScope) -> None:
+async def _keep_alive(store: LeaseStore, lease: Lease, keeper: trio.CancelScope) -> None:
     with keeper:
         while True:
             await trio.sleep(lease.ttl / KEEP_ALIVES)
@@ -90,7 +96,7 @@ async def _keep_alive(store: Store, lease: Lease, keeper: trio.CancelScope) -> N
             lease.prove(since)
 
 
-async def _revoke(store: Store, lease: Lease) -> None:
+async def _revoke(store: LeaseStore, lease: Lease) -> None:
     """Revoke it, so that others need not wait; if that fails, it expires."""
     with trio.move_on_after(REVOKE_S, shield=True):
         try:

@@ -8,21 +8,30 @@ locks.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from math import inf
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 import trio
 
-from metadata.host.leases import Lease, keep
+from metadata.host.events import Events
+from metadata.host.leases import Lease, LeaseStore, keep
 from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked
 from metadata.store.locks import before, key_of
-from metadata.store.operations import EQUAL, Compare, Put
+from metadata.store.operations import EQUAL, Compare, Put, Range
 from metadata.store.state.rows import CREATED, KEY, LEASE
+from metadata.store.values import KeyValue, TxnResult
 
-if TYPE_CHECKING:
-    from metadata.host.store import Store
+
+class LockStore(LeaseStore, Protocol):
+    """What a lock needs of a `Store`."""
+
+    async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]: ...
+    async def get(self, key: bytes) -> KeyValue | None: ...
+    async def leader(self, name: str) -> KeyValue | None: ...
+    async def txn(self, when: Sequence[Compare], then: Sequence[Put]) -> TxnResult: ...
+    def watch(self, key: bytes, *, after: int) -> AbstractAsyncContextManager[Events]: ...
 
 
 class Held:
@@ -44,7 +53,7 @@ class Leadership(Held):
 
     __slots__ = ("_store",)
 
-    def __init__(self, store: Store, held: Held) -> None:
+    def __init__(self, store: LockStore, held: Held) -> None:
         super().__init__(held.name, held.key, held.lease, held.token)
         self._store = store
 
@@ -57,14 +66,14 @@ class Leadership(Held):
 
 
 @asynccontextmanager
-async def lock(store: Store, name: str, ttl: int, wait: float | None) -> AsyncIterator[Held]:
+async def lock(store: LockStore, name: str, ttl: int, wait: float | None) -> AsyncIterator[Held]:
     async with _held(store, name, b"", ttl, wait) as held:
         yield held
 
 
 @asynccontextmanager
 async def elect(
-    store: Store, name: str, value: bytes, ttl: int, wait: float | None
+    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None
 ) -> AsyncIterator[Leadership]:
     async with _held(store, name, value, ttl, wait) as held:
         yield Leadership(store, held)
@@ -72,7 +81,7 @@ async def elect(
 
 @asynccontextmanager
 async def _held(
-    store: Store, name: str, value: bytes, ttl: int, wait: float | None
+    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None
 ) -> AsyncIterator[Held]:
     until = trio.current_time() + (inf if wait is None else wait)
     if wait == 0 and await store.leader(name):
@@ -87,7 +96,7 @@ async def _held(
         yield Held(name, key, lease, token)
 
 
-async def _turn(store: Store, name: bytes, token: int, until: float) -> bool:
+async def _turn(store: LockStore, name: bytes, token: int, until: float) -> bool:
     """Wait until no older key is left; False when there is one at the time `until`."""
     while True:
         revision, (found, _, _) = await store._read(before(name, token), 0)
@@ -104,7 +113,7 @@ async def _turn(store: Store, name: bytes, token: int, until: float) -> bool:
             return False
 
 
-async def _deletion(store: Store, key: bytes, after: int) -> None:
+async def _deletion(store: LockStore, key: bytes, after: int) -> None:
     async with store.watch(key, after=after) as events:
         async for event in events:
             if event.value is None:

@@ -445,7 +445,12 @@ class SegmentLog:
         if self.position(index) != meta.position:
             raise ValueError(f"{self._path}: {meta.position} is not a position of the log")
         if data is not None:
-            former_names.compact(self, meta, data)
+            instead = "snapshot_job, compact(meta) and release_job"
+            former_names.warn("SegmentLog.compact(meta, data)", instead)
+            self.snapshot_job(meta, [data])()
+            self.compact(meta)
+            self._fs.sync_directory(self._path)
+            self.release_job()()
             return
         self._removed += put_in_place(self._fs, self._path, TAKEN)
         self._reader = SnapshotReader(self._fs, self._path)

@@ -148,7 +148,11 @@ class Group:
         self._take_offline = take_offline
         self._next_context = 1
 
-    due_us = property(former_names.due_us)
+    @property
+    def due_us(self) -> int:
+        """When the group's timer is due; 0 if it has none."""
+        former_names.warn("Group.due_us", "Group.node.deadline")
+        return self.node.deadline or 0
 
     def propose(
         self,

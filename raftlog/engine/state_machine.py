@@ -92,7 +92,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         self.offline_reason = ""
         self.log: SegmentLog
         """Set by `adopt`."""
-        self._takes_position = former_names.takes_position(machine)
+        self._takes_position = former_names.takes_position(machine, machine.apply)
         self._group: Group | None = None
         self._command_bytes_max = command_bytes_max
         self._snapshots = Snapshots(
@@ -207,8 +207,17 @@ class MachineReplica(AppliedLog, Generic[R]):
         working = 0 if self._stepper is None else self._stepper.working
         return super().when_applied(max(index, working), callback)
 
-    in_service = former_names.in_service
-    on_leadership = property(fset=former_names.set_on_leadership)
+    def in_service(self) -> Group:
+        """The same as `group`."""
+        former_names.warn("MachineReplica.in_service()", "MachineReplica.group")
+        return self.group
+
+    def _set_on_leadership(self, callback: Callable[[], None]) -> None:
+        """Call back whenever `state` has changed."""
+        former_names.warn("MachineReplica.on_leadership", "MachineReplica.watch_leadership")
+        self.watch_leadership(lambda state: callback())
+
+    on_leadership = property(fset=_set_on_leadership)
 
     # --- Application
 

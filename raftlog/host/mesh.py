@@ -11,7 +11,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import trio
 from trio.lowlevel import wait_readable
@@ -185,7 +185,7 @@ class Mesh:
         self._me = me
         self._voters = voters
         self._listener = listener
-        self._known_peers, self.run_pass = former_names.mesh_arguments(
+        self._known_peers, self.run_pass = _mesh_arguments(
             known_peers, run_pass, acquaintances, finish_pass
         )
         self._max_frame_bytes = max_frame_bytes
@@ -213,8 +213,22 @@ class Mesh:
         self.founders_of: dict[int, tuple[ReplicaId, ...]] = {}
         """The first quorum that each of `voters` named when it was last dialled."""
 
-    disagreement = former_names.disagreement
-    inquire = former_names.inquire
+    def disagreement(self) -> str | None:
+        """A sentence if a voter was formatted for another quorum than this node."""
+        former_names.warn("Mesh.disagreement()", "Mesh.founders_of")
+        for node, founders in sorted(self.founders_of.items()):
+            if founders and set(founders) != set(self._me.voters):
+                return f"this directory was formatted with other voters than the one of node {node}"
+        return None
+
+    async def inquire(self) -> None:
+        """Ask the voters that are not connected who they are."""
+        former_names.warn("Mesh.inquire()", "Mesh.run, which dials all voters")
+        for node in sorted(self._voters - {self._me.replica.node, *self.connected()}):
+            address = self._dialling.get(node)
+            if address and (sock := await self._connector.connect(*address)):
+                if met := await self._exchange_hellos(sock, node, self._me.lane, address.host):
+                    met.sock.close()
 
     # --- Transport
 
@@ -571,3 +585,27 @@ def _reason(
     if isinstance(error, OSError):
         return f"{error.strerror or error}; its log may say why"
     return str(error)
+
+
+def _mesh_arguments(
+    known_peers: KnownPeers | None,
+    run_pass: RunPass | None,
+    acquaintances: KnownPeers | None,
+    finish_pass: Callable[[], None] | None,
+) -> tuple[KnownPeers, RunPass]:
+    """`known_peers` and `run_pass` of a Mesh, under either name."""
+    if acquaintances is not None:
+        former_names.warn("acquaintances of Mesh", "known_peers", 2)
+        known_peers = acquaintances
+    if finish_pass is not None:
+        former_names.warn("finish_pass of Mesh", "run_pass", 2)
+
+        def handle_and_finish(handle: Any, view: memoryview) -> Any:
+            result = handle(view)
+            finish_pass()
+            return result
+
+        run_pass = handle_and_finish
+    if known_peers is None or run_pass is None:
+        raise TypeError("a Mesh needs known_peers and run_pass")
+    return known_peers, run_pass

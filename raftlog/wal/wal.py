@@ -256,8 +256,15 @@ class Wal:
         self._stage_checkpoint(state)
         return True
 
-    checkpoint_of = former_names.checkpoint_of
-    stamp = former_names.stamp
+    def checkpoint_of(self, group: int) -> Checkpoint | None:
+        """The newest checkpoint that was staged or recovered, durable or not."""
+        former_names.warn("Wal.checkpoint_of", "RecoveredGroup.checkpoint and Wal.trusted_index")
+        return self._open[group].checkpoint
+
+    def stamp(self) -> int:
+        """The number of truncations and resets so far, for `as_of` of `stage_checkpoint`."""
+        former_names.warn("Wal.stamp", "Group.truncations")
+        return self._cuts_staged
 
     def stage_drop(self, group: int) -> None:
         """Remove the group. Its files may be deleted once this is durable."""

@@ -9,12 +9,8 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from raftlog.errors import CorruptLog
-
-if TYPE_CHECKING:
-    from partitions.storage.readers.pool import Wait
+from raftlog.errors import CorruptLog, ReadDone
 
 STREAMS_MAX = 8192
 """Ends of blocks that are remembered, to notice who reads on."""
@@ -61,6 +57,18 @@ class Block:
         self.asked_us = 0
         """When it was last asked for, or finished."""
         self.is_dropped = False
+
+
+class Wait:
+    """An operation that waits for a block."""
+
+    __slots__ = ("block", "callback", "held", "until_us")
+
+    def __init__(self, block: Block, held: list[Block], callback: ReadDone, until_us: int) -> None:
+        self.block = block
+        self.held = held
+        self.callback = callback
+        self.until_us = until_us
 
 
 class ReadBuffer:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from partitions.storage.readers.buffer import Block, ReadBuffer
+from partitions.storage.readers.buffer import Block, ReadBuffer, Wait
 from partitions.storage.readers.turns import Turns
 from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
@@ -58,18 +58,6 @@ class ReadCounters:
     read_bytes: int = 0
     failures: int = 0
     """Waits that ended with an error to be retried."""
-
-
-class Wait:
-    """An operation that waits for a block."""
-
-    __slots__ = ("block", "callback", "held", "until_us")
-
-    def __init__(self, block: Block, held: list[Block], callback: ReadDone, until_us: int) -> None:
-        self.block = block
-        self.held = held
-        self.callback = callback
-        self.until_us = until_us
 
 
 class _Job:

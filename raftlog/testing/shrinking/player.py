@@ -26,8 +26,7 @@ from raftlog.testing.shrinking.stage import (
     SteppedReactor,
     no_latency,
 )
-from raftlog.testing.simulation.cluster import World
-from raftlog.testing.simulation.node import SimNode
+from raftlog.testing.simulation.node import SimNode, World
 from raftlog.testing.simulation.options import Options
 from raftlog.testing.simulation.replica import Answer, Replica
 from raftlog.testing.simulation.trace import Trace

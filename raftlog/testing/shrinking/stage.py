@@ -11,7 +11,7 @@ from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor, VirtualTimer
 from raftlog.testing.shrinking.formatting import kind_of, of_frame
 from raftlog.testing.shrinking.schedule import Event
-from raftlog.testing.simulation.node import Packet
+from raftlog.testing.simulation.environment import Packet
 from raftlog.testing.simulation.process import SimProcess
 
 Job = tuple[Callable[[], object], Callable[[BaseException | None], None]]

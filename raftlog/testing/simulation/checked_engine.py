@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from raftlog.core import Node, Timing
 from raftlog.engine import Application, Engine, Group
 from raftlog.messages import Message
 from raftlog.ready import Ready
 from raftlog.storage import GroupLog
+from raftlog.testing.simulation.replica import Replica
 from raftlog.types import Entry, EntryKind, HardState, ReplicaId, SnapshotMeta
-
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.replica import Replica
 
 
 class WatchedNode(Node):

@@ -16,14 +16,12 @@ from raftlog.testing.invariants.history import Violation
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.testing.simulation.connections import Connections
+from raftlog.testing.simulation.environment import Packet
 from raftlog.testing.simulation.group import SimGroup, totals
 from raftlog.testing.simulation.nemesis import Nemesis
-from raftlog.testing.simulation.node import Packet, SimNode
+from raftlog.testing.simulation.node import SimNode, World
 from raftlog.testing.simulation.options import SECOND_US, Options
-from raftlog.testing.simulation.process import SimProcess
-from raftlog.testing.simulation.replica import Replica
 from raftlog.testing.simulation.trace import Trace
-from raftlog.types import ZERO_POSITION, Configuration, ReplicaId, SnapshotMeta
 
 CONVERGE_WITHIN_US = 10 * SECOND_US
 """A healed cluster must have leaders, commit and agree within this time."""
@@ -45,54 +43,6 @@ class Result:
     probes: Counter[str]
 
 
-class World:
-    """The nodes, groups and network of a run. Subclasses decide which events happen."""
-
-    process_type = SimProcess
-    node_type = SimNode
-    replica_type = Replica
-    """The class of replicas, which `raftlog.testing.shrinking` overrides."""
-
-    def __init__(
-        self,
-        options: Options,
-        reactor: VirtualReactor,
-        network: VirtualNetwork[Packet],
-        trace: Trace,
-    ) -> None:
-        self.options = options
-        self.reactor = reactor
-        self.network = network
-        self.trace = trace
-        self.probes: Counter[str] = Counter()
-        """How often each rare code path was taken."""
-        everyone = range(1, options.nodes + options.spares + 1)
-        self.by_node = {n: ReplicaId(n, n.to_bytes(16, "big")) for n in everyone}
-        founders = tuple(self.by_node.values())[: options.nodes]
-        self.birth = SnapshotMeta(ZERO_POSITION, Configuration(founders))
-        self.groups = {n: SimGroup(self, n) for n in range(1, options.groups + 1)}
-        self.nodes = {n: self.node_type(self, replica) for n, replica in self.by_node.items()}
-
-    def note(self, node: int, word: str, *details: object) -> None:
-        """Add to the trace; `node` -1 is the simulation itself."""
-        self.trace.add((self.reactor.now_us(), node, word, *details))
-
-    def found(self, error: Exception) -> None:
-        """End the run with `error`, which was found where the code under test would catch it."""
-        raise NotImplementedError
-
-    def crashed(self, node: SimNode) -> None:
-        """A node's process has ended by itself."""
-        raise NotImplementedError
-
-    def connection(self, one: int, other: int) -> int:
-        """Number of the connection between two nodes; 0 if there is none."""
-        return 0
-
-    def disconnect(self, one: int, other: int) -> None:
-        """Close the connection from `one` to `other`."""
-
-
 class SimCluster(World):
     """The simulated cluster of one seed."""
 
@@ -103,7 +53,7 @@ class SimCluster(World):
         super().__init__(options, reactor, network, Trace(whole=whole_trace))
         self._clocks = Random(f"clocks/{options.seed}")
         self.connections = Connections(self)
-        self.nemesis = Nemesis(self, Random(f"nemesis/{options.seed}"))
+        self.nemesis = Nemesis(self, self.restart, Random(f"nemesis/{options.seed}"))
         for node in self.nodes.values():
             self.restart(node)
         for group in self.groups.values():

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from itertools import combinations
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.cluster import World
+from raftlog.testing.simulation.node import World
 
 LOOK_US = 10_000
 """Interval of the check for broken and new connections."""

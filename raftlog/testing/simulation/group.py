@@ -3,29 +3,33 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
+from functools import partial
 from random import Random
-from typing import TYPE_CHECKING
 
 from raftlog.core import members_of
 from raftlog.testing.invariants.checker import Checker
 from raftlog.testing.invariants.directory import DirectoryModel
 from raftlog.testing.invariants.history import Violation
+from raftlog.testing.simulation.environment import Environment
 from raftlog.testing.simulation.options import SECOND_US, Options
 from raftlog.testing.simulation.replica import Replica
-from raftlog.testing.simulation.workload import Client, OperationHistory
+from raftlog.testing.simulation.workload import Operation, OperationHistory, command
 from raftlog.types import ReplicaId
-
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.cluster import World
 
 CHUNK_TRIP_US = 5_000
 """Time to send a snapshot chunk on a healed network, get the answer and read the next one."""
+TIMEOUT_US = SECOND_US
+RETRY_US = 20_000
+WANDER = 0.05
+"""Probability of asking a random replica instead of the known leader, to find deposed leaders."""
+WANDER_READING = 0.3
 
 
 class SimGroup:
     """The state of one group. Groups share nodes, disks and links."""
 
-    def __init__(self, cluster: World, number: int) -> None:
+    def __init__(self, cluster: Environment, number: int) -> None:
         self.id = number
         self.cluster = cluster
         self.options: Options = cluster.options
@@ -111,7 +115,7 @@ class SimGroup:
         return [
             self.replicas[member]
             for member in members
-            if member not in self.offline and not self.cluster.nodes[member.node].lost
+            if member not in self.offline and member.node not in self.cluster.lost
         ]
 
     def transfer_us(self) -> int:
@@ -134,6 +138,85 @@ class SimGroup:
             else f"n{r.id.node} {r.offline_reason or 'down'}"
             for r in self.replicas.values()
         )
+
+
+class Client:
+    """A client that runs one operation after another until it is stopped."""
+
+    def __init__(
+        self,
+        group: SimGroup,
+        random: Random,
+        think_us: int,
+        *,
+        read_share: float | None = None,
+    ) -> None:
+        self.stopped = False
+        self._group = group
+        self._operations = group.client_history
+        self._random = random
+        self._think_us = think_us
+        self._read_share = group.options.read_share if read_share is None else read_share
+        self._leader: ReplicaId | None = None
+        self._ids = list(group.directories)
+        self._later(self._next, int(random.random() * think_us))
+
+    def _later(self, callback: Callable[[], None], wait_us: int) -> None:
+        reactor = self._group.reactor
+        reactor.post_at(reactor.now_us() + wait_us, callback)
+
+    def _next(self) -> None:
+        if self.stopped:
+            return
+        random = self._random
+        is_read = random.random() < self._read_share
+        operation = self._operations.invoke(0 if is_read else random.choice((1, 1, 1, 2, 5)))
+        self._later(lambda: self._time_out(operation), TIMEOUT_US)
+        self._try(operation)
+
+    def _try(self, operation: Operation) -> None:
+        """Ask the last known leader. After a refusal, which is no outcome, ask another replica."""
+        if operation.outcome != "running":
+            return
+        target = self._leader
+        wander = WANDER if operation.span else WANDER_READING
+        if target is None or self._random.random() < wander:
+            target = self._random.choice(self._ids)
+        replica = self._group.replicas.get(target)
+        if replica is None or not replica.alive:
+            self._elsewhere(operation)
+        else:
+            replica.process.enter(partial(self._ask, operation, replica))
+
+    def _ask(self, operation: Operation, replica: Replica) -> None:
+        if operation.outcome != "running":
+            return
+
+        answer = partial(self._ended, operation)
+        if operation.span:
+            payload = command(operation, self._group.options.payload_bytes)
+            accepted = replica.write(payload, operation.span, answer)
+        else:
+            accepted = replica.ask(answer)
+        if accepted:
+            self._leader = replica.id
+        else:
+            self._elsewhere(operation)
+
+    def _elsewhere(self, operation: Operation) -> None:
+        self._leader = None
+        self._later(lambda: self._try(operation), int(RETRY_US * (0.5 + self._random.random())))
+
+    def _ended(self, operation: Operation, outcome: str, base: int) -> None:
+        if operation.outcome == "running":
+            self._operations.finish(operation, outcome, base)
+            self._later(self._next, int(self._random.expovariate(1) * self._think_us))
+
+    def _time_out(self, operation: Operation) -> None:
+        if operation.outcome == "running":
+            self._leader = None
+            self._operations.finish(operation, "info")
+            self._later(self._next, int(self._random.expovariate(1) * self._think_us))
 
 
 def totals(groups: list[SimGroup]) -> Counter[str]:

@@ -17,14 +17,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING
 
+from raftlog.testing.simulation.group import SimGroup
+from raftlog.testing.simulation.replica import Replica
 from raftlog.testing.simulation.workload import Operation, command
 from raftlog.types import Role
-
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.group import SimGroup
-    from raftlog.testing.simulation.replica import Replica
 
 STEP_US = 500
 """Interval of the checks for the next step, and of the campaigns."""

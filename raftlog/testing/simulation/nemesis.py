@@ -8,20 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING
 
 from raftlog.errors import CorruptLog
 from raftlog.testing.network import LinkQuality
+from raftlog.testing.simulation.group import SimGroup
 from raftlog.testing.simulation.lease_attack import LeaseAttack
+from raftlog.testing.simulation.node import SimNode, World
 from raftlog.testing.simulation.operator import Operator
-from raftlog.testing.simulation.replica import ApplicationError
+from raftlog.testing.simulation.replica import ApplicationError, Replica
 from raftlog.types import Role
-
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.cluster import SimCluster
-    from raftlog.testing.simulation.group import SimGroup
-    from raftlog.testing.simulation.node import SimNode
-    from raftlog.testing.simulation.replica import Replica
 
 WEATHERS = (
     LinkQuality(500, 40_000, loss=0.2, duplicate=0.1, slow=0.2, slow_factor=10),
@@ -38,8 +33,9 @@ NEED_TWO = ("partition", "one_way", "transfer", "flapping")
 class Nemesis:
     """Injects the faults chosen by a run's options."""
 
-    def __init__(self, cluster: SimCluster, random: Random) -> None:
+    def __init__(self, cluster: World, restart: Callable[[SimNode], None], random: Random) -> None:
         self._cluster = cluster
+        self._start = restart
         self._random = random
         self._over = False
         self._slow: dict[int, int] = {}
@@ -78,7 +74,7 @@ class Nemesis:
         for node in cluster.nodes.values():
             node.repair()
             if not node.alive and not node.lost:
-                cluster.restart(node)
+                self._start(node)
 
     # --------------------------------------------------------------------------------- timing
 
@@ -114,7 +110,7 @@ class Nemesis:
     def _someone(self) -> SimNode:
         leader = self._group().leader()
         if leader is not None and self._random.random() < 0.4:
-            return leader.host
+            return self._cluster.nodes[leader.id.node]
         return self._random.choice(list(self._cluster.nodes.values()))
 
     # --------------------------------------------------------------------------------- faults
@@ -138,7 +134,7 @@ class Nemesis:
             if not node.alive and not node.lost:
                 if "power_cut" in self._faults and self._random.random() < 0.3:
                     node.cut_power_in(self._random.randint(1, 12))
-                self._cluster.restart(node)
+                self._start(node)
 
         self._after(1_000 + self._duration(2_000_000), again)
 
@@ -209,9 +205,9 @@ class Nemesis:
             return
         self._isolate(leader)
         for node in self._cluster.nodes.values():
-            if node is not leader.host and node.alive:
+            if node.id != leader.id and node.alive:
                 node.stop()
-                self._cluster.restart(node)
+                self._start(node)
         self._after(5_000 + self._duration(50_000), self._campaign)
 
     def _siege(self) -> None:

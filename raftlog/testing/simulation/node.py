@@ -1,10 +1,9 @@
-"""One simulated node: a disk, and the process that runs the production engine on it."""
+"""The nodes of a run: each is a disk, and the process that runs the production engine on it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING
 
 from raftlog.codec import decode
 from raftlog.engine import StateMachines, open_groups
@@ -12,18 +11,18 @@ from raftlog.engine.network import frames
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.framing import PREFIX_BYTES, frame_bytes
 from raftlog.testing.disk import VirtualDisk
+from raftlog.testing.network import VirtualNetwork
+from raftlog.testing.reactor import VirtualReactor
 from raftlog.testing.simulation.checked_engine import WatchedEngine
+from raftlog.testing.simulation.environment import Environment, Packet
+from raftlog.testing.simulation.group import SimGroup
+from raftlog.testing.simulation.options import Options
 from raftlog.testing.simulation.process import SimProcess, SimulatedCrash
-from raftlog.testing.simulation.replica import ApplicationError
+from raftlog.testing.simulation.replica import ApplicationError, Replica
+from raftlog.testing.simulation.trace import Trace
 from raftlog.types import Buffer, ReplicaId
 from raftlog.wal.wal import Wal
 
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.cluster import World
-    from raftlog.testing.simulation.replica import Replica
-
-Packet = tuple[int, memoryview]
-"""(number of its connection, frame)."""
 WAL = "wal"
 SEGMENT_BYTES = 2048
 SPACE_LEFT_BYTES = (0, 300, 3000, 30_000)
@@ -45,8 +44,6 @@ class SimNode:
         """The replicas of the newest incarnation, by group."""
         self.crash_in = 0
         """Number of steps until the process ends; 0: no crash is planned."""
-        self.lost = ""
-        """Why the node can never start again (its write-ahead log is damaged), or ""."""
         self.damaged = self._rot_due = False
         """True if its disk was corrupted: it may refuse the data, but must never accept it."""
 
@@ -54,6 +51,11 @@ class SimNode:
     def alive(self) -> bool:
         """True while a process runs, even if it is paused."""
         return self.incarnation >= 0 and self.process.alive
+
+    @property
+    def lost(self) -> bool:
+        """True if it can never start again."""
+        return self.id.node in self.cluster.lost
 
     @property
     def full(self) -> bool:
@@ -114,10 +116,10 @@ class SimNode:
         except (DiskFailed, OSError) as error:
             self._failed(error)
             return
-        except CorruptLog as error:
+        except CorruptLog:
             if not self.damaged:
                 raise
-            self.lost = str(error)
+            cluster.lost.add(self.id.node)
             cluster.probes["damage found at the start"] += 1
             self.stop()
             return
@@ -284,3 +286,27 @@ class SimNode:
         self.empty_disk()
         self.disk.cut_at_call = None
         self.disk.faults.pending.clear()
+
+
+class World(Environment):
+    """The nodes, groups and network of a run. Subclasses decide which events happen."""
+
+    process_type = SimProcess
+    node_type = SimNode
+    replica_type = Replica
+    """The class of replicas, which `raftlog.testing.shrinking` overrides."""
+
+    def __init__(
+        self,
+        options: Options,
+        reactor: VirtualReactor,
+        network: VirtualNetwork[Packet],
+        trace: Trace,
+    ) -> None:
+        super().__init__(options, reactor, network, trace)
+        self.groups = {n: SimGroup(self, n) for n in range(1, options.groups + 1)}
+        self.nodes = {n: self.node_type(self, replica) for n, replica in self.by_node.items()}
+
+    def crashed(self, node: SimNode) -> None:
+        """A node's process has ended by itself."""
+        raise NotImplementedError

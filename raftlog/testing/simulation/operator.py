@@ -9,15 +9,12 @@ are retried a little later, maybe with another leader.
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING
 
 from raftlog.engine.reconfiguration import next_step
 from raftlog.errors import ChangeRefused, Misconfigured, NotLeader
+from raftlog.testing.simulation.group import SimGroup
+from raftlog.testing.simulation.replica import Replica
 from raftlog.types import ReplicaId
-
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.group import SimGroup
-    from raftlog.testing.simulation.replica import Replica
 
 STEPS_MAX = 80
 STEP_US = 60_000

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from raftlog.core import Node
 from raftlog.disk.segment_log import SegmentLog
-from raftlog.engine import Group, MachineReplica, Outcome, SnapshotSink
+from raftlog.engine import Engine, Group, MachineReplica, Outcome, SnapshotSink
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.ready import Ready
-from raftlog.testing.invariants.checker import Seen
-from raftlog.testing.invariants.directory import Image
+from raftlog.testing.invariants.checker import Checker, Seen
+from raftlog.testing.invariants.directory import DirectoryModel, Image
+from raftlog.testing.simulation.environment import Environment
 from raftlog.testing.simulation.machine import Machine
+from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.process import SimProcess
+from raftlog.testing.simulation.workload import OperationHistory
 from raftlog.types import Entry, EntryKind, HardState, ReplicaId, Role, SnapshotMeta
-
-if TYPE_CHECKING:
-    from raftlog.testing.simulation.group import SimGroup
-    from raftlog.testing.simulation.node import SimNode
 
 Answer = Callable[[str, int], None]
 """Receives the result of an operation: answer(outcome, base), see `workload.Operation`."""
@@ -28,10 +28,40 @@ class ApplicationError(Exception):
     """An unexpected error of an application, raised where no exception is allowed."""
 
 
+class Home(Protocol):
+    """What a replica needs of its `SimGroup`."""
+
+    id: int
+    cluster: Environment
+    options: Options
+    directories: dict[ReplicaId, DirectoryModel]
+    checker: Checker
+    client_history: OperationHistory
+
+    def note(self, node: int, word: str, *details: object) -> None: ...
+    def went_offline(self, replica: Replica, reason: str) -> None: ...
+
+
+class Host(Protocol):
+    """What a replica needs of its `SimNode`."""
+
+    id: ReplicaId
+    incarnation: int
+    damaged: bool
+
+    @property
+    def process(self) -> SimProcess: ...
+    @property
+    def engine(self) -> Engine: ...
+    @property
+    def full(self) -> bool: ...
+    def point(self) -> None: ...
+
+
 class Replica(MachineReplica[int]):
     """One incarnation of a replica, which implements the checker's `CheckedReplica`."""
 
-    def __init__(self, home: SimGroup, host: SimNode) -> None:
+    def __init__(self, home: Home, host: Host) -> None:
         self.machine: Machine
         every = home.options.snapshot_every
         super().__init__(Machine(), snapshot_entries=every or NEVER, snapshot_bytes=NEVER)

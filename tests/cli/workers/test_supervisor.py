@@ -14,7 +14,8 @@ import trio
 from cli.exits import CommandFailed, ExitCode
 from cli.workers import supervisor as supervisors
 from cli.workers.notifications import NotificationSocket
-from cli.workers.supervisor import Worker, WorkerSupervisor, make_workers
+from cli.workers.supervisor import WorkerSupervisor
+from cli.workers.worker import Worker, make_workers
 from metadata.settings.loading import load_settings
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 

@@ -1,0 +1,73 @@
+"""One broker of this machine: its settings, its command and the state of its process."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from cli.exits import CommandFailed, ExitCode
+from cli.supervision import processes
+from cli.supervision.kept_process import KeptProcess
+from cli.workers.notifications import Watchdog
+from metadata.settings.addresses import Endpoint, parse_address
+from metadata.settings.loading import BrokerSettings
+from metadata.settings.workers import worker_settings
+from raftlog.disk.properties import FILE_NAME, DirectoryLock
+from raftlog.errors import Misconfigured
+
+
+class Worker:
+    """One broker of this machine."""
+
+    def __init__(self, settings: Mapping[str, str], options: Sequence[str]) -> None:
+        """`settings`: those to override; `options`: further ones of `quorate broker start`."""
+        self.node = int(settings["node.id"])
+        self.directory = settings["log.dirs"]
+        admin = settings.get("admin.listener")
+        self.admin = Endpoint("admin.listener", *parse_address(admin)) if admin else None
+        changes = [part for pair in settings.items() for part in ("--set", "=".join(pair))]
+        self.command = processes.start_command([*options, *changes])
+        self.process: KeptProcess | None = None
+        self.starts = 0
+        self.serves = False
+        self.given_up = ""
+        """Why it is not restarted any more."""
+        self.last_status = 0
+        self.watchdog = Watchdog()
+
+    @property
+    def pid(self) -> int | None:
+        """Its process id while it runs."""
+        return None if self.process is None else self.process.pid
+
+
+def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Worker, ...]:
+    """The workers of these settings. CommandFailed if a directory is not formatted, or in
+    use."""
+    workers = tuple(
+        [
+            Worker(_flags(settings) | worker_settings(settings.values, number), options)
+            for number in range(settings.integer("broker.workers"))
+        ]
+    )
+    missing = [each for each in workers if not (Path(each.directory) / FILE_NAME).exists()]
+    if missing:
+        raise CommandFailed(
+            f"{missing[0].directory}, the directory of broker {missing[0].node}, is not formatted "
+            f"({len(missing)} of {len(workers)} are not): `quorate storage format` with the same "
+            "settings prepares all of them; with --ignore-formatted it keeps the others",
+            ExitCode.PRECONDITION,
+        )
+    for each in workers:
+        try:
+            with DirectoryLock(each.directory):
+                pass
+        except (Misconfigured, OSError) as error:
+            raise CommandFailed(f"broker {each.node}: {error}", ExitCode.PRECONDITION) from error
+    return workers
+
+
+def _flags(settings: BrokerSettings) -> dict[str, str]:
+    """The settings that were given on the command line."""
+    given = settings.static.items()
+    return {name: text for name, text in given if settings.origins[name].place == "flag"}

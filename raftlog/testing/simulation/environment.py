@@ -1,0 +1,53 @@
+"""What the nodes and groups of a run share: options, time, network, trace and probes."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from raftlog.testing.network import VirtualNetwork
+from raftlog.testing.reactor import VirtualReactor
+from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.trace import Trace
+from raftlog.types import ZERO_POSITION, Configuration, ReplicaId, SnapshotMeta
+
+Packet = tuple[int, memoryview]
+"""(number of its connection, frame)."""
+
+
+class Environment:
+    """A run without its nodes and groups."""
+
+    def __init__(
+        self,
+        options: Options,
+        reactor: VirtualReactor,
+        network: VirtualNetwork[Packet],
+        trace: Trace,
+    ) -> None:
+        self.options = options
+        self.reactor = reactor
+        self.network = network
+        self.trace = trace
+        self.probes: Counter[str] = Counter()
+        """How often each rare code path was taken."""
+        everyone = range(1, options.nodes + options.spares + 1)
+        self.by_node = {n: ReplicaId(n, n.to_bytes(16, "big")) for n in everyone}
+        founders = tuple(self.by_node.values())[: options.nodes]
+        self.birth = SnapshotMeta(ZERO_POSITION, Configuration(founders))
+        self.lost: set[int] = set()
+        """Nodes that can never start again, because their write-ahead log is damaged."""
+
+    def note(self, node: int, word: str, *details: object) -> None:
+        """Add to the trace; `node` -1 is the simulation itself."""
+        self.trace.add((self.reactor.now_us(), node, word, *details))
+
+    def found(self, error: Exception) -> None:
+        """End the run with `error`, which was found where the code under test would catch it."""
+        raise NotImplementedError
+
+    def connection(self, one: int, other: int) -> int:
+        """Number of the connection between two nodes; 0 if there is none."""
+        return 0
+
+    def disconnect(self, one: int, other: int) -> None:
+        """Close the connection from `one` to `other`."""
