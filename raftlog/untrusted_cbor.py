@@ -1,17 +1,23 @@
-"""Decodes untrusted CBOR from other nodes, limited to plain data and checked before decoding.
+"""The one decoder of CBOR.
 
-Allowed are whole numbers of 64 bits, text, byte strings, booleans, null, lists and maps with text
-keys. Tags (so bignums too), floats, other simple values and indefinite lengths are refused, as are
-lengths beyond the end, more than `items_max` values, and nesting deeper than `depth_max`. Invalid
-data is refused before any allocation, so the memory for a frame is limited by its size and the
-allowed number of items.
+`decode_plain` is for other nodes and clients. It allows whole numbers of 64 bits, text, byte
+strings, booleans, null, lists and maps with text keys. Tags (so bignums too), floats, other simple
+values and indefinite lengths are refused, as are lengths beyond the end, more than `items_max`
+values, and nesting deeper than `depth_max`. Invalid data is refused before any allocation, so the
+memory for a frame is limited by its size and the allowed number of items.
+
+`decode_stored` is its second half, without that scan, which takes longer than the decoding. It is
+for logs and snapshots, whose size was limited and whose checksum was verified.
 """
 
 from __future__ import annotations
 
-from typing import Any, Final
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NoReturn
 
 import cbor2
+
+from raftlog.types import Buffer
 
 _NEGATIVE, _TEXT, _MAP = 1, 3, 5
 """Major types. Their order is: numbers, strings, lists, maps."""
@@ -29,9 +35,46 @@ class InvalidCbor(ValueError):
 def decode_plain(data: bytes, *, items_max: int, depth_max: int) -> Any:
     """Decode the single value in `data`; InvalidCbor for anything else."""
     Scan(data, items_max, depth_max).run()
+    return decode_stored(data, depth_max=depth_max)
+
+
+def _refuse_tag(*_: object) -> NoReturn:
+    raise InvalidCbor("tags are not allowed here")
+
+
+class _NoTags(Mapping[int, Any]):
+    """Replaces cbor2's table of tag decoders, and refuses each tag before its content is read."""
+
+    def __getitem__(self, tag: int) -> Any:
+        return _refuse_tag
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(())
+
+    def __len__(self) -> int:
+        return 1
+
+
+_NO_TAGS: Final = _NoTags()
+
+
+def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO_TAGS) -> Any:
+    """Decode the first value in `data`; InvalidCbor if it is malformed or nested too deep.
+
+    Lengths that the bytes cannot hold fail before they allocate. The caller checks the types.
+    Tags, and keys that are no strings, are refused unless there are decoders in `tags`, which are
+    added to those of cbor2.
+    """
     try:
-        return cbor2.loads(data, allow_duplicate_keys=False, allow_indefinite=False)
-    except (cbor2.CBORError, ValueError) as error:
+        return cbor2.loads(  # noqa: TID251
+            data,
+            semantic_decoders=tags,
+            max_depth=depth_max,
+            allow_indefinite=False,
+            allow_duplicate_keys=False,
+            strict_hashable_types=tags is _NO_TAGS,
+        )
+    except (cbor2.CBORError, TypeError, ValueError, OverflowError) as error:
         raise InvalidCbor(f"malformed: {error}") from error
 
 

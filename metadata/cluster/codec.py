@@ -11,8 +11,8 @@ a new row in `ROWS`; the old row stays, with a `make` that supplies the new fiel
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, NoReturn
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
 
 import cbor2
 
@@ -33,6 +33,7 @@ from raftlog.cbor_schema import (
     shown,
 )
 from raftlog.types import shared_replica_id
+from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 
 ENVELOPE = 1
 """Version of the outer list; entries with another version are refused."""
@@ -216,26 +217,6 @@ _BY_TYPE: dict[type[Any], _Coder] = {
 _CODES = {row.code: row.type.__name__ for row in ROWS}
 
 
-class _RefuseTags(Mapping[int, Any]):
-    """Replaces cbor2's table of tag decoders, and refuses each tag before its content is read."""
-
-    def __getitem__(self, tag: int) -> Any:
-        return _refuse_tag
-
-    def __iter__(self) -> Iterator[int]:
-        return iter(())
-
-    def __len__(self) -> int:
-        return 1
-
-
-def _refuse_tag(*_: object) -> NoReturn:
-    raise RecordError("CBOR tags are not allowed here")
-
-
-_REFUSE_TAGS = _RefuseTags()
-
-
 def encode_entry(records: Sequence[r.Record]) -> bytes:
     """One Raft entry's payload. RecordError when a field or the whole is out of bounds."""
     if not 1 <= len(records) <= RECORDS_PER_ENTRY_MAX:
@@ -255,7 +236,7 @@ def check_record(record: r.Record) -> None:
 
 def decode_entry(data: bytes) -> tuple[r.Record, ...]:
     """The records of an entry; RecordError (UnknownRecord) if it is invalid."""
-    raw = decode_plain(data, ENTRY_BYTES_MAX)
+    raw = decode_frame(data, ENTRY_BYTES_MAX)
     if type(raw) is not list or len(raw) != 2:
         raise RecordError(f"entry: {shown(raw)} is not [envelope, records]")
     envelope, bodies = raw
@@ -268,25 +249,17 @@ def decode_entry(data: bytes) -> tuple[r.Record, ...]:
     return records
 
 
-def decode_plain(data: bytes, bytes_max: int) -> object:
-    """CBOR to Python with size and depth bounded; RecordError for anything cbor2 refuses.
+def decode_frame(data: bytes, bytes_max: int) -> object:
+    """The value in an entry or in a frame of a snapshot; RecordError if it is too large or no CBOR.
 
-    The types inside are not checked yet, and neither is `require_canonical`: call it after
-    every leaf was checked. Lengths that the bytes cannot hold fail before they allocate.
+    Check every leaf, and then call `require_canonical`.
     """
     if len(data) > bytes_max:
         raise RecordError(f"{len(data)} bytes of CBOR, at most {bytes_max} are allowed")
     try:
-        return cbor2.loads(
-            data,
-            semantic_decoders=_REFUSE_TAGS,
-            max_depth=DEPTH_MAX,
-            allow_indefinite=False,
-            allow_duplicate_keys=False,
-            strict_hashable_types=True,
-        )
-    except cbor2.CBORError as error:
-        raise RecordError(f"not the CBOR expected: {error}") from error
+        return decode_stored(data, depth_max=DEPTH_MAX)
+    except InvalidCbor as error:
+        raise RecordError(f"its CBOR is {error}") from error
 
 
 def require_canonical(raw: object, data: bytes) -> None:

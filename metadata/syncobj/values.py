@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import cbor2
 
-from raftlog.untrusted_cbor import InvalidCbor, Scan
+from raftlog.untrusted_cbor import InvalidCbor, Scan, decode_stored
 
 ITEMS_MAX: Final = 1024 * 1024
 """Maximum number of values in the arguments of a call."""
@@ -65,10 +65,7 @@ def copy(value: Any, depth: int = DEPTH_MAX) -> Any:
 
 def decode_own(data: bytes) -> Any:
     """Decode without limits: data of this member's disk, or of a leader's snapshot."""
-    try:
-        return cbor2.loads(data, semantic_decoders=_DECODERS, max_depth=4 * DEPTH_MAX)
-    except (cbor2.CBORError, TypeError, ValueError, OverflowError) as error:
-        raise InvalidCbor(f"malformed: {error}") from error
+    return decode_stored(data, depth_max=4 * DEPTH_MAX, tags=_DECODERS)
 
 
 def check(value: object, depth: int = DEPTH_MAX) -> None:

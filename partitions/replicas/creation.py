@@ -24,6 +24,7 @@ from raftlog.types import (
     SnapshotMeta,
     shared_replica_id,
 )
+from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 from raftlog.wal.wal import RecoveredGroup
 
 PARTITIONS_DIRECTORY = "partitions"
@@ -74,10 +75,10 @@ class Creation(NamedTuple):
     def decode(cls, data: bytes) -> Creation:
         """The inverse of `encode`; raises CorruptLog for other data."""
         try:
-            raw = cbor2.loads(data)
+            raw = decode_stored(data, depth_max=4)
             schema = _JOINED if type(raw) is list and raw[:1] == [2] else _FOUNDED
             _, *fields = schema.unpack(raw)
-        except (SchemaError, cbor2.CBORDecodeError) as error:
+        except (SchemaError, InvalidCbor) as error:
             raise CorruptLog(
                 f"a group's creation is unreadable: is it of a later release? {error}"
             ) from error

@@ -19,8 +19,6 @@ from typing import Any, NamedTuple
 import cbor2
 from crc32c import crc32c
 
-from metadata.cluster.codec import decode_plain
-from metadata.cluster.errors import RecordError
 from partitions.storage.compaction.files import check_segments
 from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.states.controls import MARKS_MAX
@@ -41,6 +39,7 @@ from raftlog.cbor_schema import (
 from raftlog.core import decode_configuration, encode_configuration
 from raftlog.errors import CorruptLog
 from raftlog.types import Buffer, LogPosition, SnapshotMeta
+from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 
 MANIFEST_NAME = "log.snapshot"
 RECENT_NAME = "log.producers"
@@ -198,9 +197,11 @@ def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) ->
     body = data[start + _HEAD.size :]
     if len(body) != length or crc32c(body) != crc:
         raise CorruptLog(f"{name}: the checksum of its {length} bytes is wrong")
+    if length > MANIFEST_BYTES_MAX:
+        raise CorruptLog(f"{name}: {length} bytes, at most {MANIFEST_BYTES_MAX} are allowed")
     try:
-        return kinds[data[start - 1]].unpack(decode_plain(body, MANIFEST_BYTES_MAX))
-    except (RecordError, SchemaError) as error:
+        return kinds[data[start - 1]].unpack(decode_stored(body, depth_max=8))
+    except (InvalidCbor, SchemaError) as error:
         raise CorruptLog(f"{name}: {error}") from None
 
 

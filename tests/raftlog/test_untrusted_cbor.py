@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftlog.untrusted_cbor import InvalidCbor, decode_plain
+from raftlog.untrusted_cbor import InvalidCbor, decode_plain, decode_stored
 
 leaves = (
     st.none()
@@ -99,3 +99,20 @@ def test_lengths_beyond_the_end_and_bombs_allocate_nothing(head: bytes) -> None:
         assert tracemalloc.get_traced_memory()[1] < 100_000
     finally:
         tracemalloc.stop()
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"",
+        b"\xc2\x41\x01",
+        b"\x9f\xff",
+        b"\x81" * 5 + b"\0",
+        b"\xa1\x01\x01",
+        b"\x5b" + b"\x7f" * 8,
+    ],
+    ids=["nothing", "tag", "indefinite", "deep", "number as key", "huge"],
+)
+def test_stored_data_is_bounded_too(data: bytes) -> None:
+    with pytest.raises(InvalidCbor, match="malformed"):
+        decode_stored(data, depth_max=4)

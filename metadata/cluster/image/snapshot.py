@@ -19,7 +19,7 @@ from metadata.cluster import records as r
 from metadata.cluster.codec import (
     EPOCH,
     decode_entry,
-    decode_plain,
+    decode_frame,
     encode_entry,
     require_canonical,
 )
@@ -200,7 +200,7 @@ def _split(data: bytes) -> Iterator[bytes]:
 
 
 def _header(frame: bytes) -> tuple[LogPosition, int, bytes]:
-    raw = decode_plain(frame, HEADER_BYTES_MAX)
+    raw = decode_frame(frame, HEADER_BYTES_MAX)
     if type(raw) is list and raw and type(raw[0]) is int and raw[0] != VERSION:
         raise UnknownRecord(f"snapshot version {raw[0]} is not known, this release has {VERSION}")
     try:

@@ -63,7 +63,7 @@ from metadata.store.state.transactions import perform
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
 from raftlog.types import Buffer, LogPosition
-from raftlog.untrusted_cbor import InvalidCbor, decode_plain
+from raftlog.untrusted_cbor import InvalidCbor, decode_plain, decode_stored
 
 GROUP: Final = 1
 """Id of a store's Raft group."""
@@ -108,7 +108,7 @@ def encode_write(
 def with_actor(write: bytes, actor: Actor) -> bytes:
     """A valid write with its actor."""
     if not write.startswith(_FOUR):
-        write = cbor2.dumps(cbor2.loads(write))
+        write = cbor2.dumps(_stored(write))
     return b"".join((_FIVE, memoryview(write)[1:], cbor2.dumps(actor)))
 
 
@@ -154,11 +154,16 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
     return (session, number), checked(operation)
 
 
+def _stored(data: Buffer) -> Any:
+    """A write that was checked, an entry of such writes, or a part of a snapshot."""
+    return decode_stored(data, depth_max=2 * WRITE_DEPTH_MAX)
+
+
 def level_of_write(write: bytes) -> int:
     """The feature level that a valid write needs."""
     if len(write) > REQUEST_BYTES_MAX:
         return 2
-    return level_of(decode(cbor2.loads(write)[3]))
+    return level_of(decode(_stored(write)[3]))
 
 
 def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
@@ -168,7 +173,7 @@ def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
 
 def changes_auth(entry: Buffer) -> bool:
     """Whether the payload of an entry has a change of users or roles."""
-    return any(KINDS[write[3][0]] is ChangeAuth for write in cbor2.loads(entry[1:]))
+    return any(KINDS[write[3][0]] is ChangeAuth for write in _stored(entry[1:]))
 
 
 class Objects(Protocol):
@@ -216,7 +221,7 @@ class StoreMachine:
             if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
                 raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
             self.level = max(self.level, command[0])
-        self._work = self._apply(cbor2.loads(self._counted(command)[1:]))
+        self._work = self._apply(_stored(self._counted(command)[1:]))
         while not self.in_steps and self.step():
             pass
 
@@ -393,7 +398,7 @@ class StoreMachine:
         self._begin_restore(map(self._counted, chunks), self.keys)
 
     def _begin_restore(self, chunks: Iterator[bytes], replaced: Keyspace) -> None:
-        parts = map(cbor2.loads, encoded_parts(chunks))
+        parts = map(_stored, encoded_parts(chunks))
         level, *header = next(parts, ()) or [0]
         if level not in range(LEVEL_MIN, LEVEL_MAX + 1):
             raise ValueError(unknown_level("the snapshot", level))
