@@ -2,28 +2,22 @@
 
 from __future__ import annotations
 
-import re
+import ssl
 import time
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from cli import admin_port
+from cli.admin_port import BODY_BYTES_MAX, Response
 from cli.debug_bundle.locations import address_of
-from cli.debug_bundle.metrics import get
 from cli.kafka.configs import BROKER, Owner, describe, registered
+from cli.kafka.dialing import dial, left_s
+from cli.kafka.security.settings import current
+from cli.kafka.security.tls import encrypted
 from cli.shared_options import Address, Target
+from raftlog.metrics.parsing import Sample, families
 
 ANYWHERE = ("", "0.0.0.0", "::")
-_SAMPLE = re.compile(r"^(\w+)\{(.*)\} (\S+)$", re.MULTILINE)
-_LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
-_ESCAPED = re.compile(r"\\(.)")
-
-
-class Sample(NamedTuple):
-    """One line of a page with metrics."""
-
-    metric: str
-    labels: Mapping[str, str]
-    value: float
 
 
 class AdminPort(NamedTuple):
@@ -49,16 +43,21 @@ def admin_ports(brokers: Iterable[int], target: Target) -> dict[int, AdminPort]:
 
 
 def samples(port: Address, limit_s: float) -> list[Sample]:
-    """The metrics with labels. Raises OSError."""
-    page = get(port, "metrics", time.monotonic() + limit_s).decode()
-    return [
-        Sample(metric, _unescaped(_LABEL.findall(labels)), float(value))
-        for metric, labels, value in _SAMPLE.findall(page)
-    ]
+    """The metrics of a broker. Raises OSError."""
+    page = get(port, "/metrics", time.monotonic() + limit_s).body
+    return [sample for family in families(page) for sample in family.samples()]
 
 
-def _unescaped(labels: Iterable[tuple[str, str]]) -> dict[str, str]:
-    return {
-        name: _ESCAPED.sub(lambda found: "\n" if found[1] == "n" else found[1], text)
-        for name, text in labels
-    }
+def get(port: Address, path: str, deadline: float, bytes_max: int = BODY_BYTES_MAX) -> Response:
+    """As `admin_port.get`. With client settings for TLS, HTTPS is tried if the port has no HTTP."""
+
+    def attempt(tls: ssl.SSLContext | None) -> Response:
+        with dial(port, left_s(deadline)) as plain, encrypted(plain, port.host, tls) as connection:
+            return admin_port.get(connection, str(port), path, deadline, bytes_max=bytes_max)
+
+    try:
+        return attempt(None)
+    except ConnectionError:
+        if current().tls is None:
+            raise
+    return attempt(current().tls)

@@ -7,22 +7,26 @@ for longer than WORKER_S, which is less than Prometheus' usual time-out.
 from __future__ import annotations
 
 import json
+import socket
 import ssl
+import time
 from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
 
 import trio
 
+from cli import admin_port
 from cli.workers.merged_metrics import merged
 from cli.workers.worker import Worker
 from metadata.settings.addresses import Endpoint
 from partitions.ops import health, http
 from partitions.ops.endpoints import PATHS, Answer, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
+from raftlog.host.threads import in_thread
 from raftlog.metrics import exposition
 
 WORKER_S = 5.0
-BODY_BYTES_MAX = 64 * 1024 * 1024
-_READ_BYTES = 1 << 20
 
 
 class MachineEndpoints:
@@ -103,20 +107,17 @@ async def get(
     tls: ssl.SSLContext | None = None,
 ) -> bytes:
     """The body of a complete response, whatever its status; empty if there is none in time."""
-    request = f"GET {path} HTTP/1.1\r\nHost: {address.address}\r\nAccept: {accept}\r\n\r\n"
-    data = bytearray()
-    with trio.move_on_after(timeout_s) as scope:
-        try:
-            plain = await trio.open_tcp_stream(address.host, address.port)
-            secured = tls and trio.SSLStream(plain, tls, https_compatible=True)
-            async with secured or plain as stream:
-                await stream.send_all(request.encode("ascii"))
-                while len(data) <= BODY_BYTES_MAX and (
-                    more := await stream.receive_some(_READ_BYTES)
-                ):
-                    data += more
-        except (OSError, trio.BrokenResourceError):
-            return b""
-    head, _, body = bytes(data).partition(b"\r\n\r\n")
-    complete = f"Content-Length: {len(body)}\r\n".encode() in head + b"\r\n"
-    return body if complete and not scope.cancelled_caught else b""
+    deadline = time.monotonic() + timeout_s
+
+    def read(plain: socket.socket) -> admin_port.Response:
+        plain.settimeout(timeout_s)
+        with plain, tls.wrap_socket(plain) if tls else plain as connection:
+            return admin_port.get(connection, address.address, path, deadline, accept=accept)
+
+    with suppress(OSError), trio.move_on_after(timeout_s):
+        async with await trio.open_tcp_stream(address.host, address.port) as stream:
+            plain = socket.socket(fileno=stream.socket.detach())
+            # With a limiter of its own, so that silent ports do not keep others waiting.
+            response = await in_thread(partial(read, plain), trio.CapacityLimiter(1))
+        return response.body if response.is_whole else b""
+    return b""
