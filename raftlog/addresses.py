@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from ipaddress import IPv6Address, ip_address
-from typing import Final
+from typing import Final, NamedTuple
 
 from raftlog.errors import Misconfigured
 
@@ -13,6 +13,16 @@ _ADDRESS: Final = re.compile(r"(?:\[([0-9A-Za-z:.%_-]+)\]|([\w.-]*)):([0-9]{1,5}
 
 class InvalidAddress(Misconfigured, ValueError):
     """The text is not an address."""
+
+
+class Address(NamedTuple):
+    """Host and port of a listener."""
+
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return join(self.host, self.port)
 
 
 def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
+from partitions.testing.network import SimNetwork, address_of
 from partitions.testing.tasks import Promise, sleep, spawn
 from partitions.testing.transactions import TransactionalProducer
 from partitions.testing.world import World
@@ -42,6 +43,7 @@ class SimCluster:
         self.reactor = self.world.reactor
         self.trace = self.world.trace
         self.brokers = {node: SimBroker(self.world, node, settings) for node in range(1, nodes + 1)}
+        self.bootstrap = [address_of(node) for node in self.brokers]
         self.damaged: set[tuple[int, str, int]] = set()
         """(node, topic, partition) of replicas with files changed by `damage`."""
         self._clients = 0
@@ -53,6 +55,10 @@ class SimCluster:
         for broker in self.brokers.values():
             if not broker.running:
                 broker.start()
+
+    def network(self) -> SimNetwork:
+        """The network for a new `partitions.client.Client`, with its own address."""
+        return SimNetwork(self.world, self.new_address())
 
     def client(self) -> SimClient:
         """A new client with its own address."""

@@ -1,0 +1,62 @@
+"""The Kafka client of the commands, the test suite, the simulation and the benchmarks. Sans-I/O.
+
+Its logic is coroutines over a `Network`, which is blocking sockets or a simulation's:
+
+    client = Client(network, [Address("localhost", 9092)])
+    await topics.create(client, "words", 6, 3)
+    request = wire.describe_groups.DescribeGroupsRequest(groups=["readers"])
+    response = await client.request(Coordinator("readers"), request)
+
+Rules:
+
+- Every failure is a `ClientError`, which says whether the request may have taken effect.
+- There is one loop of retries, `Client.retrying`. It repeats a write of unknown outcome only if
+  the caller says that this is harmless. With `NO_RETRY`, nothing is repeated.
+- Nothing runs in the background. Leaders and coordinators are looked up when they are needed, and
+  forgotten when a request to them fails.
+- Operations (`topics`, `offsets` and the like) are functions of a client, and return data.
+
+Start reading at `client`, then `routing`, `retry` and `errors`.
+"""
+
+from __future__ import annotations
+
+from partitions.client.client import ALL_ERRORS, Client
+from partitions.client.errors import ClientError, Failure, results
+from partitions.client.network import Connection, Network
+from partitions.client.retry import NO_RETRY, TRANSIENT, Retry
+from partitions.client.routing import (
+    ANY,
+    CONTROLLER,
+    Coordinator,
+    Destination,
+    KeyType,
+    Leader,
+    Node,
+    TopicPartition,
+    by_topic,
+)
+from raftlog.addresses import Address
+
+__all__ = [
+    "ALL_ERRORS",
+    "ANY",
+    "CONTROLLER",
+    "NO_RETRY",
+    "TRANSIENT",
+    "Address",
+    "Client",
+    "ClientError",
+    "Connection",
+    "Coordinator",
+    "Destination",
+    "Failure",
+    "KeyType",
+    "Leader",
+    "Network",
+    "Node",
+    "Retry",
+    "TopicPartition",
+    "by_topic",
+    "results",
+]

@@ -1,0 +1,421 @@
+"""The client: sends a request to the right broker, in the right version, until there is a result.
+
+`request` is `send` inside `retrying`. `send` finds the broker, and `_exchange` talks to it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from partitions import wire
+from partitions.client.errors import UNDECIDED, ClientError, Failure, message_of
+from partitions.client.network import Connection, Network
+from partitions.client.retry import READS, Retry
+from partitions.client.routing import (
+    ANY,
+    CONTROLLER,
+    Broker,
+    Coordinator,
+    Destination,
+    Leader,
+    Node,
+    Routes,
+    TopicPartition,
+    why_no_leader,
+)
+from partitions.errors import ErrorCode
+from partitions.wire import ApiKey
+from raftlog.addresses import Address
+
+K = TypeVar("K")
+T = TypeVar("T")
+R = TypeVar("R", bound=wire.Response)
+Version = int | range | None
+"""Exactly this one; or the highest that both sides have, within a range or at all."""
+
+TIMEOUT_S: Final = 30.0
+ALL_ERRORS: Final = range(-(2**15), 2**15)
+"""To `accept` in a response with a result for each item: every code that is not retried."""
+_BROKEN: Final = (OSError, wire.MalformedFrame, ClientError)
+_RETRIABLE: Final = frozenset(code for code in ErrorCode if code.retriable)
+_METADATA_VERSIONS: Final = range(4, 14)
+"""Earlier ones create the topics that they ask for."""
+
+
+class Client:
+    """A client of one cluster, with one connection to each broker. Methods raise ClientError."""
+
+    def __init__(
+        self,
+        network: Network,
+        bootstrap: Sequence[Address],
+        *,
+        timeout_s: float = TIMEOUT_S,
+        retry: Retry | None = None,
+        versions: Mapping[ApiKey, int] | None = None,
+    ) -> None:
+        """`timeout_s` is for each connection and response, and by default also for retries.
+        `versions` are used without asking brokers which ones they have."""
+        if not bootstrap:
+            raise ValueError("a client needs the address of a broker")
+        self.network = network
+        self.timeout_s = timeout_s
+        self.retry = retry or Retry(timeout_s)
+        self.versions = versions or {}
+        self.routes = Routes(bootstrap)
+        self._connections: dict[Address, Connection] = {}
+        self._offered: dict[Connection, dict[int, range]] = {}
+        """The versions of the broker at the other end, by API."""
+        self._has_connected = False
+        self._brokers_forward = True
+        """Until a broker says NOT_CONTROLLER, any one gets the requests for the controller."""
+
+    @property
+    def broker_timeout_ms(self) -> int:
+        """For the `timeout` of a request: the broker gives up first, and can say why."""
+        return min(round(self.timeout_s * 2000 / 3), 2**31 - 1)
+
+    def close(self) -> None:
+        """Close all connections. A later request opens a new one."""
+        for connection in list(self._connections.values()):
+            connection.close()
+
+    # --- requests
+
+    async def request(
+        self,
+        to: Destination,
+        request: wire.Request[R],
+        *,
+        version: Version = None,
+        accept: Container[int] = (),
+        idempotent: bool = False,
+        wait_s: float = 0,
+        timeout_s: float | None = None,
+    ) -> R:
+        """The response, after retries. Raises the first error in it whose code is not in `accept`.
+
+        `idempotent`: it does no harm if the request takes effect twice. `wait_s`: how long the
+        broker may hold it back, in addition to the timeout.
+        """
+
+        async def attempt() -> R:
+            address, response = await self._send(to, request, version, timeout_s, wait_s)
+            for code in wire.error_finder(request.API_KEY)(response):
+                if code not in accept or (accept is ALL_ERRORS and code in self.retry.codes):
+                    error = ClientError.of(code, message_of(response, code), address)
+                    error.unknown = error.code in UNDECIDED and request.API_KEY not in READS
+                    raise error
+            return response
+
+        return await self.retrying(attempt, idempotent=idempotent)
+
+    async def send(
+        self,
+        to: Destination,
+        request: wire.Request[R],
+        *,
+        version: Version = None,
+        wait_s: float = 0,
+        timeout_s: float | None = None,
+    ) -> R:
+        """One attempt. The response may contain error codes."""
+        return (await self._send(to, request, version, timeout_s, wait_s))[1]
+
+    async def retrying(self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False) -> T:
+        """Repeat `attempt` as the policy allows. Raises its last error, which is `unknown` if any
+        was."""
+        retry, network = self.retry, self.network
+        deadline_s = network.now_s() + retry.timeout_s
+        unknown = False
+        while True:
+            try:
+                return await attempt()
+            except ClientError as error:
+                unknown = error.unknown = unknown or error.unknown
+                if not self._may_retry(error) or (unknown and not idempotent):
+                    raise
+                await network.sleep(retry.backoff_s)
+                if network.now_s() >= deadline_s:
+                    raise
+                if not error.causes:  # else it is the turn of another one already
+                    self.routes.rotate()
+
+    def _may_retry(self, error: ClientError) -> bool:
+        retry = self.retry
+        has_cluster = self._has_connected or retry.wait_for_cluster
+        return retry.timeout_s > 0 and has_cluster and error.code in retry.codes
+
+    async def _send(
+        self,
+        to: Destination,
+        request: wire.Request[R],
+        version: Version,
+        timeout_s: float | None,
+        wait_s: float,
+    ) -> tuple[Address, R]:
+        """The response, and who has sent it. Forgets a route that may be out of date."""
+        exchange = partial(self._exchange, request, version, timeout_s or self.timeout_s, wait_s)
+        if addresses := self._any_brokers(to):
+            address, response = await self._with_any(addresses, exchange)
+        else:
+            address = to if isinstance(to, Address) else (await self.look_up(to)).address
+            try:
+                response = await exchange(address)
+            except ClientError:
+                self.forget(to)
+                raise
+        codes = wire.error_finder(request.API_KEY)(response)
+        if not _RETRIABLE.isdisjoint(codes):
+            self.forget(to)
+        if ErrorCode.NOT_CONTROLLER in codes:
+            self._brokers_forward = False
+        return address, response
+
+    async def _with_any(
+        self, addresses: Sequence[Address], exchange: Callable[[Address], Awaitable[T]]
+    ) -> tuple[Address, T]:
+        """Try one broker after the other, until one responds or may have executed a write."""
+        causes = []
+        for address in addresses:
+            try:
+                return address, await exchange(address)
+            except ClientError as error:
+                if error.failure is Failure.ERROR_CODE:
+                    raise
+                causes.append(error)
+                self.routes.rotate()
+                if error.unknown:
+                    break
+        raise ClientError.of_all(causes)
+
+    def _any_brokers(self, to: Destination) -> Sequence[Address]:
+        """The brokers to try in turn; none if `to` stands for a particular one."""
+        is_any = to is ANY or (to is CONTROLLER and self._brokers_forward)
+        return self.routes.in_turn() if is_any else ()
+
+    # --- one broker
+
+    async def _exchange(
+        self,
+        request: wire.Request[R],
+        version: Version,
+        timeout_s: float,
+        wait_s: float,
+        address: Address,
+    ) -> R:
+        key = request.API_KEY
+        chosen = await self._version(address, key, version, timeout_s)
+        connection = await self._connect(address, timeout_s)
+        try:
+            return await connection.request(request, chosen, timeout_s + wait_s)
+        except _BROKEN as cause:
+            connection.close()
+            error = ClientError.broken(cause, Failure.NO_RESPONSE, address, timeout_s + wait_s)
+            error.unknown = error.failure is Failure.NO_RESPONSE and key not in READS
+            raise error from cause
+
+    async def connect(self, to: Destination) -> Connection:
+        """The open connection to a broker. One attempt, after `locate`."""
+        return await self._connect(await self.locate(to), self.timeout_s)
+
+    async def _connect(self, address: Address, timeout_s: float) -> Connection:
+        connection = self._connections.get(address)
+        if connection is None or connection.is_closed:
+            if connection is not None:
+                self._offered.pop(connection, None)
+            connection = self._connections[address] = self.network.connection(address)
+        try:
+            await connection.open(timeout_s)
+        except _BROKEN as cause:
+            connection.close()
+            raise ClientError.broken(cause, Failure.UNREACHABLE, address, timeout_s) from cause
+        self._has_connected = True
+        return connection
+
+    async def version(self, to: Destination, key: ApiKey, wanted: Version = None) -> int:
+        """The version that a request would have. One attempt, after `locate`."""
+        return await self._version(await self.locate(to), key, wanted, self.timeout_s)
+
+    async def _version(
+        self, address: Address, key: ApiKey, wanted: Version, timeout_s: float
+    ) -> int:
+        if isinstance(wanted, int):
+            return wanted
+        fixed = self.versions.get(key)
+        if fixed is not None and (wanted is None or fixed in wanted):
+            return fixed
+        connection = await self._connect(address, timeout_s)
+        offered = self._offered.get(connection)
+        if offered is None:
+            request = wire.api_versions.ApiVersionsRequest()
+            response = await self._exchange(request, 0, timeout_s, 0, address)
+            offered = self._offered[connection] = {
+                api.api_key: range(api.min_version, api.max_version + 1)
+                for api in response.api_keys
+            }
+        theirs = offered.get(key, range(0))
+        ours = [each for each in wanted or theirs if wire.supports(key, each)]
+        common = [each for each in ours if each in theirs]
+        if not common:
+            name = key.name.title().replace("_", "")
+            lacks = f"only has versions {theirs[0]} to {theirs[-1]} of" if theirs else "lacks"
+            raise ClientError.of(
+                ErrorCode.UNSUPPORTED_VERSION, f"the broker {lacks} {name}", address
+            )
+        return max(common)
+
+    # --- several brokers at once
+
+    async def gather(self, works: Mapping[K, Coroutine[Any, Any, T]]) -> dict[K, T | ClientError]:
+        """Run coroutines at once. Each key gets the result of its own, or the error."""
+        caught = [_caught(work) for work in works.values()]
+        done = [await caught[0]] if len(caught) == 1 else await self.network.gather(caught)
+        return dict(zip(works, done, strict=True))
+
+    async def per_leader(
+        self,
+        partitions: Iterable[TopicPartition],
+        work: Callable[
+            [Address, list[TopicPartition]],
+            Coroutine[Any, Any, Mapping[TopicPartition, T | ClientError]],
+        ],
+    ) -> dict[TopicPartition, T | ClientError]:
+        """Call `work` for all leaders at once, each with its partitions. It makes one attempt, and
+        is called again for those that have failed, so it must be idempotent."""
+        found: dict[TopicPartition, T | ClientError] = {}
+        missing = list(dict.fromkeys(partitions))
+
+        async def attempt() -> None:
+            led: dict[Address, list[TopicPartition]] = {}
+            leaders = await self._leaders([Leader(*each) for each in missing])
+            for partition, leader in zip(missing, leaders, strict=True):
+                if isinstance(leader, ClientError):
+                    found[partition] = leader
+                else:
+                    found[partition] = ClientError.of(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+                    led.setdefault(leader.address, []).append(partition)
+            done = await self.gather({address: work(address, own) for address, own in led.items()})
+            for address, result in done.items():
+                if isinstance(result, ClientError):
+                    found.update(dict.fromkeys(led[address], result))
+                else:
+                    found.update(result)
+            errors = {p: e for p in missing if isinstance(e := found[p], ClientError)}
+            for partition, error in errors.items():
+                if error.retriable:
+                    self.forget(Leader(*partition))
+            missing[:] = [p for p, error in errors.items() if self._may_retry(error)]
+            if missing:
+                raise errors[missing[0]]
+
+        with suppress(ClientError):  # it is among the results
+            await self.retrying(attempt, idempotent=True)
+        return found
+
+    # --- finding brokers
+
+    async def metadata(
+        self, topics: Iterable[str] | None = None, to: Destination = ANY
+    ) -> wire.metadata.MetadataResponse:
+        """The brokers, and these topics or all. Topics and partitions may have error codes."""
+        names = None if topics is None else list(topics)
+        return await self.retrying(partial(self._metadata, names, to))
+
+    async def brokers(self) -> dict[int, Address]:
+        """The running brokers, by id."""
+        return {b.node_id: Address(b.host, b.port) for b in (await self.metadata([])).brokers}
+
+    async def locate(self, to: Destination) -> Address:
+        """The address that a destination stands for."""
+        if isinstance(to, Address):
+            return to
+        return (await self.retrying(partial(self.look_up, to))).address
+
+    async def leader(self, partition: TopicPartition) -> int:
+        """The id of a partition's leader."""
+        return (await self.retrying(partial(self.look_up, Leader(*partition)))).node
+
+    async def coordinator(self, of: Coordinator) -> int:
+        """The id of a coordinator."""
+        return (await self.retrying(partial(self.look_up, of))).node
+
+    async def topic_id(self, topic: str) -> bytes:
+        """The id that a topic had when its leaders were last looked up."""
+        if topic not in self.routes.topic_ids:
+            metadata = await self.metadata([topic])
+            if topic not in self.routes.topic_ids:
+                raise why_no_leader(metadata, Leader(topic, 0))
+        return self.routes.topic_ids[topic]
+
+    def forget(self, to: Destination) -> None:
+        """Look a destination up again before the next request."""
+        self.routes.known.pop(to, None)
+
+    async def look_up(self, to: Destination) -> Broker:
+        """One attempt to find a broker, unless it is known."""
+        if broker := self.routes.known.get(to):
+            return broker
+        if isinstance(to, Coordinator):
+            broker = self.routes.known[to] = await self._find_coordinator(to)
+            return broker
+        if isinstance(to, Leader):
+            (leader,) = await self._leaders([to])
+            if isinstance(leader, ClientError):
+                raise leader
+            return leader
+        await self._metadata([], ANY)
+        if to is ANY:
+            return Broker(-1, self.routes.in_turn()[0])
+        if broker := self.routes.known.get(to):
+            return broker
+        if isinstance(to, Node):
+            raise ClientError.of(ErrorCode.BROKER_NOT_AVAILABLE, f"broker {to.id} is not running")
+        raise ClientError.of(ErrorCode.NOT_CONTROLLER, "the cluster has no controller")
+
+    async def _leaders(self, leaders: list[Leader]) -> list[Broker | ClientError]:
+        """One attempt, with one request for all that are not known."""
+        found = [self.routes.known.get(each) for each in leaders]
+        topics = [each.topic for each, broker in zip(leaders, found, strict=True) if broker is None]
+        if not topics:
+            return list(filter(None, found))
+        metadata = await _caught(self._metadata(dict.fromkeys(topics), ANY))
+        return [
+            self.routes.known.get(each)
+            or broker
+            or (metadata if isinstance(metadata, ClientError) else why_no_leader(metadata, each))
+            for each, broker in zip(leaders, found, strict=True)
+        ]
+
+    async def _metadata(
+        self, topics: Iterable[str] | None, to: Destination
+    ) -> wire.metadata.MetadataResponse:
+        request = wire.metadata.MetadataRequest(topics=None, allow_auto_topic_creation=False)
+        if topics is not None:
+            request.topics = [wire.metadata.MetadataRequestTopic(name=name) for name in topics]
+        response = await self.send(to, request, version=_METADATA_VERSIONS)
+        if response.error_code:
+            raise ClientError.of(response.error_code)
+        self.routes.learn(response)
+        return response
+
+    async def _find_coordinator(self, of: Coordinator) -> Broker:
+        request = wire.find_coordinator.FindCoordinatorRequest(
+            key_type=of.type, key=of.key, coordinator_keys=[of.key]
+        )
+        response = await self.send(ANY, request, version=range(1, 7))
+        found = response.coordinators[0] if response.coordinators else response
+        if found.error_code:
+            message = found.error_message or f"{of.key!r} has no coordinator"
+            raise ClientError.of(found.error_code, message)
+        return Broker(found.node_id, Address(found.host, found.port))
+
+
+async def _caught(work: Awaitable[T]) -> T | ClientError:
+    try:
+        return await work
+    except ClientError as error:
+        return error

@@ -1,0 +1,133 @@
+"""The one error of the client, and how it is found in a response."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final, TypeVar
+
+from partitions import wire
+from partitions.errors import ErrorCode
+from raftlog.addresses import Address
+
+K = TypeVar("K")
+T = TypeVar("T")
+
+UNDECIDED: Final = frozenset(
+    [
+        ErrorCode.UNKNOWN_SERVER_ERROR,
+        ErrorCode.REQUEST_TIMED_OUT,
+        ErrorCode.NETWORK_EXCEPTION,
+        ErrorCode.KAFKA_STORAGE_ERROR,
+        ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        ErrorCode.NOT_COORDINATOR,
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ]
+)
+"""After these codes a write may still take effect. A broker also says that it does not lead when it
+has lost the leadership with the write in its log."""
+
+
+class Failure(Enum):
+    """How far a request got."""
+
+    UNREACHABLE = "there is no connection"
+    NO_RESPONSE = "there was a connection, but no usable response"
+    SETTINGS = "the broker wants other settings of TLS, or another login"
+    ERROR_CODE = "the broker has responded with an error"
+
+
+@dataclass(eq=False)
+class ClientError(Exception):
+    """A request has failed, or one item of it. `str` gives a sentence."""
+
+    reason: str
+    """The sentence without address and code, such as the broker's message."""
+    failure: Failure = Failure.ERROR_CODE
+    code: ErrorCode = ErrorCode.NETWORK_EXCEPTION
+    """The broker's code, or the one that Kafka's clients have for this failure."""
+    address: Address | None = None
+    unknown: bool = False
+    """The request is a write that may have taken effect, or still may."""
+    causes: tuple[ClientError, ...] = ()
+    """If any broker would have done: the error of each one that was tried."""
+
+    def __post_init__(self) -> None:
+        if self.failure is Failure.SETTINGS:
+            self.code = ErrorCode.SASL_AUTHENTICATION_FAILED
+
+    def __str__(self) -> str:
+        where = f"{self.address}: " if self.address else ""
+        code = f" [{self.code.name}]" if self.failure is Failure.ERROR_CODE else ""
+        return f"{where}{self.reason}{code}"
+
+    @property
+    def retriable(self) -> bool:
+        """Might the same request have succeeded later?"""
+        return self.code.retriable
+
+    @classmethod
+    def of(
+        cls, code: int, message: str | None = None, address: Address | None = None
+    ) -> ClientError:
+        """For a code in a response. That of a later release becomes UNKNOWN_SERVER_ERROR."""
+        try:
+            known = ErrorCode(code)
+        except ValueError:
+            known = ErrorCode.UNKNOWN_SERVER_ERROR
+            message = f"error {code}: {message}" if message else f"error {code}"
+        return cls(message or known.name.replace("_", " ").lower(), code=known, address=address)
+
+    @classmethod
+    def broken(
+        cls, error: Exception, failure: Failure, address: Address, timeout_s: float
+    ) -> ClientError:
+        """For an exception of a `Connection`."""
+        if isinstance(error, ClientError):
+            return cls(error.reason, error.failure, error.code, address)
+        if isinstance(error, wire.MalformedFrame):
+            return cls(
+                f"its response cannot be read: {error}", Failure.NO_RESPONSE, address=address
+            )
+        if isinstance(error, TimeoutError):
+            missing = "connection" if failure is Failure.UNREACHABLE else "response"
+            return cls(f"no {missing} within {timeout_s:g} s", failure, address=address)
+        of_system = error.strerror if isinstance(error, OSError) else None
+        return cls(of_system.lower() if of_system else str(error), failure, address=address)
+
+    @classmethod
+    def of_all(cls, causes: list[ClientError]) -> ClientError:
+        """No broker has responded. The failure is that of the one that got furthest."""
+        return cls(
+            "no broker responds: " + ", ".join(f"{e.address} ({e.reason})" for e in causes),
+            max((each.failure for each in causes), key=list(Failure).index),
+            unknown=any(each.unknown for each in causes),
+            causes=tuple(causes),
+        )
+
+
+def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:
+    """The results of several items, if none has failed. Raises the first error."""
+    good = {}
+    for key, result in found.items():
+        if isinstance(result, ClientError):
+            raise result
+        good[key] = result
+    return good
+
+
+def message_of(response: wire.Message, code: int) -> str | None:
+    """The broker's message at the first place of a response that has this code."""
+    having = (each for each in _structs(response) if getattr(each, "error_code", 0) == code)
+    return getattr(next(having, None), "error_message", None)
+
+
+def _structs(message: wire.Message) -> Iterator[wire.Message]:
+    yield message
+    for name in message.__slots__:
+        value = getattr(message, name)
+        for each in value if isinstance(value, list | tuple) else (value,):
+            if isinstance(each, wire.Message):
+                yield from _structs(each)

@@ -1,0 +1,141 @@
+"""The offsets of partitions, and those that groups have committed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client.client import Client
+from partitions.client.errors import ClientError
+from partitions.client.routing import Coordinator, TopicPartition, by_topic
+from raftlog.addresses import Address
+
+LATEST: Final = -1
+EARLIEST: Final = -2
+MAX_TIMESTAMP: Final = -3
+"""In the place of a time: the end, the start, and the record with the latest timestamp."""
+
+
+class Offset(NamedTuple):
+    """Both are -1 for a time after the last record."""
+
+    offset: int
+    timestamp: int
+
+
+class Committed(NamedTuple):
+    """A group's position in a partition. The offset is -1 if it has none."""
+
+    offset: int
+    metadata: str | None
+
+
+class Committer(NamedTuple):
+    """The member of a group that commits offsets. The default is for a group without members."""
+
+    member: str = ""
+    generation: int = -1
+    instance: str | None = None
+
+
+async def list_offsets(
+    client: Client, times: Mapping[TopicPartition, int], *, committed: bool = False
+) -> dict[TopicPartition, Offset | ClientError]:
+    """For each partition, the first offset at or after a time in ms. With `committed`, partitions
+    end at the last stable offset."""
+    versions = range(7 if MAX_TIMESTAMP in times.values() else 2, 10)
+
+    async def ask(
+        leader: Address, partitions: list[TopicPartition]
+    ) -> dict[TopicPartition, Offset | ClientError]:
+        topics = [
+            wire.list_offsets.ListOffsetsTopic(
+                name=name,
+                partitions=[
+                    wire.list_offsets.ListOffsetsPartition(
+                        partition_index=number, timestamp=times[TopicPartition(name, number)]
+                    )
+                    for number in numbers
+                ],
+            )
+            for name, numbers in by_topic(partitions).items()
+        ]
+        request = wire.list_offsets.ListOffsetsRequest(
+            replica_id=-1, isolation_level=int(committed), topics=topics
+        )
+        response = await client.send(leader, request, version=versions)
+        return {
+            TopicPartition(topic.name, part.partition_index): (
+                ClientError.of(part.error_code, address=leader)
+                if part.error_code
+                else Offset(part.offset, part.timestamp)
+            )
+            for topic in response.topics
+            for part in topic.partitions
+        }
+
+    return await client.per_leader(times, ask)
+
+
+async def committed(
+    client: Client,
+    group: str,
+    partitions: Iterable[TopicPartition] | None = None,
+    *,
+    stable: bool = False,
+    wait_s: float = 0,
+) -> dict[TopicPartition, Committed]:
+    """A group's offsets in these partitions, or in all. With `stable`, it is an error if an open
+    transaction has changed one."""
+    request = wire.offset_fetch.OffsetFetchRequest(
+        group_id=group, topics=None, require_stable=stable
+    )
+    if partitions is not None:
+        request.topics = [
+            wire.offset_fetch.OffsetFetchRequestTopic(name=name, partition_indexes=numbers)
+            for name, numbers in by_topic(partitions).items()
+        ]
+    versions = range(7 if stable else 2, 8)
+    response = await client.request(Coordinator(group), request, version=versions, wait_s=wait_s)
+    return {
+        TopicPartition(topic.name, part.partition_index): Committed(
+            part.committed_offset, part.metadata
+        )
+        for topic in response.topics
+        for part in topic.partitions
+    }
+
+
+def commit_request(
+    group: str, offsets: Mapping[TopicPartition, int], who: Committer | None = None
+) -> wire.offset_commit.OffsetCommitRequest:
+    """For versions up to 9, which have the topics' names."""
+    who = who or Committer()
+    topics = [
+        wire.offset_commit.OffsetCommitRequestTopic(
+            name=name,
+            partitions=[
+                wire.offset_commit.OffsetCommitRequestPartition(
+                    partition_index=number, committed_offset=offsets[TopicPartition(name, number)]
+                )
+                for number in numbers
+            ],
+        )
+        for name, numbers in by_topic(offsets).items()
+    ]
+    return wire.offset_commit.OffsetCommitRequest(
+        group_id=group,
+        generation_id_or_member_epoch=who.generation,
+        member_id=who.member,
+        group_instance_id=who.instance,
+        topics=topics,
+    )
+
+
+async def commit(
+    client: Client, group: str, offsets: Mapping[TopicPartition, int], who: Committer | None = None
+) -> None:
+    """Commit offsets of a group."""
+    request = commit_request(group, offsets, who)
+    await client.request(Coordinator(group), request, version=range(2, 10), idempotent=True)

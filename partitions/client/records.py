@@ -1,0 +1,89 @@
+"""Writing and reading the batches of one partition."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from partitions import wire
+from partitions.client.client import Client
+from partitions.client.errors import ClientError
+from partitions.client.routing import Leader, TopicPartition
+from partitions.errors import ErrorCode
+
+FETCH_BYTES: Final = 256 * 1024
+_PRODUCE_VERSIONS: Final = range(3, 13)
+"""Those with the topic's name."""
+_FETCH_VERSIONS: Final = range(4, 14)
+
+
+def produce_request(
+    client: Client, partition: TopicPartition, batch: bytes, transactional_id: str | None = None
+) -> wire.produce.ProduceRequest:
+    """The request for one batch, with acks=all."""
+    part = wire.produce.PartitionProduceData(index=partition.partition, records=batch)
+    return wire.produce.ProduceRequest(
+        transactional_id=transactional_id,
+        acks=-1,
+        timeout=client.broker_timeout_ms,
+        topic_data=[wire.produce.TopicProduceData(name=partition.topic, partition_data=[part])],
+    )
+
+
+async def produce(
+    client: Client,
+    partition: TopicPartition,
+    batch: bytes,
+    *,
+    transactional_id: str | None = None,
+    idempotent: bool = False,
+) -> int:
+    """Write a batch, and return its first offset. `idempotent`: it has a producer id."""
+    request = produce_request(client, partition, batch, transactional_id)
+    response = await client.request(
+        Leader(*partition), request, version=_PRODUCE_VERSIONS, idempotent=idempotent
+    )
+    for topic in response.responses:
+        for part in topic.partition_responses:
+            return part.base_offset
+    missing = "the response lacks the partition"
+    raise ClientError(missing, code=ErrorCode.UNKNOWN_SERVER_ERROR, unknown=True)
+
+
+async def fetch(
+    client: Client,
+    partition: TopicPartition,
+    offset: int,
+    *,
+    wait_ms: int = 0,
+    max_bytes: int = FETCH_BYTES,
+    committed: bool = False,
+) -> wire.fetch.PartitionData:
+    """The batches from the one with `offset` on, or none after `wait_ms`. With `committed`, they
+    end at the last stable offset."""
+    part = wire.fetch.FetchPartition(
+        partition=partition.partition, fetch_offset=offset, partition_max_bytes=max_bytes
+    )
+    topic = wire.fetch.FetchTopic(topic=partition.topic, partitions=[part])
+    request = wire.fetch.FetchRequest(
+        max_wait=wait_ms,
+        min_bytes=1,
+        max_bytes=max_bytes,
+        isolation_level=int(committed),
+        topics=[topic],
+    )
+
+    async def attempt() -> wire.fetch.PartitionData:
+        leader = Leader(*partition)
+        await client.look_up(leader)
+        topic.topic_id = await client.topic_id(partition.topic)
+        response = await client.send(leader, request, version=_FETCH_VERSIONS)
+        parts = [part for each in response.responses for part in each.partitions]
+        # a client that is over its quota gets no partitions
+        code = response.error_code or (
+            parts[0].error_code if parts else ErrorCode.THROTTLING_QUOTA_EXCEEDED
+        )
+        if code:
+            raise ClientError.of(code)
+        return parts[0]
+
+    return await client.retrying(attempt)

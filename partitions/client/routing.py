@@ -1,0 +1,137 @@
+"""Where requests go, and what a client remembers about that."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum, IntEnum
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client.errors import ClientError
+from partitions.errors import ErrorCode
+from raftlog.addresses import Address
+
+ROUTES_MAX: Final = 1_000_000
+"""A client that has learnt more routes forgets them all."""
+
+
+class TopicPartition(NamedTuple):
+    """A partition of a topic."""
+
+    topic: str
+    partition: int
+
+
+def by_topic(partitions: Iterable[tuple[str, int]]) -> dict[str, list[int]]:
+    """The numbers of partitions by topic, as requests list them."""
+    topics: dict[str, list[int]] = {}
+    for topic, partition in partitions:
+        topics.setdefault(topic, []).append(partition)
+    return topics
+
+
+class KeyType(IntEnum):
+    """What a coordinator is responsible for."""
+
+    GROUP = 0
+    TRANSACTION = 1
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """The broker with this id."""
+
+    id: int
+
+
+@dataclass(frozen=True, slots=True)
+class Leader:
+    """The leader of a partition."""
+
+    topic: str
+    partition: int
+
+
+@dataclass(frozen=True, slots=True)
+class Coordinator:
+    """The coordinator of a group, or of a transactional id."""
+
+    key: str
+    type: KeyType = KeyType.GROUP
+
+
+class Role(Enum):
+    """The destinations that need no name."""
+
+    ANY = "the first broker that responds"
+    CONTROLLER = "the controller, or a broker that forwards requests to it"
+
+
+ANY: Final = Role.ANY
+CONTROLLER: Final = Role.CONTROLLER
+Destination = Address | Node | Leader | Coordinator | Role
+
+
+class Broker(NamedTuple):
+    """The broker that a destination stands for."""
+
+    node: int
+    address: Address
+
+
+class Routes:
+    """What the responses so far have said about brokers, leaders and coordinators."""
+
+    def __init__(self, bootstrap: Sequence[Address]) -> None:
+        self.bootstrap = bootstrap
+        self.brokers: dict[int, Address] = {}
+        """Those of the latest Metadata response."""
+        self.topic_ids: dict[str, bytes] = {}
+        self.known: dict[Destination, Broker] = {}
+        self._epochs: dict[tuple[bytes, str, int], int] = {}
+        self._turn = 0
+
+    def in_turn(self) -> list[Address]:
+        """The addresses to try if any broker will do. The first one stays until `rotate`."""
+        addresses = list(dict.fromkeys([*self.bootstrap, *self.brokers.values()]))
+        first = self._turn % len(addresses)
+        return addresses[first:] + addresses[:first]
+
+    def rotate(self) -> None:
+        """Prefer the next broker: this one is down, or may be cut off from the others."""
+        self._turn += 1
+
+    def learn(self, metadata: wire.metadata.MetadataResponse) -> None:
+        """Remember brokers and leaders, but no leader that is older than a known one (KIP-320)."""
+        if len(self.known) + len(self._epochs) > ROUTES_MAX:
+            self.known, self._epochs, self.topic_ids = {}, {}, {}
+        brokers = {b.node_id: Broker(b.node_id, Address(b.host, b.port)) for b in metadata.brokers}
+        self.brokers = dict(brokers.values())
+        self.known.update({Node(node): broker for node, broker in brokers.items()})
+        if metadata.controller_id in brokers:
+            self.known[CONTROLLER] = brokers[metadata.controller_id]
+        for topic in metadata.topics:
+            if topic.error_code or topic.name is None:
+                continue
+            self.topic_ids[topic.name] = topic.topic_id
+            for part in topic.partitions:
+                key = (topic.topic_id, topic.name, part.partition_index)
+                is_stale = 0 <= part.leader_epoch < self._epochs.get(key, -1)  # -1: a guess
+                if part.leader_id in brokers and not is_stale:
+                    self._epochs[key] = part.leader_epoch
+                    self.known[Leader(topic.name, part.partition_index)] = brokers[part.leader_id]
+
+
+def why_no_leader(metadata: wire.metadata.MetadataResponse, leader: Leader) -> ClientError:
+    """The error for a partition whose leader was not learnt from this response."""
+    name, partition = leader.topic, leader.partition
+    topic = next((each for each in metadata.topics if each.name == name), None)
+    if topic is None or topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        return ClientError.of(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"no such topic: {name}")
+    if topic.error_code:
+        return ClientError.of(topic.error_code, f"topic {name} cannot be looked up")
+    if not 0 <= partition < len(topic.partitions):
+        missing = f"{name} has no partition {partition}"
+        return ClientError.of(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, missing)
+    return ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{name}-{partition} has no leader")
