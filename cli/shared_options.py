@@ -11,13 +11,14 @@ import click
 from click.core import ParameterSource
 
 from cli.input import destination, profiles
-from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, Address, AddressList, AddressText
+from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
 from cli.input.encoding import not_text
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.kafka.security import client_settings
 from cli.meta_credentials import Credentials, credential_options
 from metadata.input.text import is_utf8
+from raftlog.addresses import Address
 
 __all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText"]
 """What commands import from here, besides what is defined here."""

@@ -185,7 +185,7 @@ def delete(name: str, output: str) -> None:
 
 def _changed(former: Profile, given: dict[str, Any]) -> Profile:
     """The profile with the values of `content_options`."""
-    from cli.kafka.security.stores import with_contents
+    from cli.input.stores import with_contents
 
     file: Path | None = given["client_config"]
     layers = [file and read_client_file(file), typed_settings(click.get_current_context())]

@@ -4,29 +4,17 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any, Final
 
 import click
 
-from raftlog.addresses import InvalidAddress, join, split
+from raftlog.addresses import Address, InvalidAddress, split
 
 KAFKA_PORT: Final = 9092
 META_PORT: Final = 7001
 DEFAULT_BOOTSTRAP = f"127.0.0.1:{KAFKA_PORT}"
 DEFAULT_META = f"127.0.0.1:{META_PORT}"
 _PROTOCOL: Final = re.compile(r"^(plaintext|ssl|sasl_plaintext|sasl_ssl)://", re.IGNORECASE)
-
-
-@dataclass(frozen=True, slots=True)
-class Address:
-    """Host and port of a listener."""
-
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return join(self.host, self.port)
 
 
 def parse_address(text: str, port: int) -> Address:

@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Sequence
 from difflib import get_close_matches
+from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -93,7 +94,7 @@ def _of_librdkafka(text: str) -> list[Property]:
 def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -> ClientSettings:
     """Check the names, and translate Java's. Raises InvalidFile.
 
-    `typed`: they were given for this command, so other unknown names are left for librdkafka to
+    `typed`: they were given for this command, so other unknown names are left for the client to
     refuse. The line of a setting that has none is 0.
     """
     found: dict[str, str] = {}
@@ -107,7 +108,7 @@ def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -
             found = _with_login(found, value, origin, line)
         elif java_clients.is_without_effect(name, value) or (name in _OF_COMMANDS and not typed):
             ignored.append(name)
-        elif name in GUARDED or _is_known(name):
+        elif name in GUARDED or is_known(name):
             found[name] = java_clients.value_of(name, value)
         elif near := _near(name[:_NAME_CHARACTERS_MAX], value, names):
             cause = f"{name[:_NAME_CHARACTERS_MAX]!a} is not a setting. Did you mean {near}?"
@@ -131,20 +132,14 @@ def _with_login(found: dict[str, str], jaas: str, origin: str, line: int) -> dic
     return found | login
 
 
-def _is_known(name: str) -> bool:
-    """Ask librdkafka, which has no list of its names. It checks settings in their order, so the
-    second one here keeps it from making a client."""
-    if not re.fullmatch(r"[a-z][a-z0-9._]{0,99}", name) or name == "logger":
-        return False
-    from confluent_kafka import KafkaException, Producer
+def is_known(name: str) -> bool:
+    """Whether it is a setting of librdkafka, which also takes `topic.` before those of topics."""
+    return not _known().isdisjoint((name, name.removeprefix("topic.")))
 
-    try:
-        Producer({name: "", "-": ""})
-    except KafkaException as error:
-        return f'No such configuration property: "{name}"' not in error.args[0].str()
-    except (TypeError, ValueError):
-        return False  # of the Python client, such as `error_cb`
-    raise AssertionError("librdkafka has accepted the setting `-`")
+
+@cache
+def _known() -> frozenset[str]:
+    return frozenset(Path(__file__).with_name("librdkafka_settings.txt").read_text("ascii").split())
 
 
 def _near(name: str, value: str, beside: set[str]) -> str | None:

@@ -18,10 +18,10 @@ from click.core import ParameterSource
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input import profiles
-from cli.input.addresses import KAFKA_PORT, META_PORT, Address, parse_addresses, protocols_in
+from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses, protocols_in
 from cli.terminal.output import note
 from metadata.input.text import printable
-from raftlog.addresses import InvalidAddress, normal_host
+from raftlog.addresses import Address, InvalidAddress, normal_host
 
 if TYPE_CHECKING:
     from cli.input.client_files import ClientSettings
@@ -70,7 +70,7 @@ class _Named(NamedTuple):
 
 def cluster_of(ctx: click.Context) -> Destination:
     """The cluster of a command with `target_options`. Raises CommandFailed and InvalidFile."""
-    from cli.kafka.security.stores import with_contents
+    from cli.input.stores import with_contents
 
     typed, file = typed_settings(ctx), _given(ctx, "client_config", CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []

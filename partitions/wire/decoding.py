@@ -44,11 +44,13 @@ _SCOPE = {
 
 TRAILING_BYTES = {3: 3, 51: 1}
 """Bytes that librdkafka writes too many at the end of flexible requests, by API. Kafka ignores
-them, so they must not cost a client its connection. Nowhere else may anything follow the message.
+them, so they must not cost a client its connection.
 
 Metadata: its null topic list has four bytes instead of one (its issue 5049).
 AlterUserScramCredentials: it ends with the number of tagged fields twice.
 """
+TRAILING_IN_RESPONSES = {3: 1}
+"""Likewise in the responses of its mock brokers. Nowhere else may anything follow the message."""
 
 
 def compile_decoder(
@@ -83,8 +85,8 @@ class _Decoder:
             self._header(prefix)
             self._struct("body", struct_name)
             self._flush()
-            quirk = self._flexible and prefix == "request"
-            allowed = TRAILING_BYTES.get(self._schema.key, 0) if quirk else 0
+            quirks = {"request": TRAILING_BYTES, "response": TRAILING_IN_RESPONSES}.get(prefix, {})
+            allowed = quirks.get(self._schema.key, 0) if self._flexible else 0
             with src.block(f"if p != end and end - p != {allowed}:"):
                 src.add("bad(f'{end - p} bytes follow the message')")
             src.add("return client_id, body")

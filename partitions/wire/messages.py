@@ -72,6 +72,9 @@ def _plain(value: object) -> object:
     return list(value) if isinstance(value, tuple) else value
 
 
+_classes: dict[str, SimpleNamespace] = {}
+
+
 @cache
 def message_classes(schema_name: str) -> SimpleNamespace:
     """The classes of one schema, by struct name."""
@@ -85,7 +88,8 @@ def message_classes(schema_name: str) -> SimpleNamespace:
     for name in schema.structs:
         if name not in classes:
             classes[name] = _message_class(schema, name, Message)
-    return SimpleNamespace(**classes)
+    # Threads may be here at once, and must all get the same classes.
+    return _classes.setdefault(schema_name, SimpleNamespace(**classes))
 
 
 def _message_class(schema: Schema, name: str, base: type, **constants: object) -> type:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 import pytest
 
 from cli.main import main
+from partitions.testing import SimCluster
 from tests.cli.mock_cluster import MockCluster, mock_cluster
 
 
@@ -50,3 +51,18 @@ def mock() -> Iterator[MockCluster]:
     """Mock brokers, shared by the tests of a module; each test uses topics of its own."""
     with mock_cluster() as cluster:
         yield cluster
+
+
+@pytest.fixture
+def simulated(
+    request: pytest.FixtureRequest, quorate: Runner, monkeypatch: pytest.MonkeyPatch
+) -> SimCluster:
+    """Three simulated brokers, to which the commands of the test go. Their time passes only
+    while a command runs. An indirect parameter gives further settings."""
+    cluster = SimCluster(seed=1, settings=getattr(request, "param", None))
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    monkeypatch.setenv("QUORATE_BOOTSTRAP", ",".join(map(str, cluster.bootstrap)))
+    monkeypatch.setattr("cli.kafka.connecting.network", lambda target: cluster.network())
+    monkeypatch.setattr("partitions.client.sockets.run", cluster.run)
+    return cluster

@@ -8,8 +8,8 @@ from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input.stores import with_contents
 from cli.kafka.security import ClientSettings, in_use
-from cli.kafka.security.stores import with_contents
 from raftlog.system import secret_file
 
 PROTOCOLS: Final = ("plaintext", "ssl", "sasl_plaintext", "sasl_ssl")

@@ -1,0 +1,217 @@
+"""Gives a command its client, and turns the client's errors into sentences and exit codes.
+
+    rows = run(target, operation, name)  # awaits operation(client, name)
+
+An operation is a coroutine, so it also runs in simulation. `--timeout` is its `client.timeout_s`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from functools import lru_cache
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+
+from cli.exits import CommandFailed, ExitCode
+from cli.shared_options import Target, step_s
+from cli.terminal.output import note
+from cli.terminal.progress import waiting
+from partitions import wire
+from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, sockets
+from partitions.client.security import Security
+from partitions.errors import ErrorCode
+
+K = TypeVar("K")
+T = TypeVar("T")
+P = ParamSpec("P")
+Work = Callable[[Client, Address], Coroutine[Any, Any, T]]
+"""Requests to the broker at one address."""
+
+CLIENT_ID: Final = "quorate-cli"
+GREETING_S: Final = 1.0
+"""A bootstrap address that is silent for this long is tried after the others."""
+WHY_SILENT: Final = (
+    "that has just started waits for a majority of the voters: its log says so. Peer and admin "
+    "listeners never respond to clients"
+)
+"""Possible reasons why an address accepts connections but does not respond."""
+ADVICE: Final[Mapping[int, str]] = {
+    ErrorCode.OFFSET_OUT_OF_RANGE: "`quorate topic describe TOPIC --offsets` shows the valid range",
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`quorate topic list` lists the topics",
+    ErrorCode.TOPIC_ALREADY_EXISTS: "with --if-not-exists this is not an error",
+    ErrorCode.NON_EMPTY_GROUP: "stop its consumers first (one that was killed counts until its "
+    "session.timeout.ms has passed); `quorate group describe GROUP --members` shows them",
+    ErrorCode.GROUP_ID_NOT_FOUND: "`quorate group list` lists the groups",
+    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "the group is of another type, or its members have "
+    "other assignors; `quorate group list` shows its type",
+}
+"""Advice for error codes whose message from the broker has none."""
+ADVERTISED: Final = "do the brokers advertise addresses that you can reach?"
+_TIMED_OUT: Final = (
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.NOT_CONTROLLER,
+    ErrorCode.LEADER_NOT_AVAILABLE,
+)
+"""The cluster has not found a leader or a majority in time."""
+
+
+# --- the client
+
+
+def run(
+    target: Target,
+    operation: Callable[Concatenate[Client, P], Coroutine[Any, Any, T]],
+    /,
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """The result of an operation with a new client. Raises CommandFailed."""
+    with connected(target) as client:
+        complete(_prefer_responding(client))
+        return complete(operation(client, *args, **kwargs))
+
+
+@contextmanager
+def connected(target: Target) -> Iterator[Client]:
+    """A client for several operations. Its errors leave the block as CommandFailed."""
+    client = Client(network(target), target.bootstrap, timeout_s=target.timeout_s)
+    try:
+        with closing(client):
+            yield client
+    except ClientError as error:
+        raise failure(error) from error
+
+
+def complete(work: Coroutine[Any, Any, T]) -> T:
+    """Run an operation of a client that `connected` has made."""
+    return sockets.run(work)
+
+
+def network(target: Target) -> Network:
+    """Sockets with the client's settings. CommandFailed (USAGE) if one is wrong."""
+    return sockets.Sockets(
+        dict(target.client_settings).get("client.id", CLIENT_ID),
+        security(target),
+        lookup_s=target.timeout_s,
+        on_slow_lookup=lambda host: note(f"quorate: waiting for the name server to resolve {host}"),
+        doubts_settings=True,
+    )
+
+
+@lru_cache(maxsize=1)
+def security(target: Target) -> Security:
+    """What the client's settings ask for. CommandFailed (USAGE) if one is wrong."""
+    if not target.client_settings:
+        return Security()
+    from cli.input.security import parse
+
+    return parse(dict(target.client_settings), target.timeout_s)
+
+
+async def _prefer_responding(client: Client) -> None:
+    """A broker that hangs, or whose machine is off, must not take the whole time limit."""
+    addresses = client.routes.bootstrap
+    limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
+    for address in addresses[:-1]:
+        with suppress(ClientError):
+            request = wire.api_versions.ApiVersionsRequest()
+            await client.send(address, request, version=0, timeout_s=limit_s)
+            return
+        client.routes.rotate()
+
+
+# --- single brokers, which may be down
+
+
+async def ask(client: Client, address: Address, limit_s: float, work: Work[T]) -> T | ClientError:
+    """The result of `work` with a client that never retries, and waits `limit_s` for a response."""
+    with closing(Client(client.network, [address], timeout_s=limit_s, retry=NO_RETRY)) as single:
+        try:
+            return await work(single, address)
+        except ClientError as error:
+            return error
+
+
+async def ask_each(
+    client: Client, addresses: Mapping[K, Address], limit_s: float, work: Work[T]
+) -> dict[K, T | ClientError]:
+    """`ask` several brokers at once."""
+    return await client.gather({k: ask(client, at, limit_s, work) for k, at in addresses.items()})
+
+
+def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> list[str]:
+    """The brokers that did not answer, with addresses and reasons."""
+    return [
+        f"broker {node} at {addresses[node]}: {told(answer)}"
+        for node, answer in sorted(answers.items())
+        if isinstance(answer, ClientError)
+    ]
+
+
+# --- errors
+
+
+@contextmanager
+def doing(text: str, takes: str = "a majority of the voters") -> Iterator[None]:
+    """Name the work of the block in its errors, and during a long wait. `takes`: what the cluster
+    needs for a response."""
+    try:
+        with waiting(f"{text}: waiting for the response; it takes {takes}"):
+            yield
+    except ClientError as error:
+        raise failure(error, text) from error
+
+
+def told(error: ClientError) -> str:
+    """The reason, and the name of the broker's code, as listed in docs/reference/apis.md."""
+    is_code = error.failure is Failure.ERROR_CODE
+    return f"{error.reason} [{error.code.name}]" if is_code else error.reason
+
+
+def failure(error: ClientError, doing: str = "") -> CommandFailed:
+    """What went wrong and what to do. The exit code shows whether the cluster has responded."""
+    if error.causes and not error.unknown:
+        return nobody_responds(error.causes)
+    code, advice = ExitCode.FAILED, ADVICE.get(error.code)
+    if error.unknown and error.failure is not Failure.ERROR_CODE:
+        code, advice = ExitCode.TIMED_OUT, timeout_advice(unknown=True)
+    elif error.failure is Failure.UNREACHABLE:
+        code, advice = ExitCode.UNREACHABLE, f"is it running, and {ADVERTISED}"
+    elif error.failure is Failure.NO_RESPONSE or error.code in _TIMED_OUT:
+        code, advice = ExitCode.TIMED_OUT, timeout_advice(unknown=error.unknown)
+    elif error.unknown:
+        advice = "it may still be applied"
+    text = f"{told(error)} ({error.address})" if error.address else told(error)
+    text = f"{text}; {advice}" if advice else text
+    return CommandFailed(f"{doing}: {text}" if doing else text, code)
+
+
+def timeout_advice(*, unknown: bool) -> str:
+    """`unknown`: the request is a change that may have been made."""
+    still = "it may still be applied. " if unknown else ""
+    return f"{still}Raise --timeout, or see `quorate cluster status`"
+
+
+def nobody_responds(errors: Iterable[ClientError]) -> CommandFailed:
+    """The failure when none of several addresses has responded."""
+    by_address = {each.address: each for each in errors}
+    reasons = ", ".join(f"{address} ({told(each)})" for address, each in by_address.items())
+    failures = {each.failure for each in by_address.values()}
+    if failures & {Failure.SETTINGS, Failure.ERROR_CODE}:
+        return CommandFailed(f"no broker can be queried: {reasons}")
+    if Failure.NO_RESPONSE in failures:
+        text = f"connected, but no broker responds: {reasons}; one {WHY_SILENT}"
+        return CommandFailed(text, ExitCode.TIMED_OUT)
+    return CommandFailed(
+        f"cannot reach the cluster: {reasons}; is it running, and is --bootstrap right?",
+        ExitCode.UNREACHABLE,
+    )
+
+
+def failed_of(failures: list[CommandFailed], asked: int) -> CommandFailed:
+    """Combine failures into one: the message of a single one, otherwise their number."""
+    if asked == 1:
+        return failures[0]
+    codes = {ExitCode(each.exit_code) for each in failures}
+    code = codes.pop() if len(failures) == asked and len(codes) == 1 else ExitCode.FAILED
+    return CommandFailed(f"{len(failures)} of {asked} failed; the outcomes say why", code)

@@ -1,0 +1,97 @@
+"""Logs in over a connection, and the mechanisms that take a single message."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client import ClientError, Connection, Failure
+from partitions.client.security import Exchange, Login
+from partitions.errors import ErrorCode
+
+VERSION: Final = 1
+"""Of SaslHandshake and SaslAuthenticate."""
+MESSAGES_MAX: Final = 16
+
+
+async def log_in(
+    connection: Connection, login: Login, host: str, left_s: Callable[[], float]
+) -> int:
+    """Log in within `left_s()`; returns for how many milliseconds that lasts, or 0 for ever.
+
+    Raises what the connection raises, and ClientError.
+    """
+    exchange = login.exchange(host)
+    message = next(exchange)
+    handshake = wire.sasl_handshake.SaslHandshakeRequest(mechanism=login.mechanism)
+    offer = await connection.request(handshake, VERSION, left_s())
+    if offer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
+        accepted = " or ".join(offer.mechanisms) or "another one"
+        raise refused(f"it does not accept {login.mechanism}: set sasl.mechanism to {accepted}")
+    if offer.error_code:
+        raise refused("this port has no logins: set security.protocol to PLAINTEXT or SSL")
+    for _ in range(MESSAGES_MAX):
+        request = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=message)
+        response = await connection.request(request, VERSION, left_s())
+        if response.error_code:
+            raise refused(login.refusal)
+        try:
+            message = exchange.send(bytes(response.auth_bytes))
+        except StopIteration:
+            return response.session_lifetime
+    raise refused(f"the login does not end after {MESSAGES_MAX} messages")
+
+
+def refused(reason: str) -> ClientError:
+    """The error for a login that cannot succeed with these settings."""
+    return ClientError(reason, Failure.SETTINGS)
+
+
+class Password(NamedTuple):
+    """A login with PLAIN or SCRAM."""
+
+    mechanism: str
+    user: str
+    password: str
+
+    @property
+    def refusal(self) -> str:
+        """See `Login`."""
+        return (
+            f"it does not accept the login of {self.user!r}: check sasl.username and sasl.password"
+        )
+
+    def exchange(self, host: str) -> Exchange:
+        """See `Login`."""
+        if self.mechanism == "PLAIN":
+            yield f"\0{self.user}\0{self.password}".encode()
+            return
+        import secrets
+
+        from metadata.cluster.scram_credentials import BY_TITLE
+        from partitions.client.security import scram
+
+        nonce = secrets.token_urlsafe(24)
+        try:
+            yield from scram.log_in(BY_TITLE[self.mechanism], self.user, self.password, nonce)
+        except scram.FalseServer as error:
+            raise refused(f"this may be a false server, because {error}") from error
+
+
+class Bearer:
+    """A login with OAUTHBEARER (RFC 7628)."""
+
+    mechanism = "OAUTHBEARER"
+    refusal = "it does not accept the token: its log says why; check sasl.oauthbearer.*"
+
+    def __init__(self, token: Callable[[], str], extensions: Mapping[str, str]) -> None:
+        self._token = token
+        self._extensions = extensions
+
+    def exchange(self, host: str) -> Exchange:
+        """See `Login`. Apache Kafka refuses a token with a message instead of an error code."""
+        pairs = {"auth": f"Bearer {self._token()}", **self._extensions}
+        fields = "".join(f"{name}={value}\1" for name, value in pairs.items())
+        if (yield f"n,,\1{fields}\1".encode()):
+            raise refused(self.refusal)

@@ -1,0 +1,54 @@
+"""The client's side of SCRAM (RFC 5802); `partitions.security.sasl.scram` is that of brokers."""
+
+from __future__ import annotations
+
+import hmac
+from base64 import b64decode, b64encode
+from collections.abc import Generator
+from typing import Final
+
+from metadata.cluster.scram_credentials import Mechanism, credential, salted
+
+ITERATIONS_MAX: Final = 1_000_000
+"""Half a second of work; a false server could ask for any number."""
+
+
+class FalseServer(Exception):
+    """The server does not know the user's password, or does not follow the protocol."""
+
+
+def log_in(
+    mechanism: Mechanism, user: str, password: str, nonce: str
+) -> Generator[bytes, bytes, None]:
+    """Yields the client's messages, and is sent the answers. Raises FalseServer.
+
+    `nonce`: random printable characters, but no comma.
+    """
+    name = user.replace("=", "=3D").replace(",", "=2C")
+    bare = f"n={name},r={nonce}"
+    answer = yield f"n,,{bare}".encode()
+    fields = _fields(answer)
+    try:
+        salt, iterations = b64decode(fields["s"], validate=True), int(fields["i"])
+        whole = fields["r"]
+    except (KeyError, ValueError):
+        raise FalseServer("its first message is malformed") from None
+    if not whole.startswith(nonce) or whole == nonce or not 0 < iterations <= ITERATIONS_MAX:
+        raise FalseServer("its first message has an invalid nonce or number of iterations")
+    secret = salted(mechanism, password, salt, iterations)
+    keys = credential(mechanism, secret, salt, iterations)
+    last = f"c=biws,r={whole}"  # `n,,` in base64
+    signed = b",".join([bare.encode(), answer, last.encode()])
+    client_key = hmac.digest(secret, b"Client Key", mechanism.hash)
+    signature = hmac.digest(keys.stored_key, signed, mechanism.hash)
+    proof = bytes([a ^ b for a, b in zip(client_key, signature, strict=True)])
+    answer = yield f"{last},p={b64encode(proof).decode()}".encode()
+    expected = b64encode(hmac.digest(keys.server_key, signed, mechanism.hash))
+    if not hmac.compare_digest(_fields(answer).get("v", "").encode(), expected):
+        raise FalseServer("it does not know the password")
+
+
+def _fields(message: bytes) -> dict[str, str]:
+    """The values of a message, by their letters."""
+    parts = message.decode("utf-8", "replace").split(",")
+    return {part[:1]: part[2:] for part in parts if part[1:2] == "="}

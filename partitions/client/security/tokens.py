@@ -1,0 +1,78 @@
+"""Tokens for OAUTHBEARER: from an identity provider (RFC 6749, RFC 7523), or without signature."""
+
+from __future__ import annotations
+
+import json
+import re
+import ssl
+import threading
+import time
+from base64 import b64encode, urlsafe_b64encode
+from collections.abc import Callable, Mapping
+from http import HTTPStatus
+from http.client import HTTPException
+from typing import Final
+from urllib import request
+from urllib.error import HTTPError
+from urllib.parse import urlencode
+
+from partitions.client.security.logins import refused
+
+RESPONSE_BYTES_MAX: Final = 1 << 20
+KEPT_S: Final = 30.0
+"""A token serves the connections that are opened within this time."""
+_TOKEN: Final = re.compile(r"[!-~]+")
+
+
+def unsigned(claims: Mapping[str, object]) -> str:
+    """A token that brokers only accept in tests."""
+    parts = [json.dumps(each).encode() for each in ({"alg": "none"}, claims)]
+    return "".join(f"{urlsafe_b64encode(each).decode().rstrip('=')}." for each in parts)
+
+
+class Provider:
+    """The token endpoint of an identity provider."""
+
+    def __init__(
+        self,
+        url: str,
+        form: Callable[[], Mapping[str, str]],
+        secret: tuple[str, str] | None,
+        tls: ssl.SSLContext,
+        timeout_s: float,
+    ) -> None:
+        """`form`: the fields of a request. `secret`: the client's id and secret, if it has any."""
+        self._url, self._form, self._secret = url, form, secret
+        self._tls, self._timeout_s = tls, timeout_s
+        self._lock = threading.Lock()
+        self._token, self._expires = "", 0.0
+
+    def token(self) -> str:
+        """A recent token. Raises ClientError, or OSError if a later attempt may succeed."""
+        with self._lock:
+            if time.monotonic() >= self._expires:
+                try:
+                    self._token = self._fetch()
+                except (OSError, HTTPException, ValueError, RecursionError) as error:
+                    raise self._failure(error) from error
+                self._expires = time.monotonic() + KEPT_S
+            return self._token
+
+    def _failure(self, error: Exception) -> Exception:
+        reason, passes = f"no token from {self._url}: {error}", isinstance(error, OSError)
+        if isinstance(error, HTTPError):
+            error.close()
+            passes = error.code >= HTTPStatus.INTERNAL_SERVER_ERROR
+        return OSError(reason) if passes else refused(f"{reason}; check sasl.oauthbearer.*")
+
+    def _fetch(self) -> str:
+        post = request.Request(self._url, urlencode(self._form()).encode())
+        if self._secret is not None:
+            basic = b64encode(":".join(self._secret).encode()).decode()
+            post.add_unredirected_header("Authorization", f"Basic {basic}")
+        with request.urlopen(post, timeout=self._timeout_s, context=self._tls) as response:
+            document = json.loads(response.read(RESPONSE_BYTES_MAX))
+        token = document.get("access_token") if isinstance(document, dict) else None
+        if not isinstance(token, str) or not _TOKEN.fullmatch(token):
+            raise ValueError("its response has no access_token")
+        return token

@@ -1,0 +1,57 @@
+"""The client over blocking sockets."""
+
+from __future__ import annotations
+
+import socket
+import threading
+
+import pytest
+
+from partitions import wire
+from partitions.client import NO_RETRY, Client, ClientError, Failure
+from partitions.client.sockets import Sockets, run
+from partitions.wire.messages import message_classes
+from tests.cli.kafka.test_security import PATIENCE_S, server
+from tests.live.waiting import wait_for
+
+
+def respond(connection: socket.socket) -> None:
+    """To one request for versions."""
+    header, _ = wire.decode_request(connection.recv(4096)[4:])
+    response = wire.api_versions.ApiVersionsResponse()
+    parts = wire.encode_response(response.API_KEY, 0, header.correlation_id, response)
+    connection.sendall(b"".join(parts))
+
+
+def test_an_idle_connection_notices_its_end() -> None:
+    ends = threading.Event()
+    with server(lambda each: (respond(each), ends.wait(PATIENCE_S))) as address:
+        connection = Sockets("test").connection(address)
+        run(connection.open(PATIENCE_S))
+        run(connection.request(wire.api_versions.ApiVersionsRequest(), 0, PATIENCE_S))
+        assert not connection.is_closed
+        ends.set()
+    assert wait_for(lambda: connection.is_closed, PATIENCE_S, "the end to be noticed")
+
+
+def test_a_write_on_a_connection_that_breaks_has_an_unknown_outcome() -> None:
+    with server(lambda each: each.recv(4096)) as address, pytest.raises(ClientError) as caught:
+        client = Client(Sockets("test"), [address], retry=NO_RETRY)
+        run(client.request(address, wire.delete_groups.DeleteGroupsRequest(), version=0))
+    assert (caught.value.failure, caught.value.unknown) == (Failure.NO_RESPONSE, True)
+
+
+def test_works_run_at_once_and_their_errors_are_raised() -> None:
+    network, meeting = Sockets("test"), threading.Barrier(3)
+
+    async def work(number: int) -> float:
+        meeting.wait(PATIENCE_S)
+        return 6 / number
+
+    assert run(network.gather([work(1), work(2), work(3)])) == [6, 3, 2]
+    with pytest.raises(ZeroDivisionError):
+        run(network.gather([work(1), work(0), work(3)]))
+
+
+def test_threads_that_build_a_schema_at_once_get_the_same_classes() -> None:
+    assert message_classes.__wrapped__("heartbeat") is wire.heartbeat
