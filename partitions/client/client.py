@@ -33,6 +33,9 @@ from raftlog.addresses import Address
 K = TypeVar("K")
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
+D = TypeVar("D", Leader, Coordinator)
+Batched = Callable[[Address, list[K]], Coroutine[Any, Any, Mapping[K, T | ClientError]]]
+"""One request to a broker for several items, with a result for each."""
 Version = int | range | None
 """Exactly this one; or the highest that both sides have, within a range or at all."""
 
@@ -41,6 +44,8 @@ ALL_ERRORS: Final = range(-(2**15), 2**15)
 """To `accept` in a response with a result for each item: every code that is not retried."""
 _BROKEN: Final = (OSError, wire.MalformedFrame, ClientError)
 _RETRIABLE: Final = frozenset(code for code in ErrorCode if code.retriable)
+_KEYS_MAX: Final = 5000
+"""Of one FindCoordinator request."""
 _METADATA_VERSIONS: Final = range(4, 14)
 """Earlier ones create the topics that they ask for."""
 
@@ -277,38 +282,50 @@ class Client:
         return dict(zip(works, done, strict=True))
 
     async def per_leader(
-        self,
-        partitions: Iterable[TopicPartition],
-        work: Callable[
-            [Address, list[TopicPartition]],
-            Coroutine[Any, Any, Mapping[TopicPartition, T | ClientError]],
-        ],
+        self, partitions: Iterable[TopicPartition], work: Batched[TopicPartition, T]
     ) -> dict[TopicPartition, T | ClientError]:
         """Call `work` for all leaders at once, each with its partitions. It makes one attempt, and
         is called again for those that have failed, so it must be idempotent."""
-        found: dict[TopicPartition, T | ClientError] = {}
-        missing = list(dict.fromkeys(partitions))
+        routes = {partition: Leader(*partition) for partition in partitions}
+        return await self._per_broker(routes, self._leaders, work)
+
+    async def per_coordinator(
+        self, groups: Iterable[str], work: Batched[str, T]
+    ) -> dict[str, T | ClientError]:
+        """Like `per_leader`, for groups."""
+        routes = {group: Coordinator(group) for group in groups}
+        return await self._per_broker(routes, self._coordinators, work)
+
+    async def _per_broker(
+        self,
+        routes: Mapping[K, D],
+        look_up: Callable[[list[D]], Awaitable[list[Broker | ClientError]]],
+        work: Batched[K, T],
+    ) -> dict[K, T | ClientError]:
+        found: dict[K, T | ClientError] = {}
+        missing = list(routes)
 
         async def attempt() -> None:
-            led: dict[Address, list[TopicPartition]] = {}
-            leaders = await self._leaders([Leader(*each) for each in missing])
-            for partition, leader in zip(missing, leaders, strict=True):
-                if isinstance(leader, ClientError):
-                    found[partition] = leader
+            led: dict[Address, list[K]] = {}
+            brokers = await look_up([routes[key] for key in missing])
+            lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, "the response lacks it")
+            for key, broker in zip(missing, brokers, strict=True):
+                if isinstance(broker, ClientError):
+                    found[key] = broker
                 else:
-                    found[partition] = ClientError.of(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-                    led.setdefault(leader.address, []).append(partition)
+                    found[key] = lacking
+                    led.setdefault(broker.address, []).append(key)
             done = await self.gather({address: work(address, own) for address, own in led.items()})
             for address, result in done.items():
                 if isinstance(result, ClientError):
                     found.update(dict.fromkeys(led[address], result))
                 else:
                     found.update(result)
-            errors = {p: e for p in missing if isinstance(e := found[p], ClientError)}
-            for partition, error in errors.items():
+            errors = {key: e for key in missing if isinstance(e := found[key], ClientError)}
+            for key, error in errors.items():
                 if error.retriable:
-                    self.forget(Leader(*partition))
-            missing[:] = [p for p, error in errors.items() if self._may_retry(error)]
+                    self.forget(routes[key])
+            missing[:] = [key for key, error in errors.items() if self._may_retry(error)]
             if missing:
                 raise errors[missing[0]]
 
@@ -359,14 +376,12 @@ class Client:
         """One attempt to find a broker, unless it is known."""
         if broker := self.routes.known.get(to):
             return broker
-        if isinstance(to, Coordinator):
-            broker = self.routes.known[to] = await self._find_coordinator(to)
-            return broker
-        if isinstance(to, Leader):
-            (leader,) = await self._leaders([to])
-            if isinstance(leader, ClientError):
-                raise leader
-            return leader
+        if isinstance(to, Leader | Coordinator):
+            finding = self._leaders([to]) if isinstance(to, Leader) else self._coordinators([to])
+            (found,) = await finding
+            if isinstance(found, ClientError):
+                raise found
+            return found
         await self._metadata([], ANY)
         if to is ANY:
             return Broker(-1, self.routes.in_turn()[0])
@@ -402,16 +417,29 @@ class Client:
         self.routes.learn(response)
         return response
 
-    async def _find_coordinator(self, of: Coordinator) -> Broker:
-        request = wire.find_coordinator.FindCoordinatorRequest(
-            key_type=of.type, key=of.key, coordinator_keys=[of.key]
-        )
-        response = await self.send(ANY, request, version=range(1, 7))
-        found = response.coordinators[0] if response.coordinators else response
-        if found.error_code:
-            message = found.error_message or f"{of.key!r} has no coordinator"
-            raise ClientError.of(found.error_code, message)
-        return Broker(found.node_id, Address(found.host, found.port))
+    async def _coordinators(self, wanted: list[Coordinator]) -> list[Broker | ClientError]:
+        """One attempt, with few requests for all that are not known. They are of one type."""
+        known = self.routes.known
+        found: dict[str, Broker | ClientError] = {of.key: known[of] for of in wanted if of in known}
+        while keys := [of.key for of in wanted if of.key not in found][:_KEYS_MAX]:
+            kind = wanted[0].type
+            request = wire.find_coordinator.FindCoordinatorRequest(
+                key_type=kind, key=keys[0], coordinator_keys=keys
+            )
+            response = await _caught(self.send(ANY, request, version=range(1, 7)))
+            if isinstance(response, ClientError):
+                return [found.get(of.key, response) for of in wanted]
+            by_key = {each.key: each for each in response.coordinators}
+            for key in keys if by_key else keys[:1]:  # before version 4, there is only one
+                said = by_key.get(key, response)
+                if said.error_code or not said.host:
+                    message = said.error_message or f"{key!r} has no coordinator"
+                    code = said.error_code or ErrorCode.COORDINATOR_NOT_AVAILABLE
+                    found[key] = ClientError.of(code, message)
+                else:
+                    broker = Broker(said.node_id, Address(said.host, said.port))
+                    found[key] = known[Coordinator(key, kind)] = broker
+        return [found[of.key] for of in wanted]
 
 
 async def _caught(work: Awaitable[T]) -> T | ClientError:

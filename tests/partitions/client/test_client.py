@@ -307,7 +307,7 @@ def test_a_coordinator_is_found_with_old_and_new_versions(batched: bool) -> None
 
     def found(**fields: Any) -> Any:
         if batched:
-            return m.FindCoordinatorResponse(coordinators=[m.Coordinator(**fields)])
+            return m.FindCoordinatorResponse(coordinators=[m.Coordinator(key="readers", **fields)])
         return m.FindCoordinatorResponse(**fields)
 
     cluster.script[ApiKey.FIND_COORDINATOR] = [

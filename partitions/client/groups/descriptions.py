@@ -1,0 +1,218 @@
+"""Lists, describes and deletes groups."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client.client import Client
+from partitions.client.errors import UNDECIDED, ClientError
+from partitions.client.routing import Coordinator, TopicPartition
+from partitions.errors import ErrorCode
+from raftlog.addresses import Address
+
+_OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
+
+
+class Kind(StrEnum):
+    """The protocol of a group's members, in the order in which `describe` tries them."""
+
+    CONSUMER = "Consumer"
+    CLASSIC = "Classic"
+    SHARE = "Share"
+    STREAMS = "Streams"
+
+
+class Listed(NamedTuple):
+    """A group as its coordinator lists it."""
+
+    group: str
+    state: str
+    type: str
+    """A `Kind`, or one of a later release."""
+    simple: bool
+    """It has offsets, and never had members."""
+
+
+class Member(NamedTuple):
+    """A member, and the partitions that it reads."""
+
+    id: str
+    instance_id: str | None
+    client_id: str
+    host: str
+    assignment: list[TopicPartition]
+
+
+class Group(NamedTuple):
+    """A group as its coordinator describes it."""
+
+    name: str
+    kind: Kind
+    state: str
+    assignor: str
+    members: list[Member]
+    streams: wire.streams_group_describe.DescribedGroup | None = None
+    """The topology and the tasks of a streams group."""
+    coordinator: int = -1
+
+    @property
+    def subtopologies(self) -> list[wire.streams_group_describe.Subtopology]:
+        """Only streams groups have any."""
+        topology = None if self.streams is None else self.streams.topology
+        return [] if topology is None else list(topology.subtopologies or ())
+
+    @property
+    def source_topics(self) -> set[str]:
+        """The topics that a streams application reads, without its own ones."""
+        return {topic for part in self.subtopologies for topic in part.source_topics}
+
+
+async def list_groups(client: Client) -> tuple[list[Listed], dict[int, ClientError]]:
+    """All groups that the client may see, by name, and the brokers whose groups are missing. Each
+    broker is asked once."""
+
+    async def ask(broker: Address) -> list[Listed]:
+        request = wire.list_groups.ListGroupsRequest()
+        response = await client.send(broker, request, version=range(4, 6))
+        if response.error_code:
+            raise ClientError.of(response.error_code, "its groups are not available", broker)
+        return [_listed(each) for each in response.groups]
+
+    brokers = sorted((await client.brokers()).items())
+    found, failures = dict[str, Listed](), {}
+    for node, listed in (await client.gather({n: ask(address) for n, address in brokers})).items():
+        if isinstance(listed, ClientError):
+            failures[node] = listed
+        else:
+            found |= {each.group: each for each in listed}
+    return sorted(found.values()), failures
+
+
+def _listed(group: wire.list_groups.ListedGroup) -> Listed:
+    kind = group.group_type.capitalize() or Kind.CLASSIC.value
+    simple = kind == Kind.CLASSIC and not group.protocol_type
+    return Listed(group.group_id, group.group_state, kind, simple)
+
+
+async def describe(client: Client, name: str, kinds: Iterable[Kind] = Kind) -> Group | None:
+    """None if there is no such group of one of these kinds. Each kind has its own request."""
+    for kind in kinds:
+        try:
+            found = await _DESCRIBE[kind](client, name)
+        except ClientError as error:
+            if error.code not in _OTHER_KIND:
+                raise
+        else:
+            if found.state != "Dead":  # how old versions say that there is none
+                return found._replace(coordinator=await client.coordinator(Coordinator(name)))
+    return None
+
+
+async def _consumer(client: Client, name: str) -> Group:
+    request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name])
+    (found,) = (await client.request(Coordinator(name), request)).groups
+    members = [
+        Member(m.member_id, m.instance_id, m.client_id, m.client_host, _assigned(m.assignment))
+        for m in found.members
+    ]
+    return Group(name, Kind.CONSUMER, found.group_state, found.assignor_name, members)
+
+
+async def _share(client: Client, name: str) -> Group:
+    request = wire.share_group_describe.ShareGroupDescribeRequest(group_ids=[name])
+    (found,) = (await client.request(Coordinator(name), request)).groups
+    members = [
+        Member(m.member_id, None, m.client_id, m.client_host, _assigned(m.assignment))
+        for m in found.members
+    ]
+    return Group(name, Kind.SHARE, found.group_state, found.assignor_name, members)
+
+
+def _assigned(
+    assignment: wire.consumer_group_describe.Assignment | wire.share_group_describe.Assignment,
+) -> list[TopicPartition]:
+    topics = assignment.topic_partitions
+    return [TopicPartition(each.topic_name, n) for each in topics for n in each.partitions]
+
+
+async def _classic(client: Client, name: str) -> Group:
+    request = wire.describe_groups.DescribeGroupsRequest(groups=[name])
+    (found,) = (await client.request(Coordinator(name), request)).groups
+    members = []
+    for m in found.members:
+        assigned = _decoded(m.member_assignment) if found.protocol_type == "consumer" else []
+        members.append(
+            Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, assigned)
+        )
+    return Group(name, Kind.CLASSIC, found.group_state, found.protocol_data, members)
+
+
+def _decoded(assignment: bytes) -> list[TopicPartition]:
+    """The group's leader has written it, so it may be anything. It begins with its version, and
+    all versions with the same fields."""
+    try:
+        layout = wire.consumer_protocol_assignment.ConsumerProtocolAssignment
+        topics = wire.decode_data(layout, 0, assignment[2:]).assigned_partitions
+    except wire.MalformedFrame:
+        return []
+    return [TopicPartition(each.topic, n) for each in topics for n in each.partitions]
+
+
+async def _streams(client: Client, name: str) -> Group:
+    request = wire.streams_group_describe.StreamsGroupDescribeRequest(group_ids=[name])
+    (found,) = (await client.request(Coordinator(name), request)).groups
+    group = Group(name, Kind.STREAMS, found.group_state, "", [], found)
+    sources = {part.subtopology_id: sources_of(part) for part in group.subtopologies}
+    for m in found.members:
+        assigned = [
+            TopicPartition(topic, number)
+            for tasks in m.assignment.active_tasks
+            for topic in sources.get(tasks.subtopology_id, ())
+            for number in tasks.partitions
+        ]
+        group.members.append(
+            Member(m.member_id, m.instance_id, m.client_id, m.client_host, assigned)
+        )
+    return group
+
+
+def sources_of(part: wire.streams_group_describe.Subtopology) -> list[str]:
+    """The topics that the tasks of a subtopology read, with repartition topics."""
+    return [*part.source_topics, *[topic.name for topic in part.repartition_source_topics]]
+
+
+_DESCRIBE: Final = {
+    Kind.CONSUMER: _consumer,
+    Kind.CLASSIC: _classic,
+    Kind.SHARE: _share,
+    Kind.STREAMS: _streams,
+}
+
+
+async def delete(client: Client, names: Iterable[str]) -> dict[str, ClientError | None]:
+    """Delete groups without members, with their offsets. Each gets its error, or None."""
+    maybe_deleted: set[str] = set()
+
+    async def ask(coordinator: Address, own: list[str]) -> dict[str, ClientError | None]:
+        request = wire.delete_groups.DeleteGroupsRequest(groups_names=own)
+        try:
+            response = await client.send(coordinator, request)
+        except ClientError as error:
+            maybe_deleted.update(own if error.unknown else ())
+            raise
+        found: dict[str, ClientError | None] = {}
+        for each in response.results:
+            code, name = each.error_code, each.group_id
+            if code in UNDECIDED:
+                maybe_deleted.add(name)
+            if not code or (code == ErrorCode.GROUP_ID_NOT_FOUND and name in maybe_deleted):
+                found[name] = None
+            else:
+                found[name] = refusal = ClientError.of(code, each.error_message, coordinator)
+                refusal.unknown = name in maybe_deleted
+        return found
+
+    return await client.per_coordinator(names, ask)

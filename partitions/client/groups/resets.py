@@ -1,0 +1,149 @@
+"""Moves and deletes the offsets of groups. A member's next commit would overwrite them, so brokers
+refuse it for the partitions of a group with members."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Literal, NamedTuple
+
+from partitions import wire
+from partitions.client.client import ALL_ERRORS, Client
+from partitions.client.errors import ClientError
+from partitions.client.groups.descriptions import Kind
+from partitions.client.offsets import EARLIEST, LATEST, commit_request, list_offsets
+from partitions.client.routing import Coordinator, TopicPartition, by_topic
+
+
+class Goal(NamedTuple):
+    """Where an offset is moved to."""
+
+    kind: Literal["earliest", "latest", "current", "offset", "shift", "time"]
+    number: int = 0
+    """The offset, the shift, or the time in ms since 1970."""
+
+
+class Move(NamedTuple):
+    """The old and the new offset of one partition."""
+
+    old: int | None
+    new: int
+    remark: str | None = None
+    """Why the new offset differs from the goal."""
+
+
+async def plan(
+    client: Client, goals: Mapping[TopicPartition, Goal], current: Mapping[TopicPartition, int]
+) -> dict[TopicPartition, Move | ClientError | None]:
+    """See `move`. The error is that of the partition's leader."""
+    times = {partition: goal.number for partition, goal in goals.items() if goal.kind == "time"}
+    found: dict[TopicPartition, Move | ClientError | None] = {}
+    offsets: dict[TopicPartition, list[int]] = {partition: [] for partition in goals}
+    for wanted in (dict.fromkeys(goals, EARLIEST), dict.fromkeys(goals, LATEST), times):
+        left = {partition: time for partition, time in wanted.items() if partition not in found}
+        for partition, listed in (await list_offsets(client, left)).items():
+            if isinstance(listed, ClientError):
+                found[partition] = listed
+            else:
+                offsets[partition].append(listed.offset)
+    return {p: found.get(p) or move(goals[p], current.get(p), *offsets[p]) for p in goals}
+
+
+def move(goal: Goal, old: int | None, begin: int, end: int, at_time: int = -1) -> Move | None:
+    """The move within a partition's offsets; None if there is no offset to shift. `at_time` is the
+    offset at the goal's time, or -1 without a later record."""
+    match goal.kind:
+        case "earliest":
+            return Move(old, begin)
+        case "latest":
+            return Move(old, end)
+        case "time" if at_time < 0:
+            return Move(old, end, "no record at or after that time: the end")
+        case "time":
+            return Move(old, at_time)
+        case "current":
+            return Move(old, end, "no committed offset: the end") if old is None else Move(old, old)
+        case "shift":
+            return None if old is None else _within(old, old + goal.number, begin, end)
+        case "offset":
+            return _within(old, goal.number, begin, end)
+
+
+def _within(old: int | None, new: int, begin: int, end: int) -> Move:
+    if new < begin:
+        return Move(old, begin, f"{new} is below the first offset")
+    if new > end:
+        return Move(old, end, f"{new} is above the end")
+    return Move(old, new)
+
+
+async def set_offsets(
+    client: Client, group: str, kind: Kind, offsets: Mapping[TopicPartition, int]
+) -> dict[TopicPartition, int]:
+    """The group continues at these offsets. Returns the error code of each partition, or 0."""
+    to = Coordinator(group)
+    if kind is not Kind.SHARE:
+        commit = commit_request(group, offsets)
+        committed = await client.request(
+            to, commit, version=range(2, 10), accept=ALL_ERRORS, idempotent=True
+        )
+        return {
+            TopicPartition(topic.name, part.partition_index): part.error_code
+            for topic in committed.topics
+            for part in topic.partitions
+        }
+    schema = wire.alter_share_group_offsets
+    topics = [
+        schema.AlterShareGroupOffsetsRequestTopic(
+            topic_name=name,
+            partitions=[
+                schema.AlterShareGroupOffsetsRequestPartition(
+                    partition_index=number, start_offset=offsets[TopicPartition(name, number)]
+                )
+                for number in numbers
+            ],
+        )
+        for name, numbers in by_topic(offsets).items()
+    ]
+    request = schema.AlterShareGroupOffsetsRequest(group_id=group, topics=topics)
+    response = await client.request(to, request, accept=ALL_ERRORS, idempotent=True)
+    if response.error_code:
+        raise ClientError.of(response.error_code, response.error_message)
+    return {
+        TopicPartition(topic.topic_name, part.partition_index): part.error_code
+        for topic in response.responses
+        for part in topic.partitions
+    }
+
+
+async def delete_offsets(
+    client: Client, group: str, partitions: Iterable[TopicPartition]
+) -> dict[TopicPartition, int]:
+    """Not for share groups. Returns the error code of each partition, or 0."""
+    schema = wire.offset_delete
+    topics = [
+        schema.OffsetDeleteRequestTopic(
+            name=name,
+            partitions=[schema.OffsetDeleteRequestPartition(partition_index=n) for n in numbers],
+        )
+        for name, numbers in by_topic(partitions).items()
+    ]
+    request = schema.OffsetDeleteRequest(group_id=group, topics=topics)
+    response = await client.request(Coordinator(group), request, accept=ALL_ERRORS, idempotent=True)
+    if response.error_code:
+        raise ClientError.of(response.error_code)
+    return {
+        TopicPartition(topic.name, part.partition_index): part.error_code
+        for topic in response.topics
+        for part in topic.partitions
+    }
+
+
+async def forget_topics(client: Client, group: str, topics: Iterable[str]) -> dict[str, int]:
+    """Delete a share group's offsets. Returns the error code of each topic, or 0."""
+    schema = wire.delete_share_group_offsets
+    wanted = [schema.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in topics]
+    request = schema.DeleteShareGroupOffsetsRequest(group_id=group, topics=wanted)
+    response = await client.request(Coordinator(group), request, accept=ALL_ERRORS, idempotent=True)
+    if response.error_code:
+        raise ClientError.of(response.error_code, response.error_message)
+    return {topic.topic_name: topic.error_code for topic in response.responses}

@@ -1,0 +1,287 @@
+"""Lists, describes and aborts the transactions of other clients.
+
+A transaction is known in two places: to the coordinator of its transactional id, and to each
+partition that has records of it. Consumers with `read_committed` wait in a partition at the first
+record of an open transaction, until the coordinator has written its end there. If no coordinator
+knows the transaction, nobody will: it hangs.
+
+Brokers are asked for the ids that they coordinate, because FindCoordinator would create the topic
+of transactions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client.client import Client
+from partitions.client.errors import ClientError, results
+from partitions.client.routing import Leader, Node, TopicPartition, by_topic
+from partitions.errors import ErrorCode
+from raftlog.addresses import Address
+
+ONGOING: Final = "Ongoing"
+OPEN: Final = (ONGOING, "PrepareCommit", "PrepareAbort")
+"""The last two are decided, but not all partitions have the marker yet."""
+_TOPIC: Final = "__transaction_state"
+_IDS_AT_ONCE: Final = 500
+_PARTITIONS_AT_ONCE: Final = 10
+"""A broker describes at most 100,000 producers at once, and a partition has a tenth of that."""
+
+
+class Transaction(NamedTuple):
+    """A transactional id, as its coordinator knows it."""
+
+    transactional_id: str
+    state: str
+    producer_id: int
+    coordinator: int
+    producer_epoch: int = -1
+    timeout_ms: int = -1
+    started_ms: int | None = None
+    """None without an open transaction."""
+    partitions: tuple[TopicPartition, ...] = ()
+
+
+class OpenTransaction(NamedTuple):
+    """A transaction in one partition."""
+
+    partition: TopicPartition
+    start_offset: int
+    """Its first record."""
+    producer_id: int
+    producer_epoch: int
+    coordinator_epoch: int
+    last_ms: int
+    """The time of the producer's last batch there."""
+
+
+class Hanging(NamedTuple):
+    """The result of a search for transactions that hang."""
+
+    found: list[OpenTransaction]
+    coordinated: list[Transaction]
+    """The ids of the other producers with open transactions."""
+    coordinators: list[int]
+    failures: dict[TopicPartition, ClientError]
+    """The partitions that could not be searched."""
+
+
+# --- at coordinators
+
+
+async def list_transactions(
+    client: Client, brokers: Mapping[int, Address], states: Iterable[str] = ()
+) -> dict[int, list[Transaction] | ClientError]:
+    """Each broker's ids in one of `states`, or all. Only open transactions have all fields."""
+
+    async def ask(node: int) -> list[Transaction]:
+        listed = await _listed(client, node, brokers[node], states=sorted(states))
+        names = [each.transactional_id for each in listed if each.state in OPEN]
+        known = await _described(client, node, brokers[node], names)
+        return [
+            more if isinstance(more := known.get(each.transactional_id), Transaction) else each
+            for each in listed
+        ]
+
+    return await client.gather({node: ask(node) for node in sorted(brokers)})
+
+
+async def describe(
+    client: Client, brokers: Mapping[int, Address], names: Sequence[str]
+) -> dict[str, Transaction | dict[int, ClientError]]:
+    """Each id, or the errors of the brokers that may coordinate it: none if it does not exist."""
+    asked = {node: _described(client, node, brokers[node], names) for node in sorted(brokers)}
+    answers = await client.gather(asked)
+
+    def of(name: str) -> Transaction | dict[int, ClientError]:
+        errors = {}
+        for node, answer in answers.items():
+            said = answer if isinstance(answer, ClientError) else answer[name]
+            if isinstance(said, Transaction):
+                return said
+            if said.code is not ErrorCode.NOT_COORDINATOR:
+                errors[node] = said
+        codes = [error.code for error in errors.values()]
+        return {} if ErrorCode.TRANSACTIONAL_ID_NOT_FOUND in codes else errors
+
+    return {name: of(name) for name in names}
+
+
+async def _listed(
+    client: Client,
+    node: int,
+    to: Address,
+    states: Sequence[str] = (),
+    producers: Sequence[int] = (),
+) -> list[Transaction]:
+    request = wire.list_transactions.ListTransactionsRequest(
+        state_filters=states, producer_id_filters=producers
+    )
+    return [
+        Transaction(each.transactional_id, each.transaction_state, each.producer_id, node)
+        for each in (await client.request(to, request)).transaction_states
+    ]
+
+
+async def _described(
+    client: Client, node: int, to: Address, names: Sequence[str]
+) -> dict[str, Transaction | ClientError]:
+    found: dict[str, Transaction | ClientError] = {}
+    for first in range(0, len(names), _IDS_AT_ONCE):
+        some = names[first : first + _IDS_AT_ONCE]
+        request = wire.describe_transactions.DescribeTransactionsRequest(transactional_ids=some)
+        for each in (await client.send(to, request)).transaction_states:
+            found[each.transactional_id] = (
+                ClientError.of(each.error_code, address=to)
+                if each.error_code
+                else _transaction(each, node)
+            )
+    return found
+
+
+def _transaction(each: wire.describe_transactions.TransactionState, node: int) -> Transaction:
+    return Transaction(
+        each.transactional_id,
+        each.transaction_state,
+        each.producer_id,
+        node,
+        each.producer_epoch,
+        each.transaction_timeout,
+        each.transaction_start_time if each.transaction_state in OPEN else None,
+        tuple(sorted(TopicPartition(t.topic, n) for t in each.topics for n in t.partitions)),
+    )
+
+
+async def fence_producer(client: Client, transaction: Transaction) -> None:
+    """Give the id a new epoch, which aborts its open transaction. The error is
+    CONCURRENT_TRANSACTIONS until that is complete."""
+    request = wire.init_producer_id.InitProducerIdRequest(
+        transactional_id=transaction.transactional_id, transaction_timeout=transaction.timeout_ms
+    )
+    await client.request(Node(transaction.coordinator), request, version=range(5))
+
+
+# --- in partitions
+
+
+async def open_transactions(
+    client: Client, partitions: Iterable[TopicPartition]
+) -> tuple[list[OpenTransaction], dict[TopicPartition, ClientError]]:
+    """Those in these partitions, and the partitions that did not tell."""
+
+    async def ask(
+        leader: Address, own: list[TopicPartition]
+    ) -> dict[TopicPartition, list[OpenTransaction] | ClientError]:
+        found: dict[TopicPartition, list[OpenTransaction] | ClientError] = {}
+        for first in range(0, len(own), _PARTITIONS_AT_ONCE):
+            topics = [
+                wire.describe_producers.TopicRequest(name=name, partition_indexes=numbers)
+                for name, numbers in by_topic(own[first : first + _PARTITIONS_AT_ONCE]).items()
+            ]
+            request = wire.describe_producers.DescribeProducersRequest(topics=topics)
+            for topic in (await client.send(leader, request)).topics:
+                for part in topic.partitions:
+                    partition = TopicPartition(topic.name, part.partition_index)
+                    found[partition] = _open_in(partition, part)
+        return found
+
+    answers = await client.per_leader(sorted(partitions), ask)
+    found = [each for some in answers.values() if isinstance(some, list) for each in some]
+    return sorted(found), {p: e for p, e in answers.items() if isinstance(e, ClientError)}
+
+
+def _open_in(
+    partition: TopicPartition, part: wire.describe_producers.PartitionResponse
+) -> list[OpenTransaction] | ClientError:
+    if part.error_code:
+        return ClientError.of(part.error_code, part.error_message)
+    return [
+        OpenTransaction(
+            partition,
+            each.current_txn_start_offset,
+            each.producer_id,
+            each.producer_epoch,
+            each.coordinator_epoch,
+            each.last_timestamp,
+        )
+        for each in part.active_producers
+        if each.current_txn_start_offset >= 0
+    ]
+
+
+async def find_hanging(
+    client: Client, partitions: Collection[TopicPartition] | None = None
+) -> Hanging:
+    """Search these partitions, or all. It is an error if a coordinator does not respond.
+
+    A coordinator writes the end of a transaction to its partitions before it forgets them. So the
+    partitions are asked before the coordinators, and once more afterwards: what is open then, and
+    was not known in between, hangs.
+    """
+    metadata = await client.metadata(None if partitions is None else [_TOPIC])
+    parts = {
+        TopicPartition(topic.name or "", part.partition_index): part
+        for topic in metadata.topics
+        for part in topic.partitions
+    }
+    found, failures = await open_transactions(client, parts if partitions is None else partitions)
+    if not found:
+        return Hanging([], [], [], failures)
+    # A leader without an epoch is only a guess.
+    nodes = {
+        part.leader_id if part.leader_epoch >= 0 else -1
+        for partition, part in parts.items()
+        if partition.topic == _TOPIC
+    }
+    brokers = {each.node_id: Address(each.host, each.port) for each in metadata.brokers}
+    if not nodes <= brokers.keys():
+        raise _unsure(f"a partition of {_TOPIC} has no leader")
+    coordinated = await _coordinated(client, {node: brokers[node] for node in nodes}, found)
+    owned = {(each.producer_id, partition) for each in coordinated for partition in each.partitions}
+    lost = [each for each in found if (each.producer_id, each.partition) not in owned]
+    again, more = await open_transactions(client, {each.partition for each in lost})
+    still = {(each.partition, each.start_offset, each.producer_id) for each in again}
+    lost = [each for each in lost if (each.partition, each.start_offset, each.producer_id) in still]
+    return Hanging(lost, coordinated, sorted(nodes), failures | more)
+
+
+async def _coordinated(
+    client: Client, coordinators: Mapping[int, Address], found: Iterable[OpenTransaction]
+) -> list[Transaction]:
+    """What all coordinators know of the producers of these transactions."""
+    producers = sorted({each.producer_id for each in found})
+
+    async def ask(node: int, address: Address) -> list[Transaction]:
+        listed = await _listed(client, node, address, producers=producers)
+        names = [each.transactional_id for each in listed]
+        return list(results(await _described(client, node, address, names)).values())
+
+    try:
+        asked = {node: ask(node, address) for node, address in sorted(coordinators.items())}
+        return [each for some in results(await client.gather(asked)).values() for each in some]
+    except ClientError as error:
+        raise _unsure(str(error)) from error
+
+
+def _unsure(reason: str) -> ClientError:
+    text = f"a transaction coordinator does not respond, so it is unknown what hangs: {reason}"
+    return ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
+
+
+async def abort_hanging(client: Client, transaction: OpenTransaction) -> None:
+    """Have the partition's leader write an abort marker."""
+    topic, number = transaction.partition
+    marker = wire.write_txn_markers.WritableTxnMarker(
+        producer_id=transaction.producer_id,
+        producer_epoch=transaction.producer_epoch,
+        transaction_result=False,
+        # -1: the producer has no marker there yet, so that no coordinator is excluded.
+        coordinator_epoch=max(0, transaction.coordinator_epoch),
+        topics=[
+            wire.write_txn_markers.WritableTxnMarkerTopic(name=topic, partition_indexes=[number])
+        ],
+    )
+    request = wire.write_txn_markers.WriteTxnMarkersRequest(markers=[marker])
+    await client.request(Leader(topic, number), request, version=range(2))
