@@ -12,7 +12,7 @@ From the client inwards:
 
 `client_connection` is a small client for commands and tests.
 
-Rules: handlers are synchronous and reach the rest through `api.framework.services.Services`; a
+Rules: handlers are synchronous and reach the rest through the `services` of their family; a
 batch is never decoded between the socket and the disk; a pending answer has a deadline; only
 `server.host` knows trio.
 

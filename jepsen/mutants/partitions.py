@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.api.framework import leadership
 from partitions.api.framework.controller_calls import ControllerCall
+from partitions.api.framework.leadership import Leadership
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
@@ -98,7 +98,7 @@ def wait_for_tcp(patch: Patch) -> None:
 def hide_what_the_controller_does_not_hear(patch: Patch) -> None:
     """Brokers only ask the controller directly, and ignore fenced leaders."""
     patch.setattr(Reachability, "connected_nodes", lambda self: [])
-    patch.setattr(leadership, "is_live", lambda services, broker: not broker.fenced)
+    patch.setattr(Leadership, "is_live", lambda self, broker: not broker.fenced)
 
 
 @mutant()

@@ -239,7 +239,10 @@ class BrokerLifecycle:
         *,
         interval_us: int,
         timeout_us: int,
+        on_fatal: Callable[[str], None],
     ) -> None:
+        """`on_fatal` gets the reason when the controller refuses this broker for good."""
+        self._on_fatal = on_fatal
         self._reactor = reactor
         self._client = client
         self._app = app
@@ -258,8 +261,6 @@ class BrokerLifecycle:
         self._questions = 0
         """Number of requests so far; only the answer to the last one counts."""
         self._timer: Timer | None = None
-        self.on_fatal: Callable[[str], None] = lambda reason: None
-        """Called with the reason when the controller refuses this broker for good."""
         app.watch_leadership(self._controller_changed)
 
     @property
@@ -355,7 +356,7 @@ class BrokerLifecycle:
             self._next(self._interval_us // 4)
         else:
             log.error("registration refused", error=answer.error, reason=answer.message)
-            self.on_fatal(f"the controller refuses this broker: {answer.message}")
+            self._on_fatal(f"the controller refuses this broker: {answer.message}")
 
     def _heartbeat_answered(self, answer: Answer) -> None:
         self._asking = False

@@ -1,10 +1,10 @@
-"""The Kafka APIs this broker serves: one module per family, one list of all of them.
+"""The Kafka APIs this broker serves: one package per family, one list of all of them.
 
 A handler is a plain function `(services, context, body) -> answer` that never waits: an answer that
 is not ready is a Pending (`partitions.pending`), resolved later by a commit, a timer or the
-controller. `registry` lists every API with the versions it advertises; `framework.services` is
-everything that handlers may use of the broker; `framework.context` describes the request's client
-and the possible answers.
+controller. `registry` lists every API with the versions it advertises. Each family's `services`
+is all that its handlers may use of the broker, and what they keep between requests.
+`framework.context` describes the request's client and the possible answers.
 
 Rules: every answer has one result per requested item, in the order of the request (Metadata: per
 distinct item), and requesting an item repeatedly does not make the answer larger. Handlers raise
@@ -29,14 +29,12 @@ from partitions.api.framework.context import (
     RequestContext,
 )
 from partitions.api.framework.services import (
-    ApiSettings,
     ControllerReply,
     ItemOutcome,
     ProducerIdReply,
     QuorumReply,
-    Services,
 )
-from partitions.api.registry import APIS, BY_KEY, VERSIONS, Api
+from partitions.api.registry import APIS, BY_KEY, VERSIONS, Api, SessionServices
 
 __all__ = [
     "APIS",
@@ -44,7 +42,6 @@ __all__ = [
     "VERSIONS",
     "Answer",
     "Api",
-    "ApiSettings",
     "ByteBudget",
     "CancellablePending",
     "CloseConnection",
@@ -57,5 +54,5 @@ __all__ = [
     "QuorumReply",
     "RefusedBatches",
     "RequestContext",
-    "Services",
+    "SessionServices",
 ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
+from typing import Any
 
 from partitions.api.error_meanings import MEANINGS
 from partitions.api.registry import APIS, Api
@@ -117,7 +118,7 @@ def _served() -> Iterable[str]:
         )
 
 
-def _notes(api: Api) -> str:
+def _notes(api: Api[Any]) -> str:
     notes = [f"{version}: {text}" for version, text in BEYOND.get(api.key, {}).items()]
     notes += [WITHIN[api.key]] if api.key in WITHIN else []
     return "; ".join(notes)

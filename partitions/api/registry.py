@@ -6,8 +6,10 @@ are those of Kafka 4.4; before raising one, read the KIPs in between.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from types import MethodType
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from partitions.api.admin import (
     alter_configs,
@@ -22,6 +24,7 @@ from partitions.api.admin import (
     unregister_broker,
     update_features,
 )
+from partitions.api.admin.services import AdminServices
 from partitions.api.consumer_groups import (
     administration,
     consumer_group_describe,
@@ -30,7 +33,9 @@ from partitions.api.consumer_groups import (
     offset_commit,
     offsets,
 )
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.data import describe_producers, fetch, list_offsets, produce
+from partitions.api.data.services import DataServices
 from partitions.api.discovery import (
     api_versions,
     describe_cluster,
@@ -38,31 +43,42 @@ from partitions.api.discovery import (
     find_coordinator,
     metadata,
 )
+from partitions.api.discovery.services import DiscoveryServices
+from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.api.security import acls, credentials, logins, quotas
+from partitions.api.security.services import SecurityServices
 from partitions.api.share_groups import acknowledge, heartbeat
 from partitions.api.share_groups import describe as share_describe
 from partitions.api.share_groups import fetch as share_fetch
 from partitions.api.share_groups import offsets as share_offsets
+from partitions.api.share_groups.services import ShareServices
 from partitions.api.streams_groups import describe as streams_describe
 from partitions.api.streams_groups import heartbeat as streams_heartbeat
+from partitions.api.streams_groups.services import StreamsServices
 from partitions.api.transactions import describe as transactions
 from partitions.api.transactions import end_txn, init_producer_id, partitions, write_markers
+from partitions.api.transactions.services import TransactionServices
 from partitions.errors import KafkaError
+from partitions.security.quotas import ClientQuotas
+from partitions.security.sasl.logins import Logins
 from partitions.wire import ApiKey
+from raftlog.engine.pacing.write_back import Backlog
+from raftlog.seams import Reactor
+from raftlog.timeouts import Timeouts
 
-Handle = Callable[[Services, RequestContext, Any], Answer]
+S = TypeVar("S")
+Handler = Callable[[RequestContext, Any], Answer]
 Refuse = Callable[[RequestContext, Any, KafkaError], Body]
 
 
-class Api(NamedTuple):
-    """One API: served from `first` to `last`."""
+class Api(NamedTuple, Generic[S]):
+    """One API: served from `first` to `last`, by a handler that needs the services `S`."""
 
     key: ApiKey
     first: int
     last: int
-    handle: Handle
+    handle: Callable[[S, RequestContext, Any], Answer]
     refuse: Refuse
     """Makes the response with one error for everything in the request."""
     advertised_first: int | None = None
@@ -78,26 +94,37 @@ class Api(NamedTuple):
         return api_versions.VersionRange(int(self.key), first, self.last)
 
 
-_HANDLERS: tuple[Api, ...] = (
+DATA: list[Api[DataServices]] = [
     # 0-2 have message formats from before 2017 and are refused, but clients that compress check for
     # version 0 in the list (KAFKA-18659).
     Api(ApiKey.PRODUCE, 3, 13, produce.handle, produce.refuse, advertised_first=0, overlaps=True),
     Api(ApiKey.FETCH, 4, 18, fetch.handle, fetch.refuse),
     Api(ApiKey.LIST_OFFSETS, 1, 11, list_offsets.list_offsets, list_offsets.refuse_list_offsets),
-    Api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
-    Api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, heartbeat.handle, heartbeat.refuse),
-    Api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share_describe.handle, share_describe.refuse),
-    Api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
-    Api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
     Api(
-        ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
-        0,
-        1,
-        share_offsets.describe,
-        share_offsets.refuse_describe,
+        ApiKey.DELETE_RECORDS, 0, 2, list_offsets.delete_records, list_offsets.refuse_delete_records
     ),
-    Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter, share_offsets.refuse_alter),
-    Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete, share_offsets.refuse_delete),
+    Api(
+        ApiKey.OFFSET_FOR_LEADER_EPOCH,
+        2,
+        4,
+        list_offsets.offset_for_epoch,
+        list_offsets.refuse_offset_for_epoch,
+    ),
+    Api(ApiKey.DESCRIBE_PRODUCERS, 0, 0, describe_producers.handle, describe_producers.refuse),
+]
+DISCOVERY: list[Api[DiscoveryServices]] = [
+    Api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
+    Api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
+    Api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle, describe_cluster.refuse),
+    Api(
+        ApiKey.DESCRIBE_TOPIC_PARTITIONS,
+        0,
+        0,
+        describe_topic_partitions.handle,
+        describe_topic_partitions.refuse,
+    ),
+]
+CONSUMER_GROUPS: list[Api[GroupServices]] = [
     # Kafka 4 has retired version 1, but Sarama 1.38 commits with it, whatever the list says.
     Api(
         ApiKey.OFFSET_COMMIT,
@@ -109,7 +136,6 @@ _HANDLERS: tuple[Api, ...] = (
         overlaps=True,
     ),
     Api(ApiKey.OFFSET_FETCH, 1, 10, offsets.fetch, offsets.refuse_fetch),
-    Api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
     Api(ApiKey.JOIN_GROUP, 0, 9, membership.join, membership.refuse_join),
     Api(ApiKey.HEARTBEAT, 0, 4, membership.heartbeat, membership.refuse_heartbeat),
     Api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave, membership.refuse_leave),
@@ -131,21 +157,7 @@ _HANDLERS: tuple[Api, ...] = (
         consumer_group_describe.handle,
         consumer_group_describe.refuse,
     ),
-    # Version 1 is for plugins that store descriptions of topologies.
-    Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, streams_heartbeat.handle, streams_heartbeat.refuse),
-    Api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, streams_describe.handle, streams_describe.refuse),
     Api(ApiKey.OFFSET_DELETE, 0, 0, offsets.delete, offsets.refuse_delete),
-    Api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
-    Api(ApiKey.DELETE_TOPICS, 1, 6, topics.delete, topics.refuse_delete),
-    Api(
-        ApiKey.DELETE_RECORDS, 0, 2, list_offsets.delete_records, list_offsets.refuse_delete_records
-    ),
-    Api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
-    # Later versions are for brokers of Kafka, which send several transactions at once.
-    Api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3, partitions.add, partitions.refuse_add),
-    Api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets, partitions.refuse_add_offsets),
-    Api(ApiKey.END_TXN, 0, 5, end_txn.handle, end_txn.refuse),
-    Api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
     Api(
         ApiKey.TXN_OFFSET_COMMIT,
         0,
@@ -153,13 +165,47 @@ _HANDLERS: tuple[Api, ...] = (
         offset_commit.commit_in_transaction,
         offset_commit.refuse_commit_in_transaction,
     ),
+]
+SHARE_GROUPS: list[Api[ShareServices]] = [
+    Api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, heartbeat.handle, heartbeat.refuse),
+    Api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share_describe.handle, share_describe.refuse),
+    Api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
+    Api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
     Api(
-        ApiKey.OFFSET_FOR_LEADER_EPOCH,
-        2,
-        4,
-        list_offsets.offset_for_epoch,
-        list_offsets.refuse_offset_for_epoch,
+        ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
+        0,
+        1,
+        share_offsets.describe,
+        share_offsets.refuse_describe,
     ),
+    Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter, share_offsets.refuse_alter),
+    Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete, share_offsets.refuse_delete),
+]
+STREAMS_GROUPS: list[Api[StreamsServices]] = [
+    # Version 1 is for plugins that store descriptions of topologies.
+    Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, streams_heartbeat.handle, streams_heartbeat.refuse),
+    Api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, streams_describe.handle, streams_describe.refuse),
+]
+TRANSACTIONS: list[Api[TransactionServices]] = [
+    Api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
+    # Later versions are for brokers of Kafka, which send several transactions at once.
+    Api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3, partitions.add, partitions.refuse_add),
+    Api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets, partitions.refuse_add_offsets),
+    Api(ApiKey.END_TXN, 0, 5, end_txn.handle, end_txn.refuse),
+    Api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
+    Api(
+        ApiKey.DESCRIBE_TRANSACTIONS,
+        0,
+        0,
+        transactions.describe,
+        transactions.refuse_describe,
+    ),
+    # Version 2 has a pattern, which could take the broker any time to match.
+    Api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions, transactions.refuse_list),
+]
+ADMIN: list[Api[AdminServices]] = [
+    Api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
+    Api(ApiKey.DELETE_TOPICS, 1, 6, topics.delete, topics.refuse_delete),
     Api(ApiKey.DESCRIBE_CONFIGS, 1, 4, describe_configs.handle, describe_configs.refuse),
     Api(ApiKey.ALTER_CONFIGS, 0, 2, alter_configs.replace, alter_configs.refuse_replace),
     Api(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, describe_log_dirs.handle, describe_log_dirs.refuse),
@@ -180,6 +226,20 @@ _HANDLERS: tuple[Api, ...] = (
         reassignments.refuse_alter,
     ),
     Api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, reassignments.show, reassignments.refuse_show),
+    Api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
+    Api(ApiKey.ADD_RAFT_VOTER, 0, 1, raft_voters.add, raft_voters.refuse_add),
+    Api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, raft_voters.remove, raft_voters.refuse_remove),
+    Api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle, update_features.refuse),
+    Api(ApiKey.UNREGISTER_BROKER, 0, 0, unregister_broker.handle, unregister_broker.refuse),
+    Api(
+        ApiKey.LIST_CONFIG_RESOURCES,
+        0,
+        1,
+        list_config_resources.handle,
+        list_config_resources.refuse,
+    ),
+]
+SECURITY: list[Api[SecurityServices]] = [
     Api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe, acls.refuse_describe),
     Api(ApiKey.CREATE_ACLS, 1, 3, acls.create, acls.refuse_create),
     Api(ApiKey.DELETE_ACLS, 1, 3, acls.delete, acls.refuse_delete),
@@ -195,50 +255,43 @@ _HANDLERS: tuple[Api, ...] = (
     Api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
     Api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake, logins.refuse_handshake),
     Api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
-    Api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
-    Api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle, describe_cluster.refuse),
-    Api(ApiKey.ADD_RAFT_VOTER, 0, 1, raft_voters.add, raft_voters.refuse_add),
-    Api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, raft_voters.remove, raft_voters.refuse_remove),
-    Api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle, update_features.refuse),
-    Api(ApiKey.UNREGISTER_BROKER, 0, 0, unregister_broker.handle, unregister_broker.refuse),
-    Api(ApiKey.DESCRIBE_PRODUCERS, 0, 0, describe_producers.handle, describe_producers.refuse),
-    Api(
-        ApiKey.DESCRIBE_TRANSACTIONS,
-        0,
-        0,
-        transactions.describe,
-        transactions.refuse_describe,
-    ),
-    # Version 2 has a pattern, which could take the broker any time to match.
-    Api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions, transactions.refuse_list),
-    Api(
-        ApiKey.LIST_CONFIG_RESOURCES,
-        0,
-        1,
-        list_config_resources.handle,
-        list_config_resources.refuse,
-    ),
-    Api(
-        ApiKey.DESCRIBE_TOPIC_PARTITIONS,
-        0,
-        0,
-        describe_topic_partitions.handle,
-        describe_topic_partitions.refuse,
-    ),
+]
+_OTHERS: list[Api[Any]] = [
+    *DATA,
+    *DISCOVERY,
+    *CONSUMER_GROUPS,
+    *SHARE_GROUPS,
+    *STREAMS_GROUPS,
+    *TRANSACTIONS,
+    *ADMIN,
+    *SECURITY,
+]
+_OWN = api_versions.VersionRange(int(ApiKey.API_VERSIONS), 0, 5)
+VERSIONS = api_versions.VersionsHandler(sorted([_OWN, *(api.advertised for api in _OTHERS)]))
+DISCOVERY.append(
+    Api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handle, api_versions.refuse)
 )
 
-_VERSIONS_FIRST, _VERSIONS_LAST = 0, 5
+APIS: tuple[Api[Any], ...] = (*_OTHERS, DISCOVERY[-1])
+BY_KEY: dict[int, Api[Any]] = {int(api.key): api for api in APIS}
 
-_RANGES = sorted(
-    [
-        *(api.advertised for api in _HANDLERS),
-        api_versions.VersionRange(int(ApiKey.API_VERSIONS), _VERSIONS_FIRST, _VERSIONS_LAST),
-    ]
-)
-VERSIONS = api_versions.VersionsHandler(_RANGES)
 
-APIS: tuple[Api, ...] = (
-    *_HANDLERS,
-    Api(ApiKey.API_VERSIONS, _VERSIONS_FIRST, _VERSIONS_LAST, VERSIONS.handle, api_versions.refuse),
-)
-BY_KEY: dict[int, Api] = {int(api.key): api for api in APIS}
+def bind(apis: list[Api[S]], services: S) -> dict[int, Handler]:
+    """A family's handlers with their services, by API key. They are called as fast as methods."""
+    return {int(api.key): MethodType(api.handle, services) for api in apis}
+
+
+@dataclass(frozen=True, slots=True)
+class SessionServices:
+    """What client connections use of the broker."""
+
+    reactor: Reactor
+    timeouts: Timeouts
+    handlers: Mapping[int, Handler]
+    logins: Logins
+    quotas: ClientQuotas
+    response_budget: ByteBudget
+    disk_backlog: Backlog
+    """Produce requests are not read while the disk is behind."""
+    disconnected: Callable[[int], None]
+    """Ends what handlers keep for the connection with this id."""

@@ -8,63 +8,50 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, Protocol
-
-import structlog
+from typing import TYPE_CHECKING, Protocol
 
 from metadata.cluster.decisions import Capacity
-from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES, LARGE_DATA
+from metadata.cluster.feature_levels import LARGE_DATA
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import Listener, ResourceType
-from metadata.quorum.balancer import Balancer
-from metadata.quorum.client import BrokerLifecycle, ControllerClient, Registration
-from metadata.quorum.controller import Controller, ControllerSettings
-from metadata.quorum.controller_placement import ControllerPlacement
-from metadata.quorum.description import QuorumDescriber
-from metadata.quorum.feature_updates import serve_features
-from metadata.quorum.fetch import MetadataSource
-from metadata.quorum.first_users import read_first_users
+from metadata.cluster.records import ResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.quorum.leader_notices import LeaderNotices
-from metadata.quorum.position import serve_position
 from metadata.quorum.replica import MetadataReplica
-from metadata.quorum.visibility import TopicVisibility
 from metadata.rpc import Rpc
 from metadata.settings import BrokerSettings
-from metadata.settings.consistency import leaves_peers_open
 from partitions.broker.component_settings import (
-    balancer_settings,
-    compaction_settings,
     live_static,
+    quota_windows,
     replica_settings,
     timing,
-    topic_defaults,
 )
-from partitions.broker.controller_access import serve_mutations
-from partitions.broker.directory import WAL_DIRECTORY, refuse_lost_log
-from partitions.broker.log_cleaning import LogCleaning
-from partitions.broker.log_scrubbing import Scrub
+from partitions.broker.control_plane import Addresses, ControlPlane
+from partitions.broker.directory import open_wal
+from partitions.broker.group_settings import coordinator_settings
+from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
-from partitions.broker.peer_addresses import PeerAddresses
-from partitions.broker.services import BrokerServices
+from partitions.broker.peer_addresses import OnPeers, PeerAddresses
+from partitions.broker.services import (
+    BrokerCoordinators,
+    BrokerServices,
+    ConfigAccess,
+    PartitionAccess,
+)
 from partitions.broker.store import BrokerStore
-from partitions.broker.table_upkeep import TableUpkeep
 from partitions.broker.watchdog import Watchdog
-from partitions.replicas.compaction import Compactions, Compactor
+from partitions.replicas.compaction import Compactor
 from partitions.replicas.draining import Draining
-from partitions.replicas.leadership_transfers import LeadershipTransfers
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.slow_disk import SlowDisk
 from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
 from raftlog.addresses import join
-from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, StateMachines, Transport, open_groups
 from raftlog.engine.wal_sync import INLINE_BELOW_US
-from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
+from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.ready import SoftState
 from raftlog.seams import FileSystem, Reactor
 from raftlog.types import (
@@ -72,21 +59,17 @@ from raftlog.types import (
     Configuration,
     ReplicaId,
 )
-from raftlog.wal.wal import Recovered, Wal
+from raftlog.wal.wal import Recovered
 
 if TYPE_CHECKING:
     from metadata.store.member import Member
 
-log = structlog.get_logger()
 
+class Peers(Transport, Protocol):
+    """The host's connections to other brokers."""
 
-class Addresses(NamedTuple):
-    """The addresses of this broker's listeners, once bound."""
-
-    listeners: tuple[Listener, ...]
-    """Advertised addresses, in the order of the settings."""
-    peer_host: str
-    peer_port: int
+    def refuses(self, node: int) -> bool:
+        """Does the node's machine refuse connections to its peer listener?"""
 
 
 class Fail(Protocol):
@@ -106,227 +89,53 @@ class Broker:
         addresses: Addresses,
         fs: FileSystem,
         reactor: Reactor,
-        transport: Transport,
+        transport: Peers,
+        peers_changed: OnPeers,
         compactor: Compactor,
         fail: Fail,
         file_limits: FileLimits,
         capacity: Capacity | None = None,
     ) -> None:
         """Recover the data directory (blocking)."""
-        self.me, self.properties = properties.replica, properties
-        self._settings = settings
-        self._reactor = reactor
-        self._fail = fail
-        self.peers = PeerAddresses(fs, properties)
-        self.on_peers_changed: Callable[[], None] = lambda: None
-        """Called when `peers` has changed."""
-        self.on_reconfigured: Callable[[], None] = lambda: None
-        """Called when this broker's settings or the quotas have changed."""
-        self.refuses: Callable[[int], bool] = lambda node: True
-        """Does a node's machine refuse connections to its peer listener?"""
-        self._quotas: Quotas = {}
-        """Those that are applied."""
+        me = self.me = properties.replica
+        self.properties, self._settings, self._fail = properties, settings, fail
+        self._applied_quotas: Quotas = {}
         self._when_ready: list[Callable[[], None]] = []
-        self._is_stranded = False
-        self._recovered = False
-        self._wal, recovered = self._open_wal(fs)
-        self.engine = self._make_engine(transport)
-        self.watchdog = Watchdog(
-            reactor, lambda: self.engine.turns, self.engine.timing.heartbeat_us, fail
+        self._is_stranded = self._recovered = False
+        own = join(addresses.peer_host, addresses.peer_port)
+        peers = self.peers = PeerAddresses(fs, properties, own, peers_changed)
+        wal, recovered = open_wal(settings, properties, peers, fs, reactor.random)
+        parts = me, reactor, wal, transport, timing(settings), self._engine_failed
+        engine = self.engine = Engine(*parts, inline_sync_below_us=INLINE_BELOW_US)
+        self.watchdog = Watchdog(reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail)
+        reactor = engine.reactor  # its failed callbacks end the process
+        rpc = self.rpc = Rpc(reactor, me, engine.send_app_frame)
+        engine.on_app_frame = rpc.receive
+        between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
+        metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
+        live = self.live = LiveSettings(live_static(settings, properties), me.node, self._image)
+        notices = self.leader_notices = LeaderNotices(reactor, rpc, me, self._image)
+        self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._drain_if_wanted)
+        self.draining = Draining(reactor, rpc, engine, me)
+        node = settings, properties, fs, engine, rpc, metadata
+        control = self.control = ControlPlane(*node, live, addresses, notices, fail, capacity)
+        self.store_copy = BrokerStore(*node, control.client, peers.address_of)
+        follows = self._image, live.layers, notices.local, control.has_caught_up
+        manager = self.manager = ReplicaManager(
+            engine, fs, reactor, me, *follows, replica_settings(settings, live), fail, file_limits
         )
-        reactor = self._reactor = self.engine.reactor  # its failed callbacks end the process
-        self.rpc = Rpc(reactor, self.me, self.engine.send_app_frame)
-        self.engine.on_app_frame = self.rpc.receive
-        self.metadata = self._make_metadata(properties, recovered)
-        self.live = self._make_live(properties)
-        self.leader_notices = LeaderNotices(reactor, self.rpc, self.me, lambda: self.metadata.image)
-        self.draining, self.slow_disk = self._make_draining()
-        self.manager = self._make_manager(fs, file_limits)
-        self.compactions = self._make_compactions(compactor)
-        self._client = self._make_client()
-        self.store_copy = self._make_store(fs, properties, addresses)
-        self._life = self._make_life(addresses)
-        Reassignments(reactor, self.rpc, self.engine, self.manager, self._client)
-        self._controller = self._make_controller(fs, properties, capacity)
-        self._source = self._make_source()
-        self._placement = ControllerPlacement(reactor, self.rpc, self.engine, self.metadata)
-        self.services = self._make_services(properties)
-        self._cleaning = self._make_cleaning()
-        self._table_upkeep = TableUpkeep(reactor, self.manager)
-        self.scrub = Scrub(reactor, fs, self.live, self.manager)
-        serve_mutations(self.rpc, reactor, self.services.quotas, self.is_controller)
+        self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
+        self.upkeep = LogUpkeep(settings, live, reactor, fs, compactor, manager, control)
+        self.partitions = PartitionAccess(engine, rpc, notices, manager, transport.refuses)
+        self.services = _services(
+            settings, live, reactor, rpc, self._image, control, self.partitions, self.store_copy
+        )
+        self.sessions = self.services.for_sessions()
+        manager.on_leadership = self.services.leadership
         self._recover(fs, properties, recovered)
-        # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
-        self.metadata.watch(self._image_changed)
-        self.metadata.watch_leadership(self._metadata_leadership)
 
-    # --- building
-
-    def _open_wal(self, fs: FileSystem) -> tuple[Wal, Recovered]:
-        """Preallocates before the first round: a sync that also grows its file takes twice as
-        long."""
-        part_bytes, random = self._settings.integer("wal.part.bytes"), self._reactor.random
-        wal, recovered = Wal.open(fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random)
-        if not recovered.last_round:
-            refuse_lost_log(fs)
-        allocate = wal.prepare_spare_job()
-        if allocate is not None:
-            allocate()
-        return wal, recovered
-
-    def _make_live(self, properties: Properties) -> LiveSettings:
-        static = live_static(self._settings, properties)
-        return LiveSettings(static, self.me.node, lambda: self.metadata.image)
-
-    def _make_engine(self, transport: Transport) -> Engine:
-        return Engine(
-            self.me,
-            self._reactor,
-            self._wal,
-            transport,
-            timing(self._settings),
-            self._engine_failed,
-            inline_sync_below_us=INLINE_BELOW_US,
-        )
-
-    def _make_draining(self) -> tuple[Draining, SlowDisk]:
-        parts = self._reactor, self.rpc, self.engine
-        slow_disk = SlowDisk(*parts, self._sync_limit_us, self._drain_if_wanted)
-        return Draining(*parts, self.me), slow_disk
-
-    def _make_manager(self, fs: FileSystem, file_limits: FileLimits) -> ReplicaManager:
-        return ReplicaManager(
-            self.engine,
-            fs,
-            self._reactor,
-            self.me,
-            lambda: self.metadata.image,
-            self.live.layers,
-            self.leader_notices.local,
-            lambda: self._life.caught_up,
-            replica_settings(self._settings, self.live),
-            self._fail,
-            file_limits,
-        )
-
-    def _make_cleaning(self) -> LogCleaning:
-        return LogCleaning(
-            self._reactor,
-            self.live,
-            self.manager,
-            self.compactions,
-            self.services.catch_up,
-            lambda: self._life.caught_up,
-        )
-
-    def _make_compactions(self, compactor: Compactor) -> Compactions:
-        settings = compaction_settings(self._settings, self.live)
-        return Compactions(self._reactor, compactor, self.manager, settings)
-
-    def _make_client(self) -> ControllerClient:
-        reach = self.engine.reachability
-        return ControllerClient(
-            self._reactor, self.rpc, self.metadata, reach.is_up, reach.connected_nodes
-        )
-
-    def _make_store(
-        self, fs: FileSystem, properties: Properties, addresses: Addresses
-    ) -> BrokerStore:
-        def address_of(node: int) -> str:
-            own = join(addresses.peer_host, addresses.peer_port)
-            return own if node == self.me.node else self.peers.known.get(node, "")
-
-        parts = self.engine, self.rpc, self.metadata, self._client
-        return BrokerStore(self._settings, properties, fs, *parts, address_of)
-
-    def _make_life(self, addresses: Addresses) -> BrokerLifecycle:
-        settings = self._settings
-        registration = Registration(
-            self._reactor.random.randbytes(16),
-            addresses.listeners,
-            addresses.peer_host,
-            addresses.peer_port,
-            settings.optional_text("broker.rack"),
-            FORMER_FEATURES if leaves_peers_open(settings.values) else (),
-        )
-        life = BrokerLifecycle(
-            self._reactor,
-            self._client,
-            self.metadata,
-            self.me,
-            registration,
-            interval_us=settings.integer("broker.heartbeat.interval.ms") * 1000,
-            timeout_us=settings.integer("broker.session.timeout.ms") * 1000,
-        )
-        life.on_fatal = self._fail
-        serve_features(self.rpc, registration.features or FEATURES)
-        return life
-
-    def _make_services(self, properties: Properties) -> BrokerServices:
-        services = BrokerServices(
-            properties,
-            self.live,
-            self._reactor,
-            self.metadata,
-            self._client,
-            self._life,
-            self.leader_notices,
-            self._make_visibility(),
-            self.manager,
-            LeadershipTransfers(self.rpc, self.engine, self.manager.replicas),
-            self.rpc,
-            login_rules(self._settings, self._reactor, lambda: self.metadata.image),
-        )
-        services.state.store_view = self.store_copy.view
-        services.state.disk_backlog = self.engine.write_back.backlog
-        services.state.has_ended = self._has_ended
-        services.state.has_controller = lambda: self._client.controller() is not None
-        return services
-
-    def _make_visibility(self) -> TopicVisibility:
-        hears = self.engine.reachability.hears
-        return TopicVisibility(
-            self._reactor, self.rpc, self.me, self.metadata, self.leader_notices, hears
-        )
-
-    def _make_controller(
-        self, fs: FileSystem, properties: Properties, capacity: Capacity | None
-    ) -> Controller:
-        settings = self._settings
-        session_us = settings.integer("broker.session.timeout.ms") * 1000
-        wanted = ControllerSettings(
-            properties.cluster_id,
-            lambda: topic_defaults(self.live),
-            session_us,
-            properties.abandoned,
-            read_first_users(fs),
-            self.live.layers,
-            capacity,
-        )
-        settings_now = partial(balancer_settings, self.live)
-        Balancer(self._reactor, self.metadata, self._client, settings_now)
-        return Controller(self._reactor, self.rpc, self.metadata, wanted)
-
-    def _make_source(self) -> MetadataSource:
-        source = MetadataSource(self._reactor, self.rpc, self.metadata)
-        QuorumDescriber(self._reactor, self.rpc, self.metadata, source)
-        serve_position(self.rpc, self.metadata)
-        return source
-
-    def _make_metadata(self, properties: Properties, recovered: Recovered) -> MetadataReplica:
-        if not self.peers.known and not self._settings.bootstrap:
-            raise Misconfigured(
-                "this broker knows no other, so it can never find a cluster: set "
-                "controller.quorum.bootstrap.servers to the peer listeners of some brokers"
-            )
-        known = recovered.groups.get(METADATA_GROUP)
-        if known is not None and precedes_recovery(known.hard_state, properties.recovery):
-            raise Misconfigured(
-                "a forced recovery of this directory was interrupted: repeat the same "
-                "`quorate cluster recover`"
-            )
-        between = self._settings.integer("metadata.log.max.record.bytes.between.snapshots")
-        return MetadataReplica(self._metadata_offline, between)
+    def _image(self) -> MetadataImage:
+        return self.metadata.image
 
     def _recover(self, fs: FileSystem, properties: Properties, recovered: Recovered) -> None:
         """Start all groups. The metadata comes first: it has the partitions' settings."""
@@ -343,6 +152,9 @@ class Broker:
             self.manager.remove_orphans(recovered.groups)
         self._recovered = True
         self._allow_references(self.metadata.image)
+        # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
+        self.metadata.watch(self._image_changed)
+        self.metadata.watch_leadership(self._metadata_leadership)
 
     def _allow_references(self, image: MetadataImage) -> None:
         if image.feature_level >= LARGE_DATA:
@@ -352,16 +164,14 @@ class Broker:
 
     def start(self) -> None:
         """Start: register, enforce retention."""
-        self._placement.start()
-        self._life.start()
+        self.control.start()
         self.store_copy.start()
         self._drain_if_wanted()
         self.manager.watch_disk(self._drain_if_wanted)
         self.slow_disk.start()
-        self._cleaning.start()
-        self._table_upkeep.start()
-        self.scrub.start()
-        self.services.start()
+        self.upkeep.start()
+        self.services.coordinators.start()
+        self._apply_quotas(self.metadata.image)
         self.manager.start_timers()
         self.watchdog.start()
         session_us = self._settings.integer("broker.session.timeout.ms") * 1000
@@ -372,10 +182,12 @@ class Broker:
         before it has reached a controller."""
         has_peers = bool(self.engine.reachability.connected_nodes())
         self._is_stranded = (
-            not self._life.caught_up and has_peers and self._client.controller() is None
+            not self.control.has_caught_up()
+            and has_peers
+            and self.control.client.controller() is None
         )
         self._drain_if_wanted()
-        if not self._life.caught_up:
+        if not self.control.has_caught_up():
             self._at(interval_us, partial(self._check_stranded, interval_us))
 
     def when_ready(self, callback: Callable[[], None]) -> None:
@@ -405,20 +217,12 @@ class Broker:
     def registered(self) -> bool:
         """Does the image have this process's registration, unfenced?"""
         mine = self.metadata.image.brokers.get(self.me.node)
-        return self._life.caught_up and mine is not None and not mine.fenced
+        return self.control.has_caught_up() and mine is not None and not mine.fenced
 
     @property
     def connected_controller(self) -> int | None:
         """The controller's node, if it is known and connected."""
-        return self._client.controller() if self._client.reachable() else None
-
-    def is_controller(self) -> bool:
-        """Is this broker the controller?"""
-        return self._controller.active
-
-    def _has_ended(self, replica: ReplicaId) -> bool:
-        """A firewall may refuse connections too, but then the last one ended in silence."""
-        return self.refuses(replica.node) and not self.engine.reachability.fell_silent(replica)
+        return self.control.client.controller() if self.control.client.reachable() else None
 
     def _drain_if_wanted(self) -> None:
         """Drain if an operator wants it, if the disk is nearly full or slow, or if clients cannot
@@ -427,20 +231,21 @@ class Broker:
         self.draining.want(wanted or self.manager.disk_nearly_full or self._is_stranded)
 
     def _at(self, delay_us: int, callback: Callable[[], None]) -> None:
-        self._reactor.call_at(self._reactor.now_us() + delay_us, callback)
+        reactor = self.engine.reactor
+        reactor.call_at(reactor.now_us() + delay_us, callback)
 
     def _sync_limit_us(self) -> int:
         return self.live.integer("log.dirs.sync.ms.max") * 1000
 
     def _reconfigure(self, image: MetadataImage) -> None:
         """Dynamic settings of this broker changed: apply them to all parts."""
-        self.services.settings_changed()
+        self.services.settings.refresh()
         self.manager.reconfigure(image, replica_settings(self._settings, self.live))
-        self.compactions.settings = compaction_settings(self._settings, self.live)
-        self._cleaning.intervals_changed()
-        self.scrub.settings_changed()
+        self.upkeep.settings_changed()
         self._drain_if_wanted()
-        self.on_reconfigured()
+
+    def _apply_quotas(self, image: MetadataImage) -> None:
+        self.control.quotas.update(image.quotas, quota_windows(self.live))
 
     def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
         self._allow_references(image)
@@ -448,17 +253,15 @@ class Broker:
             self._reconfigure(image)
         self.manager.image_changed(image, delta)
         if any(resource.type is ResourceType.TOPIC for resource in delta.configs_changed):
-            self._cleaning.compact()  # somebody may want that now
+            self.upkeep.compact()  # somebody may want that now
         self.leader_notices.image_changed(delta)
-        self.services.logins.image_changed(image)
-        self.services.groups.image_changed(delta)
-        if image.quotas is not self._quotas:
-            self._quotas = image.quotas
-            self.services.quotas_changed()
-            self.on_reconfigured()
+        self.sessions.logins.image_changed(image)
+        self.services.coordinators.groups.image_changed(delta)
+        if image.quotas is not self._applied_quotas:
+            self._applied_quotas = image.quotas
+            self._apply_quotas(image)
         if delta.brokers:
-            if self.peers.update(delta):
-                self.on_peers_changed()
+            self.peers.update(delta)
             self._look_if_ready()
 
     def _metadata_leadership(self, state: SoftState) -> None:
@@ -501,3 +304,27 @@ class Broker:
     def close(self) -> None:
         """Make everything durable and mark the shutdown as clean. The loop has ended."""
         self.engine.close()
+
+
+def _services(
+    settings: BrokerSettings,
+    live: LiveSettings,
+    reactor: Reactor,
+    rpc: Rpc,
+    image: Callable[[], MetadataImage],
+    control: ControlPlane,
+    partitions: PartitionAccess,
+    store: BrokerStore,
+) -> BrokerServices:
+    parts = reactor, rpc, live, image, control.catch_up, control.access, partitions
+    for_groups = coordinator_settings(live, image)
+    return BrokerServices(
+        control.node_id,
+        control.cluster_id,
+        *parts,
+        ConfigAccess(live, image),
+        BrokerCoordinators(*parts, lambda: for_groups),
+        control.quotas,
+        login_rules(settings, reactor, image),
+        store.view,
+    )

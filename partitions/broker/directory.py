@@ -1,18 +1,55 @@
-"""Checks of the data directory before a broker starts."""
+"""Opens the write-ahead log, and checks the data directory before a broker starts."""
 
 from __future__ import annotations
 
+from random import Random
+
 from metadata.quorum.groups import STATE_DIRECTORIES
+from metadata.settings import BrokerSettings
+from partitions.broker.peer_addresses import PeerAddresses
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
+from raftlog.disk.forced_recovery import precedes_recovery
+from raftlog.disk.properties import Properties
 from raftlog.disk.segment_log import SegmentLog
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
+from raftlog.types import METADATA_GROUP
+from raftlog.wal.wal import Recovered, Wal
 
 WAL_DIRECTORY = "wal"
 
 
-def refuse_lost_log(fs: FileSystem) -> None:
+def open_wal(
+    settings: BrokerSettings,
+    properties: Properties,
+    peers: PeerAddresses,
+    fs: FileSystem,
+    random: Random,
+) -> tuple[Wal, Recovered]:
+    """Preallocates before the first round: a sync that also grows its file takes twice as long."""
+    part_bytes = settings.integer("wal.part.bytes")
+    wal, recovered = Wal.open(fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random)
+    if not recovered.last_round:
+        _refuse_lost_log(fs)
+    allocate = wal.prepare_spare_job()
+    if allocate is not None:
+        allocate()
+    if not peers.known and not settings.bootstrap:
+        raise Misconfigured(
+            "this broker knows no other, so it can never find a cluster: set "
+            "controller.quorum.bootstrap.servers to the peer listeners of some brokers"
+        )
+    known = recovered.groups.get(METADATA_GROUP)
+    if known is not None and precedes_recovery(known.hard_state, properties.recovery):
+        raise Misconfigured(
+            "a forced recovery of this directory was interrupted: repeat the same "
+            "`quorate cluster recover`"
+        )
+    return wal, recovered
+
+
+def _refuse_lost_log(fs: FileSystem) -> None:
     """Raise CorruptLog if the write-ahead log is empty but other files need its entries.
 
     An interrupted first start leaves no partition directories, and a metadata log with only the

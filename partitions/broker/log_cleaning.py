@@ -1,20 +1,26 @@
-"""Runs retention and compaction periodically, on settings that are known to be current.
+"""Runs retention, compaction, the scrub and the repair of indexes in the background.
 
-Both delete records for good. A broker whose image lags may not have seen that a topic's retention
-was raised, or that it is no longer compacted, so it first catches up with the controller. Without a
-controller nothing is deleted, unless the disk is nearly full.
+The first two delete records for good. A broker whose image lags may not have seen that a topic's
+retention was raised, or that it is no longer compacted, so it first catches up with the controller.
+Without a controller nothing is deleted, unless the disk is nearly full.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from metadata.cluster.live_settings import LiveSettings
+from metadata.settings import BrokerSettings
+from partitions.broker.component_settings import compaction_settings
+from partitions.broker.control_plane import ControlPlane
+from partitions.broker.log_scrubbing import Scrub
 from partitions.broker.periodic_job import PeriodicJob
-from partitions.replicas.compaction import Compactions
+from partitions.broker.table_upkeep import TableUpkeep
+from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.times import Times
-from raftlog.seams import Reactor
+from raftlog.seams import FileSystem, Reactor
 
 CatchUp = Callable[[Callable[[bool], None]], None]
 
@@ -40,25 +46,28 @@ class _AfterCatchUp:
             self()
 
 
-class LogCleaning:
+class LogUpkeep:
     """The periodic jobs on a broker's partitions."""
 
     def __init__(
         self,
-        reactor: Reactor,
+        settings: BrokerSettings,
         live: LiveSettings,
+        reactor: Reactor,
+        fs: FileSystem,
+        compactor: Compactor,
         manager: ReplicaManager,
-        compactions: Compactions,
-        catch_up: CatchUp,
-        has_started: Callable[[], bool],
+        control: ControlPlane,
     ) -> None:
-        """`has_started()`: does the image have everything from before this process began?"""
         self._manager = manager
-        self._compactions = compactions
-        self._has_started = has_started
+        self._compaction_settings = partial(compaction_settings, settings, live)
+        self.compactions = Compactions(reactor, compactor, manager, self._compaction_settings())
+        self._tables = TableUpkeep(reactor, manager)
+        self.scrub = Scrub(reactor, fs, live, manager)
+        self._has_started = control.has_caught_up
         self._times = Times(reactor, manager)
-        self._retain = _AfterCatchUp(catch_up, self._enforce_retention)
-        self._compact = _AfterCatchUp(catch_up, self._check_compactions)
+        self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
+        self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
         self._jobs = (
             PeriodicJob(
                 reactor, lambda: live.integer("log.retention.check.interval.ms") * 1000, self._age
@@ -72,11 +81,15 @@ class LogCleaning:
         """Run the jobs now, and then periodically."""
         for job in self._jobs:
             job.start()
+        self._tables.start()
+        self.scrub.start()
 
-    def intervals_changed(self) -> None:
+    def settings_changed(self) -> None:
         """The broker's settings have changed."""
+        self.compactions.settings = self._compaction_settings()
         for job in self._jobs:
             job.interval_changed()
+        self.scrub.settings_changed()
 
     def compact(self) -> None:
         """Start the compactions that are due."""
@@ -94,4 +107,4 @@ class LogCleaning:
 
     def _check_compactions(self, is_current: bool) -> None:
         if is_current:
-            self._compactions.check()
+            self.compactions.check()

@@ -18,27 +18,28 @@ def sources_of(
     pauses: Callable[[], PauseStatistics] = PauseStatistics,
 ) -> Sources:
     """`requests` are the counters of its sessions, `clients` returns those of its connections."""
+    coordinators = broker.services.coordinators
     return Sources(
         broker.me.node,
-        broker.services.cluster_id,
+        broker.properties.cluster_id,
         broker.engine,
         broker.manager,
-        broker.compactions,
-        broker.services.groups,
-        broker.services.share_states,
-        broker.services.share_groups,
-        broker.services.transactions,
+        broker.upkeep.compactions,
+        coordinators.groups,
+        coordinators.share_states,
+        broker.services.share_leader,
+        coordinators.transactions,
         broker.metadata,
         broker.leader_notices.table.leader,
-        broker.is_controller,
+        broker.control.is_controller,
         requests,
         clients,
         lambda: facts_of(broker),
-        lambda: broker.services.quotas.throttles(broker.services.reactor.now_us()),
+        lambda: broker.control.quotas.throttles(broker.engine.reactor.now_us()),
         broker.properties,
         lambda: broker.store,
         pauses,
-        scrub=broker.scrub.statistics,
+        scrub=broker.upkeep.scrub.statistics,
     )
 
 

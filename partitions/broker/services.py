@@ -1,40 +1,51 @@
-"""Implements `partitions.api.framework.services` with the parts of a broker."""
+"""Gives each family of request handlers, and the coordinators, what they use of the broker."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from functools import partial
 
 import structlog
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, ResourceType
-from metadata.quorum.client import BrokerLifecycle, ControllerClient
 from metadata.quorum.leader_notices import LeaderNotices
-from metadata.quorum.position import CatchUps
-from metadata.quorum.replica import MetadataReplica
-from metadata.quorum.visibility import TopicVisibility
 from metadata.rpc import Rpc
-from metadata.settings import (
-    ConfigEntry,
-    TopicEntries,
-    broker_entries,
-    group_entries,
-)
+from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
+from partitions.api import SessionServices, registry
+from partitions.api.admin.services import AdminServices
+from partitions.api.admin.store_quorum import StoreView
+from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.data.fetch_sessions import FetchSessions
+from partitions.api.data.services import DataServices
+from partitions.api.discovery.services import DiscoveryServices
+from partitions.api.framework.authorization import Access
 from partitions.api.framework.byte_budget import ByteBudget
+from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.coordinator_topic import CoordinatorTopics
+from partitions.api.framework.leadership import Leadership
 from partitions.api.framework.services import (
     ApiSettings,
+    BaseServices,
+    Configs,
+    Controller,
+    Partitions,
 )
+from partitions.api.framework.topic_creation import TopicCreation
+from partitions.api.security.services import SecurityServices
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
-from partitions.api.state import HandlerState
-from partitions.broker.component_settings import VOTERS, quota_windows
-from partitions.broker.controller_access import ControllerAccess
-from partitions.broker.group_settings import OwnSettings, coordinator_settings, share_rules
+from partitions.api.share_groups.services import ShareServices
+from partitions.api.streams_groups.internal_topics import StreamsTopics
+from partitions.api.streams_groups.services import StreamsServices
+from partitions.api.transactions.services import TransactionServices
+from partitions.broker.component_settings import VOTERS
+from partitions.broker.group_settings import OwnSettings, share_rules
 from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
+from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
 from partitions.coordinators.groups.share.leader import GroupRules, ShareLeader
-from partitions.coordinators.groups.share.share_partition import Limits
 from partitions.coordinators.groups.share.state_coordinators import (
     ShareStateCoordinators,
     ShareStates,
@@ -55,9 +66,11 @@ from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.security.sasl.logins import Logins
-from raftlog.disk.properties import Properties, Voter
+from raftlog.disk.properties import Voter
+from raftlog.engine import Engine
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
+from raftlog.types import ReplicaId
 
 log = structlog.get_logger()
 
@@ -70,12 +83,16 @@ class PartitionAccess:
 
     def __init__(
         self,
-        reactor: Reactor,
+        engine: Engine,
+        rpc: Rpc,
         leader_notices: LeaderNotices,
         manager: ReplicaManager,
-        handover: LeadershipTransfers,
+        refuses: Callable[[int], bool],
     ) -> None:
-        self._reactor = reactor
+        """`refuses(node)`: does its machine refuse connections to its peer listener?"""
+        self._reachability = engine.reachability
+        self._refuses = refuses
+        self._reactor = engine.reactor
         self._table = leader_notices.table
         self._manager = manager
         self._leaders_changed = False
@@ -87,12 +104,18 @@ class PartitionAccess:
         self.is_connected = manager.is_connected
         self.unheard = manager.unheard
         self.disk_usage = manager.disk_usage
-        self.hand_over = handover.ask
+        self.hand_over = LeadershipTransfers(rpc, engine, manager.replicas).ask
+        self.readers = manager.readers
+        self.disk_backlog = engine.write_back.backlog
 
     @property
     def leaders_version(self) -> int:
         """Both numbers only increase, so their sum changes with either."""
         return self._table.version + self._manager.offline_version
+
+    def has_ended(self, replica: ReplicaId) -> bool:
+        """A firewall may refuse connections too, but then the last one ended in silence."""
+        return self._refuses(replica.node) and not self._reachability.fell_silent(replica)
 
     def _tell_leaders(self) -> None:
         """Notify watchers once per pass: thousands of leaders change when a broker fails."""
@@ -142,154 +165,162 @@ def _voter(broker: BrokerRegistered) -> Voter:
     return Voter(broker.node, broker.directory, broker.peer_host, broker.peer_port)
 
 
-class BrokerServices:
-    """Implements `partitions.api.framework.services.Services`."""
+class BrokerCoordinators:
+    """The coordinators that this broker runs, and their calls between brokers."""
 
     def __init__(
         self,
-        properties: Properties,
-        settings: LiveSettings,
         reactor: Reactor,
-        app: MetadataReplica,
-        client: ControllerClient,
-        life: BrokerLifecycle,
-        leader_notices: LeaderNotices,
-        visibility: TopicVisibility,
-        manager: ReplicaManager,
-        handover: LeadershipTransfers,
         rpc: Rpc,
+        live: LiveSettings,
+        image: Callable[[], MetadataImage],
+        catch_up: CatchUp,
+        controller: Controller,
+        partitions: Partitions,
+        group_settings: Callable[[], CoordinatorSettings],
+    ) -> None:
+        def allocate(on_done: Callable[[ErrorCode, int], None]) -> None:
+            controller.allocate_producer_id(lambda reply: on_done(*reply))
+
+        expiry_us = live.integer("offsets.retention.check.interval.ms") * 1000
+        self.groups = GroupCoordinators(reactor, image, catch_up, group_settings, expiry_us)
+        self.markers = MarkerWriter(image, partitions.replica, self.groups)
+        self.markers.serve(rpc)
+        wanted = TransactionSettings(live.integer("transactional.id.expiration.ms"))
+        self.transactions = TransactionCoordinators(
+            reactor,
+            image,
+            lambda: wanted,
+            MarkerSender(reactor, rpc, image, catch_up, partitions),
+            allocate,
+            partitions.unheard,
+            live.integer("transaction.remove.expired.transaction.cleanup.interval.ms") * 1000,
+        )
+        self.admission = Admission(rpc, partitions, self.transactions)
+        self.share_states = ShareStateCoordinators(reactor, image, catch_up)
+        self.all = self.groups, self.transactions, self.share_states
+
+    def start(self) -> None:
+        """Start to delete expired state."""
+        for coordinators in self.all:
+            coordinators.start()
+
+
+class BrokerServices:
+    """Builds the services of each family of handlers. No handler gets this object itself."""
+
+    def __init__(
+        self,
+        node_id: int,
+        cluster_id: str,
+        reactor: Reactor,
+        rpc: Rpc,
+        live: LiveSettings,
+        image: Callable[[], MetadataImage],
+        catch_up: CatchUp,
+        controller: Controller,
+        partitions: Partitions,
+        configs: Configs,
+        coordinators: BrokerCoordinators,
+        quotas: ClientQuotas,
         listeners: Mapping[str, LoginRules],
+        store_view: Callable[[], StoreView | None],
     ) -> None:
         """`listeners`: those whose clients have to log in."""
-        self.node_id = properties.node_id
-        self.cluster_id = properties.cluster_id
-        self.log_directory = os.path.abspath(settings.text("log.dirs"))
-        self._live = settings
-        self.settings_changed()
-        self.reactor = reactor
-        self.timeouts = Timeouts(reactor)
-        self.authorizer = _authorizer(settings, lambda: self.image().acls)
-        self.audit = AuditLog(reactor)
-        self.logins = Logins(reactor, self.timeouts, listeners)
-        self.quotas = ClientQuotas()
-        self.readers = manager.readers
-        self.response_budget = ByteBudget(RESPONSE_BUDGET_BYTES)
-        self.poll_budget = ByteBudget(POLL_BUDGET_BYTES)
-        self._app = app
-        self.controller = ControllerAccess(
-            reactor, client, life, visibility, self.node_id, self.quotas
+        self.settings = settings = ApiSettings(live)
+        self.access = access = Access(_authorizer(live, lambda: image().acls), AuditLog(reactor))
+        self.coordinators = coordinators
+        self._own_share_rules = OwnSettings(live, image, share_rules)
+        timeouts = Timeouts(reactor)
+        base = reactor, timeouts, image, settings, access
+        leadership = Leadership(node_id, image, partitions)
+        calls = ControllerCalls(reactor, timeouts, controller, configs, quotas, access.audit)
+        topics = CoordinatorTopics.of(live, image, calls)
+        letters = DeadLetterAccess(BaseServices(*base), leadership, calls, rpc)
+        self.dead_letters = DeadLetterWriter(reactor, self._share_rules, letters)
+        self.share_leader = _share_leader(
+            reactor, rpc, catch_up, partitions, coordinators, self._share_rules, self.dead_letters
         )
-        self.partitions = PartitionAccess(reactor, leader_notices, manager, handover)
-        self.catch_up = caught_up = CatchUps(reactor, client).ask
-        self.groups = _coordinators(settings, reactor, self.image, caught_up)
-        self.markers = MarkerWriter(self.image, manager.replica, self.groups)
-        self.markers.serve(rpc)
-        self.transactions = self._make_transactions(rpc, caught_up)
-        self.admission = Admission(rpc, self.partitions, self.transactions)
-        self.share_states = ShareStateCoordinators(reactor, self.image, caught_up)
-        states = ShareStates(rpc, self.partitions, self.share_states)
-        self._own_share_rules = OwnSettings(settings, self.image, share_rules)
-        existence = ShareGroupExistence(rpc, self.partitions, self.groups)
-        topics = DeadLetterAccess(self, rpc)
-        self.dead_letters = DeadLetterWriter(reactor, self._share_rules, topics)
-        self.share_groups = ShareLeader(
-            reactor, existence.ask, states, self._share_rules, caught_up, self.dead_letters.write
-        )
-        states.serve_reminders(self._resume_dead_letters)
-        manager.on_leadership = self._leadership
-        self.configs = ConfigAccess(settings, self.image)
-        self.state = HandlerState()
+        responses, polls = ByteBudget(RESPONSE_BUDGET_BYTES), ByteBudget(POLL_BUDGET_BYTES)
+        reads = partitions, leadership, partitions.readers, responses, polls
+        cluster = node_id, cluster_id, partitions, leadership, controller
+        groups, admission = coordinators.groups, coordinators.admission
+        for_groups = *base, groups, catch_up, admission, self.share_leader
 
-    def _make_transactions(self, rpc: Rpc, caught_up: CatchUp) -> TransactionCoordinators:
-        def allocate(on_done: Callable[[ErrorCode, int], None]) -> None:
-            self.controller.allocate_producer_id(lambda reply: on_done(*reply))
-
-        wanted = TransactionSettings(self._live.integer("transactional.id.expiration.ms"))
-        expiry_ms = self._live.integer("transaction.remove.expired.transaction.cleanup.interval.ms")
-        return TransactionCoordinators(
-            self.reactor,
-            self.image,
-            lambda: wanted,
-            MarkerSender(self.reactor, rpc, self.image, caught_up, self.partitions),
-            allocate,
-            self.partitions.unheard,
-            expiry_ms * 1000,
+        sessions = FetchSessions(reactor, settings)
+        self.for_data = DataServices(*base, node_id, *reads, quotas, admission, sessions)
+        creation = TopicCreation(calls, "cannot create a topic that clients request")
+        self.for_discovery = DiscoveryServices(*base, *cluster, *coordinators.all, topics, creation)
+        directory = os.path.abspath(live.text("log.dirs"))
+        self.for_admin = AdminServices(*base, *cluster, calls, configs, directory, store_view)
+        self.for_security = SecurityServices(*base, Logins(reactor, timeouts, listeners), calls)
+        self.for_transactions = TransactionServices(
+            *base,
+            controller,
+            coordinators.transactions,
+            groups,
+            coordinators.markers,
+            topics.offsets,
         )
+        self.for_groups = GroupServices(*for_groups)
+        self.for_shares = ShareServices(*for_groups, *reads, topics.share_states)
+        self.for_streams = StreamsServices(*for_groups, StreamsTopics(self.for_groups, calls))
+
+    def for_sessions(self) -> SessionServices:
+        """What the connections of clients get."""
+        data = self.for_data
+        handlers = {
+            **registry.bind(registry.DATA, data),
+            **registry.bind(registry.DISCOVERY, self.for_discovery),
+            **registry.bind(registry.ADMIN, self.for_admin),
+            **registry.bind(registry.SECURITY, self.for_security),
+            **registry.bind(registry.TRANSACTIONS, self.for_transactions),
+            **registry.bind(registry.CONSUMER_GROUPS, self.for_groups),
+            **registry.bind(registry.SHARE_GROUPS, self.for_shares),
+            **registry.bind(registry.STREAMS_GROUPS, self.for_streams),
+        }
+        return SessionServices(
+            data.reactor,
+            data.timeouts,
+            handlers,
+            self.for_security.logins,
+            data.quotas,
+            data.response_budget,
+            data.partitions.disk_backlog,
+            partial(self.for_shares.share_sessions.disconnected, leader=self.share_leader),
+        )
+
+    def leadership(self, replica: Replica) -> None:
+        """A leadership was confirmed here, or lost."""
+        for coordinators in self.coordinators.all:
+            coordinators.leadership(replica)
+        self.share_leader.leadership(replica)
 
     def _share_rules(self, group_id: str) -> GroupRules:
         """The group's own settings, or those of the broker."""
-        return self._own_share_rules.of(group_id) or GroupRules(self._share_limits)
+        return self._own_share_rules.of(group_id) or GroupRules(self.settings.share_limits)
 
-    def _resume_dead_letters(self, key: ShareKey) -> None:
-        replica = self.partitions.replica(key.topic_id, key.partition)
+
+def _share_leader(
+    reactor: Reactor,
+    rpc: Rpc,
+    catch_up: CatchUp,
+    partitions: Partitions,
+    coordinators: BrokerCoordinators,
+    rules: Callable[[str], GroupRules],
+    dead_letters: DeadLetterWriter,
+) -> ShareLeader:
+    states = ShareStates(rpc, partitions, coordinators.share_states)
+    existence = ShareGroupExistence(rpc, partitions, coordinators.groups)
+    leader = ShareLeader(reactor, existence.ask, states, rules, catch_up, dead_letters.write)
+
+    def resume_dead_letters(key: ShareKey) -> None:
+        replica = partitions.replica(key.topic_id, key.partition)
         if replica is not None and replica.is_leader:
-            self.share_groups.resume(key.group_id, replica)
+            leader.resume(key.group_id, replica)
 
-    def _leadership(self, replica: Replica) -> None:
-        """A leadership was confirmed here, or lost."""
-        self.groups.leadership(replica)
-        self.transactions.leadership(replica)
-        self.share_states.leadership(replica)
-        self.share_groups.leadership(replica)
-
-    def start(self) -> None:
-        """Start to delete expired state of coordinators."""
-        self.groups.start()
-        self.transactions.start()
-        self.share_states.start()
-        self.quotas_changed()
-
-    def image(self) -> MetadataImage:
-        """The newest committed image of this broker."""
-        return self._app.image
-
-    def quotas_changed(self) -> None:
-        """Apply the image's quotas of clients."""
-        self.quotas.update(self.image().quotas, quota_windows(self._live))
-
-    def settings_changed(self) -> None:
-        """Refresh the settings that handlers read with every request."""
-        self.settings = ApiSettings(
-            auto_create_topics=self._live.switch("auto.create.topics.enable"),
-            delete_topics=self._live.switch("delete.topic.enable"),
-            fetch_max_bytes=self._live.integer("fetch.max.bytes"),
-            fetch_sessions_max=self._live.integer("max.incremental.fetch.session.cache.slots"),
-            rack_aware=self._live.optional_text("replica.selector.class") is not None,
-            validates_records=self._live.text("log.record.validation") == "records",
-            offsets_topic_partitions=self._live.integer("offsets.topic.num.partitions"),
-            offsets_topic_replication_factor=self._live.integer("offsets.topic.replication.factor"),
-            offsets_topic_segment_bytes=self._live.integer("offsets.topic.segment.bytes"),
-            offset_metadata_max_bytes=self._live.integer("offset.metadata.max.bytes"),
-            transactions_topic_partitions=self._live.integer(
-                "transaction.state.log.num.partitions"
-            ),
-            transactions_topic_replication_factor=self._live.integer(
-                "transaction.state.log.replication.factor"
-            ),
-            transactions_topic_segment_bytes=self._live.integer(
-                "transaction.state.log.segment.bytes"
-            ),
-            share_topic_partitions=self._live.integer(
-                "share.coordinator.state.topic.num.partitions"
-            ),
-            share_topic_replication_factor=self._live.integer(
-                "share.coordinator.state.topic.replication.factor"
-            ),
-            share_topic_segment_bytes=self._live.integer(
-                "share.coordinator.state.topic.segment.bytes"
-            ),
-            share_sessions_max=self._live.integer("group.share.max.share.sessions"),
-            dead_letters_prefix=self._live.text("errors.deadletterqueue.topic.name.prefix"),
-            create_dead_letters=self._live.switch(
-                "errors.deadletterqueue.auto.create.topics.enable"
-            ),
-            transaction_timeout_ms_max=self._live.integer("transaction.max.timeout.ms"),
-        )
-        self._share_limits = Limits(
-            self._live.integer("group.share.partition.max.record.locks"),
-            self._live.integer("group.share.delivery.count.limit"),
-            self._live.integer("group.share.record.lock.duration.ms") * 1000,
-        )
+    states.serve_reminders(resume_dead_letters)
+    return leader
 
 
 def _authorizer(settings: LiveSettings, acls: Callable[[], Mapping[Acl, bool]]) -> Authorizer:
@@ -297,14 +328,3 @@ def _authorizer(settings: LiveSettings, acls: Callable[[], Mapping[Acl, bool]]) 
         return AllowAll()
     everyone = settings.switch("allow.everyone.if.no.acl.found")
     return RuleAuthorizer(acls, settings.items("super.users"), everyone)
-
-
-def _coordinators(
-    settings: LiveSettings,
-    reactor: Reactor,
-    image: Callable[[], MetadataImage],
-    caught_up: CatchUp,
-) -> GroupCoordinators:
-    wanted = coordinator_settings(settings, image)
-    expiry_us = settings.integer("offsets.retention.check.interval.ms") * 1000
-    return GroupCoordinators(reactor, image, caught_up, lambda: wanted, expiry_us)

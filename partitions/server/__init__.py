@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
-from partitions.server.session import Session
-from partitions.server.statistics import SessionStatistics
+from partitions.server.session import Session, SessionStatistics
 
 __all__ = ["RequestBudget", "Session", "SessionLimits", "SessionStatistics"]

@@ -35,7 +35,7 @@ class Slot:
         "version",
     )
 
-    def __init__(self, api: Api, version: int, correlation_id: int, received_us: int) -> None:
+    def __init__(self, api: Api[Any], version: int, correlation_id: int, received_us: int) -> None:
         self.api = api
         self.version = version
         self.correlation_id = correlation_id

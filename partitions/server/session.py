@@ -34,8 +34,8 @@ from __future__ import annotations
 
 import struct
 from collections import deque
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable
+from typing import Any, NamedTuple, Protocol
 
 from partitions import wire
 from partitions.api import (
@@ -46,7 +46,7 @@ from partitions.api import (
     CloseConnection,
     Failed,
     RequestContext,
-    Services,
+    SessionServices,
 )
 from partitions.api.security.logins import BARE, BareToken
 from partitions.errors import ErrorCode, KafkaError
@@ -60,10 +60,8 @@ from partitions.server.limits import (
     size_error,
     unserved,
 )
-from partitions.server.log import Log
 from partitions.server.request_budget import RequestBudget
 from partitions.server.response_slot import SIZE_BYTES, Slot, encoded, with_throttle_time
-from partitions.server.statistics import SessionStatistics
 from partitions.wire.frames import HEADER_BYTES_MIN
 from raftlog.timeouts import Timeout
 from raftlog.types import Buffer
@@ -79,12 +77,33 @@ _SIZE = struct.Struct(">i").unpack_from
 _KEY = struct.Struct(">h").unpack_from
 
 
+class Log(Protocol):
+    """The methods of a logger that sessions use; `peer` is the client."""
+
+    def warning(self, event: str, *, peer: str, **values: Any) -> Any:
+        """A problem outside of this broker."""
+
+    def error(self, event: str, *, peer: str, **values: Any) -> Any:
+        """A problem in this broker."""
+
+
+class SessionStatistics(NamedTuple):
+    """Counters since the connection was opened, and its current state."""
+
+    requests: int
+    in_flight: int
+    received_bytes: int
+    sent_bytes: int
+    unsent_bytes: int
+    granted_bytes: int = 0
+    """Size of the incomplete frame that has been granted memory; 0 if there is none."""
+
+
 class Session:
     """One client connection; runs on the loop thread."""
 
     __slots__ = (
         "_abandoned",
-        "_all_apis",
         "_all_limits",
         "_apis",
         "_backlog",
@@ -122,7 +141,7 @@ class Session:
 
     def __init__(
         self,
-        services: Services,
+        services: SessionServices,
         *,
         connection_id: int,
         peer: str,
@@ -131,7 +150,6 @@ class Session:
         room: RequestBudget,
         log: Log,
         on_output: Callable[[], None],
-        apis: Mapping[int, Api] = BY_KEY,
         counters: RequestCounters | None = None,
     ) -> None:
         """`peer`: `host:port`; `listener`: its name; the broker's sessions share `room` and
@@ -147,14 +165,14 @@ class Session:
         """Bytes that the host has buffered while requests are delayed."""
         self._log = log
         self._on_output = on_output
-        self._apis = self._all_apis = apis
+        self._apis = BY_KEY
         self._bare = False
         """The next frame is a bare token of a login."""
         self._slots: deque[Slot] = deque()
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
         """Set while the budget of responses is exhausted for all."""
-        self._backlog = services.state.disk_backlog
+        self._backlog = services.disk_backlog
         self._unwatch_disk: Callable[[], object] | None = None
         """Set while a Produce request waits for the disk."""
         self._consuming = False
@@ -311,7 +329,7 @@ class Session:
 
     def require_login(self) -> None:
         """Accept nothing but the requests of a login, until `logged_in`."""
-        self._apis = {key: api for key, api in self._all_apis.items() if key in LOGIN_APIS}
+        self._apis = {key: BY_KEY[key] for key in LOGIN_APIS}
 
     def expect_bare_tokens(self) -> None:
         """Frames are messages of the mechanism, without a request header, until `logged_in`."""
@@ -323,7 +341,7 @@ class Session:
         """The client is `principal`, and may use all requests."""
         self.principal = principal
         self._bare = False
-        self._apis, self._limits = self._all_apis, self._all_limits
+        self._apis, self._limits = BY_KEY, self._all_limits
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
         """Close the connection after its responses. `quietly`: the reason is in the log already."""
@@ -352,9 +370,7 @@ class Session:
         self._drop_pending()
         if self._login_rules is not None:
             self._services.logins.ended(self.connection_id)
-        self._services.state.share_sessions.disconnected(
-            self.connection_id, self._services.share_groups
-        )
+        self._services.disconnected(self.connection_id)
         self._output.clear()
         unsent, self.unsent_bytes = self.unsent_bytes, 0
         self._responses.release(unsent, self.address)
@@ -399,7 +415,7 @@ class Session:
 
     def _serve(
         self,
-        api: Api,
+        api: Api[Any],
         version: int,
         correlation_id: int,
         client_id: str | None,
@@ -423,18 +439,18 @@ class Session:
         counters.bytes_in += size
         answer = self._answer(api, context, body)
         slot = Slot(api, version, correlation_id, context.received_us)
-        if self._services.quotas.active and self._apis is self._all_apis:  # not before the login
+        if self._services.quotas.active and self._apis is BY_KEY:  # not before the login
             self._count(slot, client_id, size)
         if answer is not None:
             self._accept(slot, answer, SIZE_BYTES + size)
         elif slot.limits is not None:
             self._throttle(slot, None)
 
-    def _answer(self, api: Api, context: RequestContext, body: Any) -> Any:
+    def _answer(self, api: Api[Any], context: RequestContext, body: Any) -> Any:
         """The handler's answer, or an error response if it failed."""
         try:
             try:
-                return api.handle(self._services, context, body)
+                return self._services.handlers[api.key](context, body)
             except KafkaError as error:
                 return api.refuse(context, body, error)
             except CloseConnection:
@@ -564,8 +580,8 @@ class Session:
             slot = Slot(self._apis[key], 0, correlation_id, self._services.reactor.now_us())
             self._accept(slot, VERSIONS.unsupported(), 0)
             return
-        if key in self._all_apis and key not in self._apis:
-            self._fail(f"{self._all_apis[key].key.name} {NO_LOGIN}")
+        if key in BY_KEY and key not in self._apis:
+            self._fail(f"{BY_KEY[key].key.name} {NO_LOGIN}")
             return
         self._fail(unserved(key, version))
 
@@ -591,7 +607,7 @@ class Session:
             _cancel(slot.pending)
         self._slots.clear()
 
-    def _log_failure(self, api: Api, error: Exception) -> None:
+    def _log_failure(self, api: Api[Any], error: Exception) -> None:
         self._log.error("request failed", api=api.key.name, peer=self.peer, exc_info=error)
 
 

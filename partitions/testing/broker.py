@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from random import Random
 
 from metadata.cluster.records import Listener
 from metadata.settings import BrokerSettings, load_settings
-from partitions.broker.broker import Addresses, Broker
+from partitions.broker.broker import Broker
+from partitions.broker.control_plane import Addresses
 from partitions.broker.descriptor_budget import STORAGE, divide
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
@@ -164,16 +165,16 @@ class SimBroker:
             self.disk,
             process,
             mesh,
+            lambda addresses: mesh.set_peers(_nodes(addresses)),
             SimCompactor(self.disk, process),
             self._failed,
             self._limit_descriptors(settings, len(properties.voters)),
         )
-        mesh.events, broker.refuses = broker, mesh.refuses
-        broker.on_peers_changed = lambda: mesh.set_peers(_nodes(broker))
+        mesh.events = broker
         broker.leader_notices.watch(self._leaders_changed)
         broker.metadata.watch_leadership(self._controller_changed)
         mesh.start()
-        mesh.set_peers(_nodes(broker))
+        mesh.set_peers(_nodes(broker.peers.known))
         world.streams.listen(self.node, KAFKA_PORT, process, self._accept)
         broker.start()
         self.disk.on_cold_read = self._waited
@@ -276,7 +277,7 @@ class SimBroker:
         process = self.process
         assert process is not None
         self._connections += 1
-        services, number = self.broker.services, self._connections
+        services, number = self.broker.sessions, self._connections
         ServerConnection(self._world, process, self.node, stream, services, self._room, number)
 
     def _leaders_changed(self) -> None:
@@ -298,5 +299,5 @@ def _addresses(node: int) -> Addresses:
     return Addresses((listener,), host_of(node), PEER_PORT)
 
 
-def _nodes(broker: Broker) -> list[int]:
-    return [node_of(split(address)[0]) for address in broker.peers.known.values()]
+def _nodes(addresses: Mapping[int, str]) -> list[int]:
+    return [node_of(split(address)[0]) for address in addresses.values()]

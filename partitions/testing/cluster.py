@@ -139,7 +139,7 @@ class SimCluster:
     def controller(self) -> SimBroker | None:
         """The leader of the metadata quorum, as known to the brokers."""
         for broker in self.running():
-            if broker.broker.services.controller.node() == broker.node:
+            if broker.broker.control.access.node() == broker.node:
                 return broker
         return None
 

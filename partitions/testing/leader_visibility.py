@@ -36,7 +36,7 @@ async def check_healed(cluster: SimCluster, topic: str, partitions: int) -> None
 
 
 async def _missed(cluster: SimCluster, topic: str, partitions: int) -> str | None:
-    controllers = {broker.broker.services.controller.node() for broker in cluster.running()}
+    controllers = {broker.broker.control.access.node() for broker in cluster.running()}
     if len(controllers) != 1 or None in controllers:
         return f"controllers are {controllers}"
     for broker in cluster.running():

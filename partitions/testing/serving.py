@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions.api import Services
+from partitions.api import SessionServices
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.server.session import Session
@@ -40,7 +40,7 @@ class ServerConnection:
         process: VirtualProcess,
         node: int,
         stream: Stream[bytes],
-        services: Services,
+        services: SessionServices,
         room: RequestBudget,
         number: int,
     ) -> None:

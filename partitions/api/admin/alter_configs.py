@@ -16,10 +16,10 @@ from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions import wire
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import alter_loggers, check_this_broker
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import TIMEOUT_MS_MAX, Items, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource, topic_resource
 
@@ -35,14 +35,14 @@ _A = wire.messages(wire.ApiKey.ALTER_CONFIGS)
 _I = wire.messages(wire.ApiKey.INCREMENTAL_ALTER_CONFIGS)
 
 
-def incremental(services: Services, context: RequestContext, request: Any) -> Answer:
+def incremental(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Change only the named settings."""
     items = _items(services, context, request, _I, _operation, replace=False)
     body = _I.IncrementalAlterConfigsResponse(responses=items.answers)
     return _forward(services, context, request, items, body)
 
 
-def replace(services: Services, context: RequestContext, request: Any) -> Answer:
+def replace(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Replace all settings of a resource by these, as AlterConfigs is defined."""
     items = _items(services, context, request, _A, lambda _: ConfigOperation.SET, replace=True)
     body = _A.AlterConfigsResponse(responses=items.answers)
@@ -50,7 +50,7 @@ def replace(services: Services, context: RequestContext, request: Any) -> Answer
 
 
 def _items(
-    services: Services,
+    services: AdminServices,
     context: RequestContext,
     request: Any,
     messages: Any,
@@ -77,7 +77,7 @@ def _items(
                 levels = [(operation(c), c) for c in resource.configs]
                 alter_loggers(services.configs.loggers, levels, validate_only=request.validate_only)
                 if not request.validate_only:
-                    services.audit.changed(context, [(subject, ErrorCode.NONE.name)])
+                    services.access.audit.changed(context, [(subject, ErrorCode.NONE.name)])
                 items.answers.append(answer)
                 continue
             changes = [[operation(c).value, c.name, c.value] for c in resource.configs]
@@ -95,15 +95,15 @@ def _subject(kind: int, name: str, configs: Sequence[Any]) -> str:
 
 
 def _check(
-    services: Services, context: RequestContext, kind: int, name: str, *, replace: bool
+    services: AdminServices, context: RequestContext, kind: int, name: str, *, replace: bool
 ) -> None:
     """Check that the resource exists and that the client may change it."""
     if kind == ResourceKind.TOPIC:
-        require(services, context, Operation.ALTER_CONFIGS, topic_resource(name))
+        services.access.require(context, Operation.ALTER_CONFIGS, topic_resource(name))
     elif kind == ResourceKind.GROUP:
-        require(services, context, Operation.ALTER_CONFIGS, group_resource(name))
+        services.access.require(context, Operation.ALTER_CONFIGS, group_resource(name))
     elif kind == ResourceKind.BROKER or (kind == ResourceKind.BROKER_LOGGER and not replace):
-        require(services, context, Operation.ALTER_CONFIGS, CLUSTER)
+        services.access.require(context, Operation.ALTER_CONFIGS, CLUSTER)
     else:
         missing = _MISSING.get(kind, "is unknown")
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"resource_type {kind} {missing}")
@@ -128,10 +128,10 @@ def _operation(config: Any) -> ConfigOperation:
 
 
 def _forward(
-    services: Services, context: RequestContext, request: Any, items: Items, body: Body
+    services: AdminServices, context: RequestContext, request: Any, items: Items, body: Body
 ) -> Answer:
     extra = {"validate_only": request.validate_only}
-    return forward(services, context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX)
+    return services.calls.forward(context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX)
 
 
 def _result(messages: Any, resource: Any, code: ErrorCode, message: str | None) -> Any:

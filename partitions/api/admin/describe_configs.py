@@ -20,9 +20,8 @@ from metadata.settings.definition import Scope
 from partitions import wire
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import check_this_broker, logger_entries
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, Resource, group_resource, topic_resource
 
@@ -32,7 +31,7 @@ some 4,000 topics, or 30 MB of objects and bytes for a moment."""
 _M = wire.messages(wire.ApiKey.DESCRIBE_CONFIGS)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """One result per resource, with all its settings or the requested ones that exist (an empty
     list means all, as in Kafka)."""
     results: list[Any] = []
@@ -101,7 +100,7 @@ def _wanted(entries: Mapping[str, ConfigEntry], names: Any) -> list[ConfigEntry]
 
 
 def _entries(
-    services: Services, context: RequestContext, resource: Any
+    services: AdminServices, context: RequestContext, resource: Any
 ) -> Mapping[str, ConfigEntry]:
     kind, name = resource.resource_type, resource.resource_name
     _allow(services, context, kind, name)
@@ -125,10 +124,10 @@ def _entries(
     return logger_entries(services.configs.loggers)
 
 
-def _allow(services: Services, context: RequestContext, kind: int, name: str) -> None:
+def _allow(services: AdminServices, context: RequestContext, kind: int, name: str) -> None:
     if kind not in _OWNERS:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"resource_type {kind} is unknown")
-    require(services, context, Operation.DESCRIBE_CONFIGS, _OWNERS[kind](name))
+    services.access.require(context, Operation.DESCRIBE_CONFIGS, _OWNERS[kind](name))
 
 
 _OWNERS: Mapping[int, Callable[[str], Resource]] = {

@@ -11,9 +11,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import ReplicaOnDisk
 from partitions.security import CLUSTER, Operation
@@ -22,9 +21,9 @@ UNKNOWN_BYTES = -1
 _M = wire.messages(wire.ApiKey.DESCRIBE_LOG_DIRS)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """All replicas here, or the requested ones."""
-    require(services, context, Operation.DESCRIBE, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE, CLUSTER)
     try:
         usage = services.partitions.disk_usage()
     except OSError:

@@ -13,9 +13,9 @@ from metadata.cluster.image import MetadataImage
 from metadata.quorum.description import QuorumMember, QuorumView
 from partitions import wire
 from partitions.api.admin import store_quorum
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.services import QuorumReply, Services
+from partitions.api.framework.services import QuorumReply
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -31,7 +31,7 @@ class _Description(CancellablePending):
 
     __slots__ = ("_request", "_services")
 
-    def __init__(self, services: Services, request: Any) -> None:
+    def __init__(self, services: AdminServices, request: Any) -> None:
         super().__init__()
         self._services = services
         self._request = [_asked(topic) for topic in request.topics]
@@ -62,12 +62,12 @@ class _Description(CancellablePending):
         )
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Forward the request to the leader."""
-    require(services, context, Operation.DESCRIBE, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE, CLUSTER)
     asked = [_asked(topic) for topic in request.topics]
     if asked == [(store_quorum.TOPIC, [PARTITION])]:
-        view = services.state.store_view()
+        view = services.store_view()
         if view is None:
             return _failed(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "this broker has no store", asked)
         return store_quorum.response(view, services.reactor.wall_ms())

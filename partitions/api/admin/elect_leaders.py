@@ -14,12 +14,10 @@ from typing import Any, NamedTuple
 
 from metadata.cluster.image import Partition, Topic
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leader_watch import LeaderWatch
-from partitions.api.framework.leadership import live_replicas, partition_state
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.leadership_transfers import MOVES_PER_CALL_MAX, Begun, Transfer
 from partitions.security import CLUSTER, Operation
@@ -51,12 +49,12 @@ class _Transfers(Gather):
 
     __slots__ = ("_begun", "_leaders", "_services")
 
-    def __init__(self, services: Services) -> None:
+    def __init__(self, services: AdminServices) -> None:
         super().__init__()
         self._services = services
         self._begun: dict[int, tuple[_Election, int]] = {}
         """Pending transfers by group, with their deadlines (us)."""
-        self._leaders = LeaderWatch(services, self._check)
+        self._leaders = LeaderWatch(services.reactor, services.partitions, self._check)
 
     def ask(self, leader: int, elections: list[_Election]) -> None:
         """Have `leader` transfer all of these."""
@@ -110,9 +108,9 @@ class _Transfers(Gather):
             self.arrived()
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Elect leaders for the named partitions; null means all that need it."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     kind = request.election_type
     if kind not in (PREFERRED, UNCLEAN):
         raise KafkaError(
@@ -123,7 +121,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     named = request.topic_partitions
     results = work.all() if named is None else [work.topic(t.topic, t.partitions) for t in named]
     asked = ["all"] if named is None else [topic.topic for topic in named]
-    services.audit.changed(context, [(f"leaders:{topic}", "STARTED") for topic in asked])
+    services.access.audit.changed(context, [(f"leaders:{topic}", "STARTED") for topic in asked])
     body = _M.ElectLeadersResponse(error_code=0, replica_election_results=results)
     return work.start(body, context.received_us + _timeout_us(request.timeout))
 
@@ -135,11 +133,11 @@ def _timeout_us(timeout_ms: int) -> int:
 class _ElectionRequest:
     """One request: every partition gets an answer or an election."""
 
-    def __init__(self, services: Services, kind: int) -> None:
+    def __init__(self, services: AdminServices, kind: int) -> None:
         self._services = services
         self._kind = kind
         self._image = services.image()
-        self._live = live_replicas(services)
+        self._live = services.leadership.live_replicas()
         self._open: list[_Election] = []
         self._seen: set[int] = set()
 
@@ -180,7 +178,7 @@ class _ElectionRequest:
         if partition.group in self._seen:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
         self._seen.add(partition.group)
-        state = partition_state(self._services, self._live, partition)
+        state = self._services.leadership.partition_state(self._live, partition)
         preferred = partition.replicas[0].node
         leader = state.leader
         if leader is not None and (self._kind == UNCLEAN or leader.node == preferred):

@@ -11,9 +11,8 @@ from typing import Any
 
 from metadata.cluster.records import ResourceType
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -31,9 +30,9 @@ class ResourceKind(IntEnum):
 _M = wire.messages(wire.ApiKey.LIST_CONFIG_RESOURCES)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """The resources of the requested types; of all types if none is named."""
-    require(services, context, Operation.DESCRIBE_CONFIGS, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     kinds = set(request.resource_types) if context.api_version else {ResourceKind.CLIENT_METRICS}
     unknown = kinds - set(ResourceKind)
     if unknown:
@@ -48,7 +47,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     return _M.ListConfigResourcesResponse(config_resources=found)
 
 
-def _names(services: Services, kind: ResourceKind) -> Iterable[str]:
+def _names(services: AdminServices, kind: ResourceKind) -> Iterable[str]:
     """The names of the resources of one type. Metrics subscriptions cannot be created, so
     there are none."""
     image = services.image()

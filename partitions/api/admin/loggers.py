@@ -12,12 +12,12 @@ from metadata.cluster.decisions import ConfigOperation
 from metadata.settings import ConfigDef, ConfigEntry, ConfigSource, ConfigType, Scope
 from metadata.settings.definition import OneOf
 from metadata.settings.table import suggestion
-from partitions.api.framework.services import Services
+from partitions.api.admin.services import AdminServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.loggers import LEVELS, NAMES, ROOT, Loggers
 
 
-def check_this_broker(services: Services, name: str) -> None:
+def check_this_broker(services: AdminServices, name: str) -> None:
     """Raise INVALID_REQUEST for another broker's name: only that broker knows its levels."""
     if name != str(services.node_id):
         raise KafkaError(

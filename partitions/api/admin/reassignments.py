@@ -13,10 +13,9 @@ from typing import Any
 from metadata.cluster.image import Partition, Topic
 from metadata.quorum.controller_operations import ITEMS_MAX, REASSIGN
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import Items, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -24,9 +23,9 @@ _A = wire.messages(wire.ApiKey.ALTER_PARTITION_REASSIGNMENTS)
 _L = wire.messages(wire.ApiKey.LIST_PARTITION_REASSIGNMENTS)
 
 
-def alter(services: Services, context: RequestContext, request: Any) -> Answer:
+def alter(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Give partitions new replicas, or cancel their reassignments."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     times = Counter(
         (topic.name, part.partition_index) for topic in request.topics for part in topic.partitions
     )
@@ -49,11 +48,11 @@ def alter(services: Services, context: RequestContext, request: Any) -> Answer:
     body = _A.AlterPartitionReassignmentsResponse(
         allow_replication_factor_change=request.allow_replication_factor_change, responses=topics
     )
-    return forward(services, context, REASSIGN, {}, items, body, request.timeout)
+    return services.calls.forward(context, REASSIGN, {}, items, body, request.timeout)
 
 
 def _check(
-    services: Services, request: Any, name: str, part: Any, times: Counter[tuple[str, int]]
+    services: AdminServices, request: Any, name: str, part: Any, times: Counter[tuple[str, int]]
 ) -> None:
     if times[name, part.partition_index] > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
@@ -88,9 +87,9 @@ def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Bo
     )
 
 
-def show(services: Services, context: RequestContext, request: Any) -> Answer:
+def show(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """The partitions that are being reassigned: all, or some of those that the client names."""
-    require(services, context, Operation.DESCRIBE, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE, CLUSTER)
     topics = []
     for topic, numbers in _wanted(services, request):
         found = [
@@ -103,7 +102,7 @@ def show(services: Services, context: RequestContext, request: Any) -> Answer:
     return _L.ListPartitionReassignmentsResponse(topics=topics)
 
 
-def _wanted(services: Services, request: Any) -> Iterator[tuple[Topic, set[int]]]:
+def _wanted(services: AdminServices, request: Any) -> Iterator[tuple[Topic, set[int]]]:
     image = services.image()
     if request.topics is None:
         for topic in image.topics.values():

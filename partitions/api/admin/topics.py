@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import Any
 
 from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
@@ -16,15 +17,12 @@ from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
 from partitions import wire
-from partitions.api.framework.authorization import is_allowed, may_access, require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.controller_calls import (
     Items,
     Mutations,
-    default_partitions,
-    forward,
 )
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.security import CLUSTER, Operation, topic_resource
@@ -37,7 +35,7 @@ _D = wire.messages(wire.ApiKey.DELETE_TOPICS)
 _P = wire.messages(wire.ApiKey.CREATE_PARTITIONS)
 
 
-def create(services: Services, context: RequestContext, request: Any) -> Answer:
+def create(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Create topics, or with `validate_only` only check the request."""
     times = Counter(topic.name for topic in request.topics)
     items = Items()
@@ -50,8 +48,7 @@ def create(services: Services, context: RequestContext, request: Any) -> Answer:
             items.refuse(answer, error.code, error.message)
     body = _C.CreateTopicsResponse(topics=items.answers)
     given = {item["name"]: item["configs"] for item in items.asked}
-    return forward(
-        services,
+    return services.calls.forward(
         context,
         CREATE_TOPICS,
         {"validate_only": request.validate_only},
@@ -59,7 +56,7 @@ def create(services: Services, context: RequestContext, request: Any) -> Answer:
         body,
         request.timeout,
         lambda answer, values: _show_created(services, context, answer, values, given[answer.name]),
-        _CREATION,
+        Mutations(partial(_created, services), 6),
     )
 
 
@@ -67,11 +64,11 @@ def _each_once(topics: Iterable[Any]) -> Iterable[Any]:
     return {topic.name: topic for topic in topics}.values()
 
 
-def _check_create(services: Services, context: RequestContext, topic: Any, times: int) -> None:
+def _check_create(services: AdminServices, context: RequestContext, topic: Any, times: int) -> None:
     if times > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"topics: {topic.name} is listed {times} times")
     check_not_internal(topic.name)
-    require(services, context, Operation.CREATE, CLUSTER, topic_resource(topic.name))
+    services.access.require(context, Operation.CREATE, CLUSTER, topic_resource(topic.name))
     if topic.assignments and (
         topic.num_partitions != BY_DEFAULT or topic.replication_factor != BY_DEFAULT
     ):
@@ -110,7 +107,7 @@ def _assignments(topic: Any) -> list[list[int]]:
 
 
 def _show_created(
-    services: Services,
+    services: AdminServices,
     context: RequestContext,
     answer: Any,
     values: Mapping[str, Any],
@@ -119,7 +116,7 @@ def _show_created(
     """`given`: the settings of the request. After `validate_only` the image does not have them."""
     answer.topic_id = values.get("topic_id", NO_ID)
     resource = topic_resource(answer.name)
-    if not is_allowed(services, context, Operation.DESCRIBE_CONFIGS, resource):
+    if not services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, resource):
         answer.topic_config_error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED.value
         return
     answer.num_partitions = values.get("partitions", -1)
@@ -136,7 +133,7 @@ def _show_created(
     ]
 
 
-def delete(services: Services, context: RequestContext, request: Any) -> Answer:
+def delete(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Delete topics by name, or from version 6 by name or id."""
     if not services.settings.delete_topics:
         text = "delete.topic.enable is false: no topic is deleted"
@@ -159,8 +156,14 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
     body = _D.DeleteTopicsResponse(responses=items.answers)
-    return forward(
-        services, context, DELETE_TOPICS, {}, items, body, request.timeout, mutations=_DELETION
+    return services.calls.forward(
+        context,
+        DELETE_TOPICS,
+        {},
+        items,
+        body,
+        request.timeout,
+        mutations=Mutations(partial(_deleted, services), 5),
     )
 
 
@@ -170,7 +173,9 @@ def _deletions(request: Any) -> list[tuple[str | None, bytes]]:
     return by_name + [(topic.name, topic.topic_id) for topic in request.topics]
 
 
-def _found(services: Services, context: RequestContext, name: str | None, topic_id: bytes) -> Topic:
+def _found(
+    services: AdminServices, context: RequestContext, name: str | None, topic_id: bytes
+) -> Topic:
     """The topic to delete, if the client may describe and delete it."""
     if (name is None) == (topic_id == NO_ID):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "give either the topic's name or its id")
@@ -179,9 +184,9 @@ def _found(services: Services, context: RequestContext, name: str | None, topic_
     known = name if topic is None else topic.name
     if known is not None:
         resource = topic_resource(known)
-        if name is None and not may_access(services, context, Operation.DESCRIBE, resource):
+        if name is None and not services.access.may_access(context, Operation.DESCRIBE, resource):
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, "no topic has this id")
-        require(services, context, Operation.DELETE, resource)
+        services.access.require(context, Operation.DELETE, resource)
         check_not_internal(known)
     if topic is None:
         by_id = name is None
@@ -190,7 +195,7 @@ def _found(services: Services, context: RequestContext, name: str | None, topic_
     return topic
 
 
-def create_partitions(services: Services, context: RequestContext, request: Any) -> Answer:
+def create_partitions(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """Increase the number of partitions of topics."""
     times = Counter(topic.name for topic in request.topics)
     items = Items()
@@ -203,8 +208,14 @@ def create_partitions(services: Services, context: RequestContext, request: Any)
             items.refuse(answer, error.code, error.message)
     body = _P.CreatePartitionsResponse(results=items.answers)
     extra = {"validate_only": request.validate_only}
-    return forward(
-        services, context, CREATE_PARTITIONS, extra, items, body, request.timeout, mutations=_GROWTH
+    return services.calls.forward(
+        context,
+        CREATE_PARTITIONS,
+        extra,
+        items,
+        body,
+        request.timeout,
+        mutations=Mutations(partial(_added, services), 3),
     )
 
 
@@ -217,10 +228,10 @@ def _growth(topic: Any) -> dict[str, Any]:
     }
 
 
-def _check_growth(services: Services, context: RequestContext, name: str, times: int) -> None:
+def _check_growth(services: AdminServices, context: RequestContext, name: str, times: int) -> None:
     if times > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"topics: {name} is listed {times} times")
-    require(services, context, Operation.ALTER, topic_resource(name))
+    services.access.require(context, Operation.ALTER, topic_resource(name))
     check_not_internal(name)
     if services.image().topic(name) is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
@@ -229,19 +240,19 @@ def _check_growth(services: Services, context: RequestContext, name: str, times:
 # --- for clients' quotas: the partitions that an item creates or deletes
 
 
-def _created(services: Services, item: Mapping[str, Any]) -> int:
+def _created(services: AdminServices, item: Mapping[str, Any]) -> int:
     count = len(item["assignments"]) or item["partitions"]
     if count == BY_DEFAULT:
-        count = default_partitions(services)
+        count = services.calls.default_partitions()
     return _possible(count)
 
 
-def _deleted(services: Services, item: Mapping[str, Any]) -> int:
+def _deleted(services: AdminServices, item: Mapping[str, Any]) -> int:
     topic = services.image().topics.get(item["topic_id"])
     return 0 if topic is None else len(topic.partitions)
 
 
-def _added(services: Services, item: Mapping[str, Any]) -> int:
+def _added(services: AdminServices, item: Mapping[str, Any]) -> int:
     topic = services.image().topic(item["name"])
     return _possible(item["count"] - (0 if topic is None else len(topic.partitions)))
 
@@ -249,9 +260,6 @@ def _added(services: Services, item: Mapping[str, Any]) -> int:
 def _possible(count: int) -> int:
     """The controller refuses other numbers."""
     return max(0, min(count, PARTITIONS_PER_REQUEST_MAX))
-
-
-_CREATION, _DELETION, _GROWTH = Mutations(_created, 6), Mutations(_deleted, 5), Mutations(_added, 3)
 
 
 def refuse_create(context: RequestContext, request: Any, error: KafkaError) -> Body:

@@ -6,10 +6,9 @@ from typing import Any
 
 from metadata.quorum.controller_operations import REMOVE_BROKER
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import Items, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items
 from partitions.errors import KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -17,12 +16,12 @@ TIMEOUT_MS = 30_000
 _Response = wire.messages(wire.ApiKey.UNREGISTER_BROKER).UnregisterBrokerResponse
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """The controller decides."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     items, body = Items(), _Response()
     items.ask(body, {"node": request.broker_id}, f"broker:{request.broker_id}")
-    return forward(services, context, REMOVE_BROKER, {}, items, body, TIMEOUT_MS)
+    return services.calls.forward(context, REMOVE_BROKER, {}, items, body, TIMEOUT_MS)
 
 
 def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:

@@ -12,11 +12,10 @@ from typing import Any
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.quorum.controller_operations import UPDATE_FEATURES
 from partitions import wire
+from partitions.api.admin.services import AdminServices
 from partitions.api.discovery.api_versions import kafka_features
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import Items, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -27,9 +26,9 @@ _UPGRADE_TYPES = (1, 2, 3)
 """Upgrade, safe downgrade and unsafe downgrade."""
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
     """The controller decides, after it has asked the brokers."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     updates = request.feature_updates
     if len(updates) > FEATURES_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {FEATURES_MAX} features are allowed")
@@ -46,7 +45,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         else:
             _check_fixed(each, kafka_features(services.image().feature_level))
     extra = {"validate_only": request.validate_only}
-    return forward(services, context, UPDATE_FEATURES, extra, items, body, request.timeout)
+    return services.calls.forward(context, UPDATE_FEATURES, extra, items, body, request.timeout)
 
 
 def _check_fixed(update: Any, levels: Mapping[str, int]) -> None:

@@ -11,11 +11,10 @@ from typing import Any
 from partitions import wire
 from partitions.api.consumer_groups.descriptions import Described, describe_each
 from partitions.api.consumer_groups.offset_commit import TIMEOUT_US
-from partitions.api.framework import authorized_operations
-from partitions.api.framework.authorization import is_allowed, require
+from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.framework.authorization import NOT_ASKED
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.classic.messages import GroupDescription, GroupState
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.errors import ErrorCode, KafkaError
@@ -32,11 +31,11 @@ _D = wire.messages(wire.ApiKey.DESCRIBE_GROUPS)
 _X = wire.messages(wire.ApiKey.DELETE_GROUPS)
 
 
-def list_groups(services: Services, context: RequestContext, request: Any) -> Answer:
+def list_groups(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Every group here that matches the filters and that the client may describe."""
     states = {state.strip().lower() for state in request.states_filter}
     types = {kind.lower() for kind in request.types_filter}
-    everything = is_allowed(services, context, Operation.DESCRIBE, CLUSTER)
+    everything = services.access.is_allowed(context, Operation.DESCRIBE, CLUSTER)
     groups = []
     for coordinator in services.groups.all():
         for group_id in sorted(coordinator.ids()):
@@ -46,7 +45,7 @@ def list_groups(services: Services, context: RequestContext, request: Any) -> An
             if states and group.group_state.lower() not in states:
                 continue
             resource = group_resource(group_id)
-            if everything or is_allowed(services, context, Operation.DESCRIBE, resource):
+            if everything or services.access.is_allowed(context, Operation.DESCRIBE, resource):
                 groups.append(group)
     return _L.ListGroupsResponse(error_code=0, groups=groups)
 
@@ -75,7 +74,7 @@ def refuse_list(context: RequestContext, request: Any, error: KafkaError) -> Bod
     return _L.ListGroupsResponse(error_code=error.code.value, groups=[])
 
 
-def describe(services: Services, context: RequestContext, request: Any) -> Answer:
+def describe(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Members, their subscriptions and assignments."""
 
     def described(group_id: str) -> Described:
@@ -95,7 +94,7 @@ def describe(services: Services, context: RequestContext, request: Any) -> Answe
     return _D.DescribeGroupsResponse(groups=groups)
 
 
-def _described(services: Services, context: RequestContext, group_id: str) -> Any:
+def _described(services: GroupServices, context: RequestContext, group_id: str) -> Any:
     group = services.groups.find(group_id).describe(group_id)
     if group is None and context.api_version >= UNKNOWN_GROUP_VERSION:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
@@ -118,7 +117,7 @@ def _described(services: Services, context: RequestContext, group_id: str) -> An
             )
             for member in group.members
         ],
-        authorized_operations=authorized_operations.NOT_ASKED,
+        authorized_operations=NOT_ASKED,
     )
 
 
@@ -144,7 +143,7 @@ def refuse_describe(context: RequestContext, request: Any, error: KafkaError) ->
     )
 
 
-def delete(services: Services, context: RequestContext, request: Any) -> Answer:
+def delete(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Delete groups without members, with their offsets; answered when the deletion is
     committed."""
     gather, results = Gather(), []
@@ -154,7 +153,7 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
         )
         results.append(result)
         try:
-            require(services, context, Operation.DELETE, group_resource(group_id))
+            services.access.require(context, Operation.DELETE, group_resource(group_id))
             _Deletion(gather, result, context).start(services, group_id)
         except KafkaError as error:
             result.error_code, result.error_message = error.code.value, error.message
@@ -172,13 +171,13 @@ class _Deletion:
         self._result = result
         self._context = context
 
-    def start(self, services: Services, group_id: str) -> None:
+    def start(self, services: GroupServices, group_id: str) -> None:
         """Raises KafkaError."""
         coordinator = services.groups.find(group_id)
         self._gather.expect()
 
         def done(error: ErrorCode) -> None:
-            services.audit.changed(self._context, [(f"group:{group_id}", error.name)])
+            services.access.audit.changed(self._context, [(f"group:{group_id}", error.name)])
             self._result.error_code = error.value
             self._gather.arrived()
 

@@ -14,8 +14,8 @@ from partitions.api.consumer_groups.descriptions import (
     with_members,
     without_members,
 )
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.errors import ErrorCode, KafkaError
 
@@ -25,7 +25,7 @@ CLASSIC_MEMBER, CONSUMER_MEMBER = 0, 1
 _M = wire.messages(wire.ApiKey.CONSUMER_GROUP_DESCRIBE)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     def described(group_id: str) -> Described:
         group = services.groups.find(group_id).consumer_groups.get(group_id)
         if group is None:
@@ -46,7 +46,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     return _M.ConsumerGroupDescribeResponse(groups=groups)
 
 
-def _member(services: Services, member: MemberDescription) -> Any:
+def _member(services: GroupServices, member: MemberDescription) -> Any:
     subscription = member.subscription
     return _M.Member(
         member_id=member.member_id,

@@ -18,8 +18,8 @@ from partitions.api.consumer_groups.heartbeats import (
     require_access,
 )
 from partitions.api.consumer_groups.membership import check_names
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW, Heartbeat
 from partitions.errors import ErrorCode, KafkaError
 
@@ -29,7 +29,7 @@ OWN_ID_VERSION = 1
 _M = wire.messages(wire.ApiKey.CONSUMER_GROUP_HEARTBEAT)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Answered at once if nothing has changed."""
     require_access(services, context, request.group_id, request.subscribed_topic_names or ())
     coordinator = services.groups.find(request.group_id)
@@ -76,11 +76,11 @@ def _check(context: RequestContext, request: Any, assignors: tuple[str, ...]) ->
         raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, text)
 
 
-def _new_id(services: Services) -> str:
+def _new_id(services: GroupServices) -> str:
     return str(UUID(int=services.reactor.random.getrandbits(128), version=4))
 
 
-def _heartbeat(services: Services, context: RequestContext, request: Any) -> Heartbeat:
+def _heartbeat(services: GroupServices, context: RequestContext, request: Any) -> Heartbeat:
     names, owned = request.subscribed_topic_names, request.topic_partitions
     return Heartbeat(
         member_id=request.member_id or _new_id(services),

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from partitions.api.framework import authorized_operations
-from partitions.api.framework.authorization import is_allowed, refusal, require
+from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.framework.authorization import refusal
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.assigned.members import Assignment, by_topic
 from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
@@ -23,7 +22,7 @@ Described = tuple[Any, int]
 
 
 def describe_each(
-    services: Services,
+    services: GroupServices,
     context: RequestContext,
     group_ids: Iterable[str],
     describe: Callable[[str], Described],
@@ -37,7 +36,7 @@ def describe_each(
     groups, size = [], 0
     for group_id in dict.fromkeys(group_ids):
         try:
-            require(services, context, Operation.DESCRIBE, group_resource(group_id))
+            services.access.require(context, Operation.DESCRIBE, group_resource(group_id))
             if not group_id and not may_be_unnamed:
                 raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
             if size > DESCRIBED_BYTES_MAX:
@@ -49,16 +48,16 @@ def describe_each(
             continue
         size += members_size
         if operations:
-            allowed = authorized_operations.on_group(services, context, group_id)
+            allowed = services.access.operations_on_group(context, group_id)
             group.authorized_operations = allowed
         groups.append(group)
     return groups
 
 
-def require_topics(services: Services, context: RequestContext, topics: Iterable[str]) -> None:
+def require_topics(services: GroupServices, context: RequestContext, topics: Iterable[str]) -> None:
     """KafkaError unless the client may describe all topics of a group."""
     for topic in sorted(topics):
-        if not is_allowed(services, context, Operation.DESCRIBE, topic_resource(topic)):
+        if not services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(topic)):
             raise refusal(Operation.DESCRIBE, topic_resource(topic))
 
 
@@ -81,7 +80,7 @@ def with_members(
     )
 
 
-def assigned(messages: Any, services: Services, assignment: Assignment) -> Any:
+def assigned(messages: Any, services: GroupServices, assignment: Assignment) -> Any:
     """The partitions of a member, without those of deleted topics."""
     topics = services.image().topics
     return messages.Assignment(

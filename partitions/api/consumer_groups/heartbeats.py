@@ -7,10 +7,9 @@ from typing import Any
 
 from metadata.cluster.feature_levels import CONSUMER_GROUPS
 from partitions.api.consumer_groups.membership import CLIENT_ID_CHARACTERS_MAX
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.consumer_groups.visible_topics import VisibleTopics
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.assigned.members import by_topic
 from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
 from partitions.coordinators.groups.consumer.groups import Answered
@@ -19,7 +18,7 @@ from partitions.security import Operation, group_resource, topic_resource
 
 
 def require_access(
-    services: Services,
+    services: GroupServices,
     context: RequestContext,
     group_id: str,
     topics: Iterable[str],
@@ -27,12 +26,12 @@ def require_access(
 ) -> None:
     """KafkaError unless the client may read with this group, and knows these topics. Such groups
     need this feature `level`."""
-    require(services, context, Operation.READ, group_resource(group_id))
+    services.access.require(context, Operation.READ, group_resource(group_id))
     if services.image().feature_level < level:
         text = "some brokers may not know these groups yet: run `quorate cluster upgrade`"
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, text)
     for name in dict.fromkeys(topics):
-        require(services, context, Operation.DESCRIBE, topic_resource(name))
+        services.access.require(context, Operation.DESCRIBE, topic_resource(name))
 
 
 def refuse_faults(faults: dict[str, bool]) -> None:
@@ -70,7 +69,7 @@ class _Waiting(CancellablePending):
 
 
 def answer_heartbeat(
-    services: Services,
+    services: GroupServices,
     context: RequestContext,
     heartbeat: Callable[[str, Heartbeat, Topics, Answered], HeartbeatAnswer | None],
     group_id: str,

@@ -9,10 +9,9 @@ from typing import Any
 from uuid import UUID
 
 from partitions import wire
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.consumer_groups.visible_topics import VisibleTopics
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.classic.messages import (
     HeartbeatRequest,
     JoinAnswer,
@@ -72,8 +71,8 @@ class _Waiting(CancellablePending):
             self._coordinator.forget(self._group_id, self)
 
 
-def _coordinator(services: Services, context: RequestContext, group_id: str) -> Coordinator:
-    require(services, context, Operation.READ, group_resource(group_id))
+def _coordinator(services: GroupServices, context: RequestContext, group_id: str) -> Coordinator:
+    services.access.require(context, Operation.READ, group_resource(group_id))
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     return services.groups.find(group_id)
@@ -91,7 +90,7 @@ def check_names(*names: str | None) -> None:
 # --- join
 
 
-def join(services: Services, context: RequestContext, request: Any) -> Answer:
+def join(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Answered when the join phase ends."""
     coordinator = _coordinator(services, context, request.group_id)
     instance = request.group_instance_id
@@ -162,7 +161,7 @@ def refuse_join(context: RequestContext, request: Any, error: KafkaError) -> Bod
 # --- sync
 
 
-def sync(services: Services, context: RequestContext, request: Any) -> Answer:
+def sync(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Answered when the leader's assignments are committed."""
     protocol = request.protocol_type, request.protocol_name
     if context.api_version >= SYNC_PROTOCOL_VERSION and None in protocol:
@@ -201,7 +200,7 @@ def refuse_sync(context: RequestContext, request: Any, error: KafkaError) -> Bod
 # --- heartbeat
 
 
-def heartbeat(services: Services, context: RequestContext, request: Any) -> Answer:
+def heartbeat(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Extend the member's session; the answer tells the member to rejoin if necessary."""
     coordinator = _coordinator(services, context, request.group_id)
     ask = HeartbeatRequest(request.member_id, request.generation_id, request.group_instance_id)
@@ -217,7 +216,7 @@ def refuse_heartbeat(context: RequestContext, request: Any, error: KafkaError) -
 # --- leave
 
 
-def leave(services: Services, context: RequestContext, request: Any) -> Answer:
+def leave(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """One result per member; before version 3 one member, whose error is the response's."""
     coordinator = _coordinator(services, context, request.group_id)
     if context.api_version < MEMBERS_VERSION:

@@ -11,11 +11,10 @@ from typing import Any, NamedTuple
 
 from metadata.cluster.image import Topic
 from partitions import wire
-from partitions.api.framework.authorization import may_access, require
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import asked_topic
-from partitions.api.framework.services import Services
 from partitions.api.transactions.errors import shown
 from partitions.coordinators.groups.clients import Member
 from partitions.coordinators.groups.coordinator import Coordinator
@@ -43,14 +42,14 @@ _C = wire.messages(wire.ApiKey.OFFSET_COMMIT)
 _T = wire.messages(wire.ApiKey.TXN_OFFSET_COMMIT)
 
 
-def topic_fault(services: Services, context: RequestContext, name: str) -> ErrorCode:
+def topic_fault(services: GroupServices, context: RequestContext, name: str) -> ErrorCode:
     """The error of a topic that the client may not read."""
-    allowed = may_access(services, context, Operation.READ, topic_resource(name))
+    allowed = services.access.may_access(context, Operation.READ, topic_resource(name))
     return ErrorCode.NONE if allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 def meant(
-    services: Services, name: str, topic_id: bytes | None
+    services: GroupServices, name: str, topic_id: bytes | None
 ) -> tuple[str, Topic | None, ErrorCode]:
     """The requested topic (see `asked_topic`) and its name, or the error."""
     try:
@@ -68,7 +67,7 @@ def has_partition(topic: Topic | None, partition: int) -> bool:
 class _Wanted:
     """The offsets of a request, and its answers."""
 
-    def __init__(self, services: Services, context: RequestContext) -> None:
+    def __init__(self, services: GroupServices, context: RequestContext) -> None:
         self._services = services
         self._context = context
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
@@ -131,9 +130,9 @@ class _Wanted:
         return gather.start(body, self._services.timeouts, due_us)
 
 
-def commit(services: Services, context: RequestContext, request: Any) -> Answer:
+def commit(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Write the offsets of the existing partitions; the others get an error each."""
-    require(services, context, Operation.READ, group_resource(request.group_id))
+    services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
     by_id = context.api_version >= TOPIC_ID_VERSION
     wanted, answer = _Wanted(services, context), _C.OffsetCommitResponsePartition
@@ -193,7 +192,7 @@ def refuse_commit(context: RequestContext, request: Any, error: KafkaError) -> B
 class _InTransaction(NamedTuple):
     """A commit as part of a transaction."""
 
-    services: Services
+    services: GroupServices
     coordinator: Coordinator
     request: Any
     adds: bool
@@ -226,11 +225,11 @@ class _InTransaction(NamedTuple):
         self.services.admission.ask(name, producer, [place], adds=self.adds, done=admitted)
 
 
-def commit_in_transaction(services: Services, context: RequestContext, request: Any) -> Answer:
+def commit_in_transaction(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Write the offsets as part of the producer's transaction."""
     name = request.transactional_id
-    require(services, context, Operation.WRITE, transaction_resource(name))
-    require(services, context, Operation.READ, group_resource(request.group_id))
+    services.access.require(context, Operation.WRITE, transaction_resource(name))
+    services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
     wanted, answer = _Wanted(services, context), _T.TxnOffsetCommitResponsePartition
     topics = []

@@ -18,10 +18,9 @@ from partitions.api.consumer_groups.offset_commit import (
     meant,
     topic_fault,
 )
-from partitions.api.framework.authorization import is_allowed, may_access, require
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.offsets import TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
@@ -75,7 +74,7 @@ class _GroupAnswer:
 
     def fill(
         self,
-        services: Services,
+        services: GroupServices,
         offsets: Mapping[TopicPartition, CommittedOffset],
         is_unstable: Callable[[TopicPartition], bool],
     ) -> None:
@@ -95,7 +94,7 @@ class _GroupAnswer:
             self.topics.append(self._topic(**named, partitions=parts))
 
     def _all(
-        self, services: Services, offsets: Mapping[TopicPartition, CommittedOffset]
+        self, services: GroupServices, offsets: Mapping[TopicPartition, CommittedOffset]
     ) -> Iterator[_TopicPartitions]:
         """All offsets, except of topics that the client may not describe or that have no id."""
         names: dict[str, list[int]] = {}
@@ -104,12 +103,12 @@ class _GroupAnswer:
         for name, partitions in sorted(names.items()):
             topic = services.image().topic(name)
             resource = topic_resource(name)
-            allowed = is_allowed(services, self._context, Operation.DESCRIBE, resource)
+            allowed = services.access.is_allowed(self._context, Operation.DESCRIBE, resource)
             if allowed and not (self._by_id and topic is None):
                 topic_id = None if topic is None else topic.topic_id
                 yield _TopicPartitions(name, topic_id, sorted(partitions), ErrorCode.NONE)
 
-    def _wanted(self, services: Services) -> Iterator[_TopicPartitions]:
+    def _wanted(self, services: GroupServices) -> Iterator[_TopicPartitions]:
         once: dict[tuple[str, bytes | None], dict[int, None]] = {}
         for asked in self.asked.topics:
             key = (asked.name, asked.topic_id if self._by_id else None)
@@ -117,8 +116,8 @@ class _GroupAnswer:
         for (said, topic_id), partitions in once.items():
             name, _, error = meant(services, said, topic_id)
             resource = topic_resource(name)
-            if error is ErrorCode.NONE and not may_access(
-                services, self._context, Operation.DESCRIBE, resource
+            if error is ErrorCode.NONE and not services.access.may_access(
+                self._context, Operation.DESCRIBE, resource
             ):
                 error = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             yield _TopicPartitions(name, topic_id, list(partitions), error)
@@ -157,12 +156,14 @@ class _Fetches(Gather):
         self._asked = asked
         self._answers: list[_GroupAnswer] = []
 
-    def ask(self, services: Services, asked: Any) -> None:
+    def ask(self, services: GroupServices, asked: Any) -> None:
         """Request the offsets of one group."""
         answer = _GroupAnswer(self._context, asked)
         self._answers.append(answer)
         try:
-            require(services, self._context, Operation.DESCRIBE, group_resource(asked.group_id))
+            services.access.require(
+                self._context, Operation.DESCRIBE, group_resource(asked.group_id)
+            )
             coordinator = services.groups.find(asked.group_id)
         except KafkaError as error:
             answer.fail(error.code)
@@ -172,7 +173,7 @@ class _Fetches(Gather):
 
     def _confirmed(
         self,
-        services: Services,
+        services: GroupServices,
         answer: _GroupAnswer,
         coordinator: Coordinator,
         group_id: str,
@@ -215,7 +216,7 @@ class _Fetches(Gather):
         return _F.OffsetFetchResponse(topics=answer.topics, error_code=answer.error.value)
 
 
-def fetch(services: Services, context: RequestContext, request: Any) -> Answer:
+def fetch(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """The committed offsets of groups."""
     asked = [request]
     if context.api_version >= GROUPS_VERSION:  # a duplicated group is answered once
@@ -245,10 +246,10 @@ def refuse_fetch(context: RequestContext, request: Any, error: KafkaError) -> Bo
 # --- delete
 
 
-def delete(services: Services, context: RequestContext, request: Any) -> Answer:
+def delete(services: GroupServices, context: RequestContext, request: Any) -> Answer:
     """Delete offsets, except of topics that the group's members subscribe to."""
     group_id = request.group_id
-    require(services, context, Operation.DELETE, group_resource(group_id))
+    services.access.require(context, Operation.DELETE, group_resource(group_id))
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     coordinator = services.groups.find(group_id)
@@ -280,7 +281,7 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
 
 
 def _delete(
-    services: Services,
+    services: GroupServices,
     context: RequestContext,
     coordinator: Coordinator,
     group_id: str,
@@ -292,7 +293,7 @@ def _delete(
 
     def settled(error: ErrorCode) -> None:
         deleted = [f"offset:{group_id} {topic}-{partition}" for topic, partition in places]
-        services.audit.changed(context, [(each, error.name) for each in deleted])
+        services.access.audit.changed(context, [(each, error.name) for each in deleted])
         for answer in answers:
             answer.error_code = error.value
         gather.arrived()

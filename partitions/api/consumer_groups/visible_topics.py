@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.consumer_groups.topic_patterns import matching
-from partitions.api.framework.authorization import is_allowed
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.services import Services
 from partitions.security import Operation, topic_resource
 
 
 class VisibleTopics:
     """The topics as one client may see them, for `ConsumerGroup`."""
 
-    def __init__(self, services: Services, context: RequestContext) -> None:
+    def __init__(self, services: GroupServices, context: RequestContext) -> None:
         self._services = services
         self._context = context
         self._image = services.image()
@@ -32,6 +31,8 @@ class VisibleTopics:
             [
                 name
                 for name in found
-                if is_allowed(services, self._context, Operation.DESCRIBE, topic_resource(name))
+                if services.access.is_allowed(
+                    self._context, Operation.DESCRIBE, topic_resource(name)
+                )
             ]
         )

@@ -6,9 +6,8 @@ from typing import Any
 
 from metadata.cluster.decisions.topics import name_fault
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import storage_error
@@ -20,7 +19,7 @@ NO_COORDINATOR = -1
 _M = wire.messages(wire.ApiKey.DESCRIBE_PRODUCERS)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DataServices, context: RequestContext, request: Any) -> Answer:
     """One result per requested partition. Any replica answers, leader or follower."""
     listing = _Listing(services, context)
     topics = [
@@ -36,7 +35,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
 class _Listing:
     """A response under construction."""
 
-    def __init__(self, services: Services, context: RequestContext) -> None:
+    def __init__(self, services: DataServices, context: RequestContext) -> None:
         self._services = services
         self._context = context
         self._room = PRODUCERS_MAX
@@ -74,7 +73,7 @@ class _Listing:
         services = self._services
         if fault := name_fault(name):
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"a topic's name {fault}")
-        require(services, self._context, Operation.READ, topic_resource(name))
+        services.access.require(self._context, Operation.READ, topic_resource(name))
         topic = services.image().topic(name)
         if topic is None or not 0 <= number < len(topic.partitions):
             text = "there is no such topic or partition"

@@ -3,7 +3,7 @@
 A long poll keeps the targets, not the records: when a watched high watermark moves, it reads again,
 at most once per pass of the loop. Targets need tens of times the memory of their request, so polls
 have a budget: beyond it, a Fetch is answered at once with the available records. Large
-responses, and records that are not in memory, take several passes (`fetch_reading`).
+responses, and records that are not in memory, take several passes (`fetch_plan`).
 
 Clients whose `replica_id` is a broker's are refused: replication has its own path.
 """
@@ -14,11 +14,11 @@ from typing import Any
 
 from partitions import wire
 from partitions.api.data import fetch_sessions
-from partitions.api.data.fetch_plan import READ_COMMITTED, FetchPlan
-from partitions.api.data.fetch_reading import Reading
+from partitions.api.data.fetch_plan import FetchPlan, Reading
+from partitions.api.data.fetch_target import READ_COMMITTED
 from partitions.api.data.fetch_wait import FetchWait
+from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import NO_OFFSET
 
@@ -26,10 +26,10 @@ _M = wire.messages(wire.ApiKey.FETCH)
 _Part, _Topic, _FetchResponse = _M.PartitionData, _M.FetchableTopicResponse, _M.FetchResponse
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DataServices, context: RequestContext, request: Any) -> Answer:
     """Answer at once if there are enough records, there is an error, or waiting is not allowed."""
     _check(services, request)
-    session = services.state.fetch_sessions.of(services, context, request)
+    session = services.fetch_sessions.of(context, request)
     plan = FetchPlan(services, context, request, session)
     address = context.peer.rpartition(":")[0]
     may_wait = (
@@ -56,7 +56,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     return wait
 
 
-def _check(services: Services, request: Any) -> None:
+def _check(services: DataServices, request: Any) -> None:
     replica_state = request.replica_state
     if request.replica_id >= 0 or (replica_state is not None and replica_state.replica_id >= 0):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "replica_id: brokers do not fetch this way")

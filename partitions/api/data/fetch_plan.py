@@ -13,45 +13,45 @@ the consumer to the leader.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import compress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from metadata.cluster.image import MetadataImage, Topic
 from partitions import wire
-from partitions.api.data.fetch_reading import Reading, Result
-from partitions.api.framework.authorization import require
+from partitions.api.data.fetch_sessions import FetchSession
+from partitions.api.data.fetch_target import (
+    NO_NODE,
+    READ_COMMITTED,
+    TOPIC_ID_VERSION,
+    Target,
+    readable_end,
+)
+from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Body, RequestContext
 from partitions.api.framework.leader_confirmation import not_confirmed
-from partitions.api.framework.leadership import (
-    NO_EPOCH,
-    asked_topic,
-    current_leader,
-    leading_replica,
-    node_endpoints,
-    readable_replica,
-    replica_in_rack,
-)
-from partitions.api.framework.services import Services
+from partitions.api.framework.leadership import NO_EPOCH, asked_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import NO_OFFSET, Replica
+from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
-from raftlog.errors import WouldBlock
+from raftlog.errors import ReadFailed, WouldBlock
+from raftlog.seams import Timer
 
-if TYPE_CHECKING:
-    from partitions.api.data.fetch_sessions import FetchSession
-
-TOPIC_ID_VERSION = 13
-"""First version with topic ids (KIP-516)."""
 LEADER_HINT_VERSION = 12
-READ_COMMITTED = 1
-NO_NODE = -1
 RACK_CHARACTERS_MAX = 255
 """Limit of `broker.rack`: no replica is in a rack with a longer name."""
 READ_BYTES_MAX = 4 * 1024 * 1024
 """Of one partition in one response, unless `min_bytes` is more: they are read in one turn."""
 FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
 """A consumer that lacks no more does not wait for its turn."""
+PATIENCE_US = 50_000
+"""A response that has enough waits so long for its other partitions. Their reads go on."""
+
+Result = tuple[list[Any], int, bool]
+"""(answer per target, bytes of records, is there an error)."""
 
 _NO_BYTES = b""
 _NO_END = 1 << 63
@@ -66,70 +66,8 @@ _NOT_READ = (
 """With these errors Kafka sends an empty list of aborted transactions, with others none."""
 
 
-def readable_end(replica: Replica, isolation: int) -> int:
-    """The offset up to which a consumer may read."""
-    return replica.last_stable_offset if isolation == READ_COMMITTED else replica.high_watermark
-
-
 class _NoTurn(Exception):
     """Other work comes first."""
-
-
-class Target:
-    """One requested partition: where to read, or the error."""
-
-    __slots__ = (
-        "elsewhere",
-        "epoch",
-        "error",
-        "index",
-        "last_epoch",
-        "max_bytes",
-        "offset",
-        "replica",
-        "sent",
-        "topic",
-    )
-
-    def __init__(self, part: Any) -> None:
-        """`part` is the request's FetchPartition, which is not kept."""
-        self.index: int = part.partition
-        self.offset: int = part.fetch_offset
-        self.max_bytes: int = part.partition_max_bytes
-        self.epoch: int = max(NO_EPOCH, part.current_leader_epoch)
-        self.last_epoch: int = part.last_fetched_epoch
-        self.topic: Topic | None = None
-        self.replica: Replica | None = None
-        self.error: KafkaError | None = None
-        self.elsewhere: int | None = None
-        """The node that the client should read from instead."""
-        self.sent: tuple[int, int, int] | None = None
-        """In a session: high watermark, last stable offset and log start offset in the last
-        response."""
-
-    def is_quiet(self, isolation: int) -> bool:
-        """True if a session's client has read everything, and knows the offsets."""
-        replica, sent = self.replica, self.sent
-        return (
-            replica is not None
-            and sent is not None
-            and readable_end(replica, isolation) <= self.offset <= replica.end_offset
-            and replica.high_watermark == sent[0]
-            and replica.last_stable_offset == sent[1]
-            and replica.log_start_offset == sent[2]
-            and self.last_epoch == NO_EPOCH
-            and self.elsewhere is None
-        )
-
-    def is_news(self, answer: Any) -> bool:
-        """Does the answer tell the client of a session something new? It counts as sent."""
-        if answer.error_code:
-            self.sent = None
-            return True
-        before = self.sent
-        self.sent = answer.high_watermark, answer.last_stable_offset, answer.log_start_offset
-        redirects = answer.preferred_read_replica != NO_NODE or answer.diverging_epoch is not None
-        return self.sent != before or redirects or len(answer.records) > 0
 
 
 class FetchPlan:
@@ -150,7 +88,7 @@ class FetchPlan:
 
     def __init__(
         self,
-        services: Services,
+        services: DataServices,
         context: RequestContext,
         request: Any,
         session: FetchSession | None = None,
@@ -192,7 +130,7 @@ class FetchPlan:
         try:
             topic = asked_topic(image, name, topic_id if by_id else None)
             name = name if topic is None else topic.name
-            require(self._services, self._context, Operation.READ, topic_resource(name))
+            self._services.access.require(self._context, Operation.READ, topic_resource(name))
         except KafkaError as error:
             return None, error.with_traceback(None)
         return topic, None
@@ -203,13 +141,14 @@ class FetchPlan:
         if replica is not None and replica.is_leader and target.topic and not self._rack:
             if target.epoch in (NO_EPOCH, replica.leader_epoch):
                 return  # it still leads
-        find = readable_replica if self._rack else leading_replica
+        leadership = services.leadership
+        find = leadership.readable_replica if self._rack else leadership.leading_replica
         try:
-            replica = find(services, target.topic, target.index, target.epoch)
+            replica = find(target.topic, target.index, target.epoch)
             target.replica = replica
             if self._rack and services.settings.rack_aware and replica.is_leader:
-                target.elsewhere = replica_in_rack(
-                    services, self._context.listener, self._rack, replica, target.offset
+                target.elsewhere = services.leadership.replica_in_rack(
+                    self._context.listener, self._rack, replica, target.offset
                 )
         except KafkaError as error:
             # with its traceback it would keep stack frames alive, and with them the request's bytes
@@ -236,7 +175,7 @@ class FetchPlan:
         assert target.topic is not None
         resource = topic_resource(target.topic.name)
         try:
-            require(self._services, self._context, Operation.READ, resource)
+            self._services.access.require(self._context, Operation.READ, resource)
         except KafkaError as error:
             target.replica, target.error = None, error.with_traceback(None)
 
@@ -441,7 +380,7 @@ class FetchPlan:
             records=_NO_BYTES,
         )
         if error.code in _HINTED and self._context.api_version >= LEADER_HINT_VERSION:
-            leader = current_leader(self._services, target.topic, target.index)
+            leader = self._services.leadership.current_leader(target.topic, target.index)
             if leader is not None:
                 answer.current_leader = _M.LeaderIdAndEpoch(
                     leader_id=leader.node, leader_epoch=leader.term
@@ -473,5 +412,136 @@ class FetchPlan:
     def _endpoints(self, answers: list[Any]) -> list[Any]:
         """Addresses of the leaders that the answers name (KIP-951)."""
         nodes = {a.current_leader.leader_id: None for a in answers if a.current_leader is not None}
-        found = node_endpoints(self._services, self._context.listener, nodes)
+        found = self._services.leadership.node_endpoints(self._context.listener, nodes)
         return [_M.NodeEndpoint(**each) for each in found]
+
+
+class Reading:
+    """The rest of `FetchPlan.read`. Its records count against the budget of responses.
+
+    Usually all partitions are read at once. Otherwise those that have to wait get an empty answer
+    first, so the response can be sent at any time. Each is looked up again before it is read: it
+    may have moved, or be deleted. Records that are there already are committed, and stay valid.
+    """
+
+    def __init__(self, services: DataServices, plan: FetchPlan, result: Result) -> None:
+        self._services = services
+        self._plan = plan
+        self._answers, self._total, self._failed = result
+        self._left: deque[int] = deque()
+        """Targets that wait for a turn."""
+        self._waiting: dict[int, int] = {}
+        """Targets that wait for the disk, with the bytes that they may bring."""
+        self._skipped: list[int] = []
+        """Targets that are on the disk too, while enough others wait."""
+        self._held = 0
+        self._min_bytes = 1
+        self._address = ""
+        self._has_turn = False
+        self._timer: Timer | None = None
+        self._done: Callable[[Result | Exception], None] | None = None
+
+    def postpone(self, targets: Iterable[tuple[int, WouldBlock | None]]) -> None:
+        """These wait for the disk, or else for a turn."""
+        for at, blocked in targets:
+            if blocked is None:
+                self._left.append(at)
+                continue
+            room = self._plan.max_bytes - self._total - sum(self._waiting.values())
+            if self._waiting and (room <= 0 or self._services.readers.is_crowded):
+                self._skipped.append(at)
+            else:
+                self._wait(at, blocked, self._plan.end_of(at))
+
+    def start(
+        self, min_bytes: int, address: str, done: Callable[[Result | Exception], None]
+    ) -> None:
+        """Call `done` when all is read, or soon after there are `min_bytes`."""
+        self._min_bytes, self._address, self._done = min_bytes, address, done
+        self._go_on()
+
+    def hurry(self) -> None:
+        """The time of the poll is over: any record is enough."""
+        self._min_bytes = 1
+        self._go_on()
+
+    def look_again(self) -> None:
+        """Partitions that had no records may have some now."""
+        busy = {*self._left, *self._waiting, *self._skipped}
+        for at, answer in enumerate(self._answers):
+            if not len(answer.records) and at not in busy:
+                self._left.append(at)
+        self._go_on()
+
+    def cancel(self) -> None:
+        """`done` is not called any more."""
+        self._done, self._answers = None, []
+        if self._timer is not None:
+            self._timer.cancel()
+        held, self._held = self._held, 0
+        self._services.response_budget.release(held, self._address)
+
+    def _wait(self, at: int, blocked: WouldBlock, end: int) -> None:
+        """`end` stays as it is, or the read might never catch up with a partition that grows."""
+        self._waiting[at] = self._plan.targets[at].max_bytes
+        blocked.wait(partial(self._step, self._read_again, at, end))
+
+    def _step(self, step: Callable[..., None], *arguments: object) -> None:
+        if self._done is None:
+            return
+        try:
+            step(*arguments)
+        except Exception as error:
+            self._end(error)
+        else:
+            self._go_on()
+
+    def _read_again(self, at: int, end: int, error: ReadFailed | None) -> None:
+        del self._waiting[at]
+        if error is not None:
+            self._put(at, self._plan.failed(self._plan.targets[at], read_error(error)))
+            return
+        try:
+            self._put(at, self._plan.read_again(at, self._total, self._held, end))
+        except WouldBlock as blocked:
+            self._wait(at, blocked, end)
+
+    def _take_turn(self) -> None:
+        self._has_turn = False
+        while self._left and not self._services.readers.turns.is_over:
+            at = self._left.popleft()
+            try:
+                self._put(at, self._plan.read_again(at, self._total, self._held))
+            except WouldBlock as blocked:
+                self.postpone([(at, blocked)])
+
+    def _put(self, at: int, answer: Any) -> None:
+        self._answers[at] = answer
+        self._total += len(answer.records)
+        self._failed = self._failed or self._plan.is_urgent(at, answer)
+
+    def _go_on(self) -> None:
+        services = self._services
+        services.response_budget.take(self._total - self._held, self._address)
+        self._held = self._total
+        has_enough = self._failed or self._total >= self._min_bytes
+        if not (has_enough or self._waiting):
+            self._left += self._skipped
+            self._skipped.clear()
+        if self._left:
+            if not self._has_turn:
+                self._has_turn = True
+                services.readers.turns.later(partial(self._step, self._take_turn))
+        elif not self._waiting:
+            self._end()
+            return
+        if has_enough and self._timer is None:
+            self._timer = services.reactor.call_at(
+                services.reactor.now_us() + PATIENCE_US, self._end
+            )
+
+    def _end(self, error: Exception | None = None) -> None:
+        done, result = self._done, (self._answers, self._total, self._failed)
+        if done is not None:
+            self.cancel()
+            done(error or result)

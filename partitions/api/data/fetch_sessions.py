@@ -11,10 +11,11 @@ from __future__ import annotations
 from typing import Any, Final
 
 from metadata.cluster.decisions.topics import NAME_CHARACTERS_MAX
-from partitions.api.data.fetch_plan import TOPIC_ID_VERSION, Target
+from partitions.api.data.fetch_target import TOPIC_ID_VERSION, Target
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.services import Services
+from partitions.api.framework.services import ApiSettings
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.seams import Reactor
 
 FIRST_EPOCH, FINAL_EPOCH = 0, -1
 """A full request that begins a session, and one that wants none. Both end the client's old one."""
@@ -66,7 +67,9 @@ class FetchSession:
 class FetchSessions:
     """All sessions of a broker."""
 
-    def __init__(self) -> None:
+    def __init__(self, reactor: Reactor, settings: ApiSettings) -> None:
+        self._reactor = reactor
+        self._settings = settings
         self._sessions: dict[int, FetchSession] = {}
         """The least recently used first."""
         self.partitions = 0
@@ -75,12 +78,12 @@ class FetchSessions:
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def of(self, services: Services, context: RequestContext, request: Any) -> FetchSession | None:
+    def of(self, context: RequestContext, request: Any) -> FetchSession | None:
         """The session of this request, updated by it; None if there is none. Raises KafkaError."""
         if request.session_epoch in (FIRST_EPOCH, FINAL_EPOCH):
             self._end(request.session_id)
             wanted = request.session_epoch == FIRST_EPOCH and context.api_version >= 7
-            session = self._begin(services, context, request) if wanted else None
+            session = self._begin(context, request) if wanted else None
         else:
             session = self._continue(context, request)
         if session is not None:
@@ -88,7 +91,7 @@ class FetchSessions:
             session.update(request)
             self.partitions += session.size - before
             if (
-                session.size > services.settings.fetch_partitions_max
+                session.size > self._settings.fetch_partitions_max
                 or self.partitions > PARTITIONS_MAX
                 or any(len(topic.topic) > NAME_CHARACTERS_MAX for topic in request.topics)
             ):
@@ -104,11 +107,9 @@ class FetchSessions:
         if session is not None:
             self.partitions -= session.size
 
-    def _begin(
-        self, services: Services, context: RequestContext, request: Any
-    ) -> FetchSession | None:
+    def _begin(self, context: RequestContext, request: Any) -> FetchSession | None:
         """A new session, if there is room."""
-        sessions, slots = self._sessions, services.settings.fetch_sessions_max
+        sessions, slots = self._sessions, self._settings.fetch_sessions_max
         size = sum(len(topic.partitions) for topic in request.topics)
         while len(sessions) >= slots or self.partitions + size > PARTITIONS_MAX:
             oldest = next(iter(sessions.values()), None)
@@ -117,7 +118,7 @@ class FetchSessions:
             self._end(oldest.id)
         number = 0
         while not number or number in sessions:
-            number = services.reactor.random.randint(1, EPOCH_MAX)
+            number = self._reactor.random.randint(1, EPOCH_MAX)
         session = sessions[number] = FetchSession(number, context)
         return session
 

@@ -6,11 +6,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sized
 from typing import Any, Protocol
 
-from partitions.api.data.fetch_reading import Reading, Result
+from partitions.api.data.fetch_plan import Reading, Result
+from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import Body, CancellablePending, Failed
 from partitions.api.framework.leader_confirmation import confirm
-from partitions.api.framework.services import Services
 from partitions.replicas.interface import Replica
+from partitions.storage.readers.pool import ReadPool
+from raftlog.seams import Reactor
 
 TARGET_BYTES = 512
 """Memory of a partition in a long poll: target, watch and their containers. Measured."""
@@ -42,6 +44,19 @@ class Plan(Protocol):
         """The response."""
 
 
+class PollServices(Protocol):
+    """What a long poll uses of its family's services."""
+
+    @property
+    def reactor(self) -> Reactor: ...
+    @property
+    def readers(self) -> ReadPool: ...
+    @property
+    def response_budget(self) -> ByteBudget: ...
+    @property
+    def poll_budget(self) -> ByteBudget: ...
+
+
 class FetchWait(CancellablePending):
     """Watches every partition of a plan; a change makes it read again at the end of the pass.
 
@@ -64,7 +79,7 @@ class FetchWait(CancellablePending):
     )
 
     def __init__(
-        self, services: Services, plan: Plan, min_bytes: int, until_us: int, address: str
+        self, services: PollServices, plan: Plan, min_bytes: int, until_us: int, address: str
     ) -> None:
         """`address`: the client's address."""
         super().__init__()

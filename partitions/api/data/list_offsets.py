@@ -12,12 +12,10 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from partitions import wire
-from partitions.api.framework.authorization import require
+from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, Body, Failed, RequestContext
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_confirmation import confirm, not_confirmed
-from partitions.api.framework.leadership import leading_replica
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.replicas.interface import (
@@ -60,17 +58,17 @@ _D = wire.messages(wire.ApiKey.DELETE_RECORDS)
 
 
 def _check(
-    services: Services, context: RequestContext, operation: Operation, name: str
+    services: DataServices, context: RequestContext, operation: Operation, name: str
 ) -> KafkaError | None:
     """Check the client's permission on a topic; the error is for all its partitions."""
     try:
-        require(services, context, operation, topic_resource(name))
+        services.access.require(context, operation, topic_resource(name))
     except KafkaError as error:
         return error.with_traceback(None)
     return None
 
 
-def list_offsets(services: Services, context: RequestContext, request: Any) -> Answer:
+def list_offsets(services: DataServices, context: RequestContext, request: Any) -> Answer:
     """The offset at a timestamp, or at one end of the log, per partition."""
     if not 0 <= request.isolation_level <= _READ_COMMITTED:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "isolation_level is neither 0 nor 1")
@@ -85,7 +83,7 @@ def list_offsets(services: Services, context: RequestContext, request: Any) -> A
     return listing.answer()
 
 
-def _led(services: Services, topics: Any) -> Iterator[Replica]:
+def _led(services: DataServices, topics: Any) -> Iterator[Replica]:
     """The leading replicas here of the named partitions."""
     for wanted in topics:
         topic = services.image().topic(wanted.name)
@@ -111,7 +109,7 @@ class _Listing(Gather):
 
     __slots__ = ("_context", "_isolation", "_left", "_lost", "_response", "_services", "_waiting")
 
-    def __init__(self, services: Services, context: RequestContext, request: Any) -> None:
+    def __init__(self, services: DataServices, context: RequestContext, request: Any) -> None:
         super().__init__()
         self._services = services
         self._context = context
@@ -174,7 +172,9 @@ class _Listing(Gather):
         services, (name, wanted, answer, search) = self._services, part
         try:
             topic, number = services.image().topic(name), wanted.partition_index
-            replica = leading_replica(services, topic, number, wanted.current_leader_epoch)
+            replica = services.leadership.leading_replica(
+                topic, number, wanted.current_leader_epoch
+            )
             if replica.group in self._lost:
                 raise not_confirmed()
             if failure is not None:
@@ -253,7 +253,7 @@ def refuse_list_offsets(context: RequestContext, request: Any, error: KafkaError
     )
 
 
-def offset_for_epoch(services: Services, context: RequestContext, request: Any) -> Answer:
+def offset_for_epoch(services: DataServices, context: RequestContext, request: Any) -> Answer:
     """The end of a leader epoch, by which a consumer detects a truncated log (KIP-320)."""
     topics = []
     for wanted in request.topics:
@@ -266,8 +266,8 @@ def offset_for_epoch(services: Services, context: RequestContext, request: Any) 
             try:
                 if denied is not None:
                     raise denied
-                replica = leading_replica(
-                    services, topic, part.partition, part.current_leader_epoch
+                replica = services.leadership.leading_replica(
+                    topic, part.partition, part.current_leader_epoch
                 )
                 _show_epoch_end(answer, replica, part.leader_epoch)
             except KafkaError as error:
@@ -316,7 +316,7 @@ class _Trim:
         self._gather.arrived()
 
 
-def delete_records(services: Services, context: RequestContext, request: Any) -> Answer:
+def delete_records(services: DataServices, context: RequestContext, request: Any) -> Answer:
     """Move log start offsets up; answered when every trim is committed, or at the time-out."""
     topics: list[Any] = []
     trimmed: list[str] = []
@@ -338,7 +338,7 @@ def delete_records(services: Services, context: RequestContext, request: Any) ->
                 if denied is not None:
                     raise denied
                 check_not_internal(wanted.name)
-                replica = leading_replica(services, topic, part.partition_index)
+                replica = services.leadership.leading_replica(topic, part.partition_index)
                 offset = _trim_offset(replica, part.offset)
                 replica.delete_records(offset, _Trim(gather, answer).done)
                 gather.expect()
@@ -346,8 +346,8 @@ def delete_records(services: Services, context: RequestContext, request: Any) ->
             except KafkaError as error:
                 answer.error_code = error.code.value
         topics.append(_D.DeleteRecordsTopicResult(name=wanted.name, partitions=answers))
-    services.audit.changed(context, [(each, "STARTED") for each in trimmed])
-    when_us = write_due_us(services, context, request.timeout)
+    services.access.audit.changed(context, [(each, "STARTED") for each in trimmed])
+    when_us = write_due_us(context, request.timeout)
     return gather.start(_D.DeleteRecordsResponse(topics=topics), services.timeouts, when_us)
 
 

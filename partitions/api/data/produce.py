@@ -18,18 +18,14 @@ from metadata.cluster.image import Topic
 from partitions import wire
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
+from partitions.api.data.services import DataServices
 from partitions.api.data.transactional_batches import TransactionalBatches
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CloseConnection, RequestContext
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.api.framework.leadership import (
     asked_topic,
-    current_leader,
-    leading_replica,
-    reachable,
 )
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.records import HEADER_BYTES, BatchHeader, Codec, parse_header, validate_batch
@@ -102,14 +98,14 @@ class _Produce(Gather):
     )
 
     def __init__(
-        self, services: Services, context: RequestContext, transactional_id: str | None
+        self, services: DataServices, context: RequestContext, transactional_id: str | None
     ) -> None:
         super().__init__()
         self.transactional: TransactionalBatches | None = None
         """Set if the producer has a transactional id."""
         if transactional_id is not None:
             self.transactional = TransactionalBatches(
-                services, transactional_id, context.api_version
+                services.admission, services.waiting_batches, transactional_id, context.api_version
             )
         self._services = services
         self._context = context
@@ -121,7 +117,7 @@ class _Produce(Gather):
         self._late_us = 0
         """Deadline for the new leaders."""
         self._recompress_until_us = 0
-        self._leaders = LeaderWatch(services, self._check)
+        self._leaders = LeaderWatch(services.reactor, services.partitions, self._check)
         self.failed: str | None = None
         """The last refusal, for acks=0, which has no response."""
 
@@ -141,7 +137,7 @@ class _Produce(Gather):
             try:
                 if fault is not None:
                     raise KafkaError(fault.code, fault.message)
-                replica = leading_replica(self._services, topic, part.index)
+                replica = self._services.leadership.leading_replica(topic, part.index)
                 assert topic is not None
                 self._append(topic, replica, part.records, acks, answer)
             except KafkaError as error:
@@ -171,7 +167,7 @@ class _Produce(Gather):
             return None, error.with_traceback(None)
         name = wanted.name if topic is None else topic.name
         try:
-            require(self._services, self._context, Operation.WRITE, topic_resource(name))
+            self._services.access.require(self._context, Operation.WRITE, topic_resource(name))
             check_not_internal(name)
         except KafkaError as error:
             return topic, error.with_traceback(None)
@@ -196,7 +192,7 @@ class _Produce(Gather):
                 text = f"acks is {acks}; transactions need acks=all"
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, text)
             self.transactional.check(header)
-            if not self._services.state.waiting_batches.may_write(replica, header):
+            if not self._services.waiting_batches.may_write(replica, header):
                 self._wait(topic, replica, bytearray(records), header, acks, answer)
                 return
         self._append_checked(topic, replica, records, header, acks, answer)
@@ -270,7 +266,7 @@ class _Produce(Gather):
 
     def _code_after_refused(self, replica: Replica, header: BatchHeader) -> ErrorCode | None:
         """The error for a batch that follows a refused one."""
-        refused = self._services.state.refused_batches
+        refused = self._services.refused_batches
         if header.base_sequence <= 0 or not len(refused):
             return None
         origin = (self._context.connection_id, replica.topic, replica.partition)
@@ -281,7 +277,7 @@ class _Produce(Gather):
     ) -> None:
         """Record a refused batch, so that its successor cannot take its place."""
         origin = (self._context.connection_id, topic, partition)
-        self._services.state.refused_batches.note(origin, header, error)
+        self._services.refused_batches.note(origin, header, error)
 
     def fill(self, topic: Topic, answer: Any, outcome: AppendOutcome) -> None:
         """Write an append's outcome into its answer."""
@@ -312,7 +308,7 @@ class _Produce(Gather):
             self._hint(topic, answer)
 
     def _is_moving(self, topic: Topic, answer: Any) -> bool:
-        leader = current_leader(self._services, topic, answer.index)
+        leader = self._services.leadership.current_leader(topic, answer.index)
         return leader is not None and leader.node == self._services.node_id
 
     def _check(self) -> None:
@@ -331,12 +327,12 @@ class _Produce(Gather):
 
     def _hint(self, topic: Topic | None, answer: Any) -> None:
         """Add the current leader if known; never this broker, which has just refused."""
-        leader = current_leader(self._services, topic, answer.index)
+        leader = self._services.leadership.current_leader(topic, answer.index)
         if leader is None or leader.node == self._services.node_id:
             return
         if self._context.api_version < LEADER_HINT_VERSION:
             return
-        broker, address = reachable(self._services, leader.node, self._context.listener)
+        broker, address = self._services.leadership.reachable(leader.node, self._context.listener)
         if broker is None or address is None:
             return
         answer.current_leader = _M.LeaderIdAndEpoch(leader_id=leader.node, leader_epoch=leader.term)
@@ -359,7 +355,7 @@ class _Produce(Gather):
         return body
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DataServices, context: RequestContext, request: Any) -> Answer:
     """Append everything, then answer: at once, when committed, or at the time-out."""
     acks = request.acks
     if not NONE <= acks <= LEADER and acks != ALL:
@@ -367,7 +363,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         return refuse(context, request, KafkaError(code, f"acks is {acks}, not -1, 0 or 1"))
     name = request.transactional_id
     if name is not None:
-        require(services, context, Operation.WRITE, transaction_resource(name))
+        services.access.require(context, Operation.WRITE, transaction_resource(name))
     produce = _Produce(services, context, name)
     topics = [produce.append_topic(wanted, acks) for wanted in request.topic_data]
     if produce.transactional is not None:
@@ -378,7 +374,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
             # metadata.
             raise CloseConnection(f"a batch sent with acks=0 was refused: {produce.failed}")
         return None
-    when_us = write_due_us(services, context, request.timeout)
+    when_us = write_due_us(context, request.timeout)
     return produce.start(_ProduceResponse(responses=topics), services.timeouts, when_us)
 
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from partitions.api.framework.services import Services
 from partitions.api.transactions.errors import shown
 from partitions.coordinators.runtime.open_changes import Producer
+from partitions.coordinators.transactions.admission import Admission
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader
 from partitions.replicas.interface import Replica
@@ -97,10 +97,13 @@ class WaitingBatches:
 class TransactionalBatches:
     """The waiting batches of one request."""
 
-    __slots__ = ("_producer", "_services", "_transactional_id", "_version", "_waiting")
+    __slots__ = ("_admission", "_all", "_producer", "_transactional_id", "_version", "_waiting")
 
-    def __init__(self, services: Services, transactional_id: str, version: int) -> None:
-        self._services = services
+    def __init__(
+        self, admission: Admission, all_waiting: WaitingBatches, transactional_id: str, version: int
+    ) -> None:
+        self._admission = admission
+        self._all = all_waiting
         self._transactional_id = transactional_id
         self._version = version
         self._producer: Producer | None = None
@@ -131,7 +134,7 @@ class TransactionalBatches:
     def add(self, replica: Replica, header: BatchHeader, go_on: Continue) -> None:
         """A batch waits: `go_on` gets the result after `ask`."""
         waiting = _Waiting(replica, header, self._version >= ADDS_VERSION, go_on)
-        self._services.state.waiting_batches.add(waiting)
+        self._all.add(waiting)
         self._waiting.append(waiting)
 
     def ask(self) -> None:
@@ -146,11 +149,11 @@ class TransactionalBatches:
                 error = ErrorCode.NOT_ENOUGH_REPLICAS  # as in Kafka: producers repeat the request
             error = shown(error, self._version, ABORTABLE_VERSION)
             for each in self._waiting:
-                self._services.state.waiting_batches.answered(each, error)
+                self._all.answered(each, error)
 
         # a partition may have thousands of batches in a request
         places = {(each.replica.topic, each.replica.partition) for each in self._waiting}
         adds = self._version >= ADDS_VERSION
-        self._services.admission.ask(
+        self._admission.ask(
             self._transactional_id, self._producer, sorted(places), adds=adds, done=answered
         )

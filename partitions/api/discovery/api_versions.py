@@ -19,8 +19,8 @@ from metadata.cluster.feature_levels import (
     STREAMS_GROUPS,
 )
 from partitions import wire
+from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 
 _M = wire.messages(wire.ApiKey.API_VERSIONS)
@@ -74,7 +74,7 @@ class VersionsHandler:
             _M.ApiVersion(api_key=r.key, min_version=r.first, max_version=r.last) for r in ranges
         ]
 
-    def handle(self, services: Services, context: RequestContext, request: Any) -> Answer:
+    def handle(self, services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
         """The list of APIs; the client's name and version are checked as in KIP-511."""
         for value in (request.client_software_name, request.client_software_version):
             if context.api_version >= FEATURES_VERSION and not _plausible(value):
@@ -117,7 +117,7 @@ _SUPPORTED = tuple(
 )
 
 
-def _check_route(services: Services, request: Any) -> None:
+def _check_route(services: DiscoveryServices, request: Any) -> None:
     """Refuse a client that expects another broker: addresses may be reassigned."""
     if (request.cluster_id is None) != (request.node_id == NO_NODE):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "cluster_id and node_id: give both or neither")

@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.topics import name_fault
-from partitions.api.framework.authorization import is_allowed, may_access
+from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.services import Services
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import CLUSTER, Operation
 from partitions.security import topic_resource as _topic
@@ -29,7 +28,7 @@ class Missing(NamedTuple):
 
 
 def missing(
-    services: Services, context: RequestContext, request: Any, wanted: list[Any] | None
+    services: DiscoveryServices, context: RequestContext, request: Any, wanted: list[Any] | None
 ) -> Missing:
     """The topics that this request is to create, without duplicates."""
     if not wanted or not request.allow_auto_topic_creation:
@@ -42,8 +41,10 @@ def missing(
     possible = [n for n in dict.fromkeys(names) if n not in INTERNAL_TOPICS and not name_fault(n)]
     if not possible:
         return Missing()
-    known = [n for n in possible if is_allowed(services, context, Operation.DESCRIBE, _topic(n))]
-    if is_allowed(services, context, Operation.CREATE, CLUSTER):
+    known = [
+        n for n in possible if services.access.is_allowed(context, Operation.DESCRIBE, _topic(n))
+    ]
+    if services.access.is_allowed(context, Operation.CREATE, CLUSTER):
         return Missing(known[:AUTO_CREATE_MAX])
-    allowed = [n for n in known if may_access(services, context, Operation.CREATE, _topic(n))]
+    allowed = [n for n in known if services.access.may_access(context, Operation.CREATE, _topic(n))]
     return Missing(allowed[:AUTO_CREATE_MAX], frozenset(known).difference(allowed))

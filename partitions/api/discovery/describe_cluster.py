@@ -6,9 +6,9 @@ from typing import Any
 
 from partitions import wire
 from partitions.api.discovery.metadata import broker_list, controller_node, reachable_brokers
-from partitions.api.framework import authorized_operations
+from partitions.api.discovery.services import DiscoveryServices
+from partitions.api.framework.authorization import NOT_ASKED
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
 
 BROKERS, CONTROLLERS = 1, 2
@@ -16,7 +16,7 @@ BROKERS, CONTROLLERS = 1, 2
 _M = wire.messages(wire.ApiKey.DESCRIBE_CLUSTER)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
     """The same brokers and controller as in Metadata."""
     if request.endpoint_type != BROKERS:
         is_known = request.endpoint_type == CONTROLLERS
@@ -30,9 +30,9 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     if request.include_fenced_brokers:
         everyone = [broker for _, broker in sorted(image.brokers.items())]
         shown = reachable_brokers(everyone, context.listener)
-    operations = authorized_operations.NOT_ASKED
+    operations = NOT_ASKED
     if request.include_cluster_authorized_operations:
-        operations = authorized_operations.on_cluster(services, context)
+        operations = services.access.operations_on_cluster(context)
     return _M.DescribeClusterResponse(
         error_code=0,
         error_message=None,

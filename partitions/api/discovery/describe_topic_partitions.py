@@ -13,11 +13,9 @@ from typing import Any
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import MetadataImage, Topic
 from partitions import wire
-from partitions.api.framework import authorized_operations
-from partitions.api.framework.authorization import is_allowed, may_access
+from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.leadership import endpoint, live_replicas, partition_state
-from partitions.api.framework.services import Services
+from partitions.api.framework.leadership import endpoint
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import Operation, topic_resource
@@ -30,7 +28,7 @@ _M = wire.messages(wire.ApiKey.DESCRIBE_TOPIC_PARTITIONS)
 _Topic = _M.DescribeTopicPartitionsResponseTopic
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
     """The named topics, or all that the client may describe, from the cursor on."""
     named = {topic.name for topic in request.topics}
     first_topic, first_partition = _start(request.cursor, named)
@@ -59,22 +57,21 @@ def _wanted(names: Iterable[str], first: str) -> list[str]:
 class _Page:
     """A response under construction."""
 
-    def __init__(self, services: Services, context: RequestContext, limit: int) -> None:
+    def __init__(self, services: DiscoveryServices, context: RequestContext, limit: int) -> None:
         self._services = services
         self._context = context
         self._image: MetadataImage = services.image()
-        self._live = live_replicas(services)
+        self._live = services.leadership.live_replicas()
         self._room = max(1, min(limit, PARTITIONS_MAX))
         self.topics: list[Any] = []
         self.next_cursor: Any = None
 
     def fill(self, names: list[str], first_topic: str, first_partition: int, named: bool) -> None:
         """Add topics until the page is full; `named`: the client named them."""
+        access = self._services.access
+        may_see = access.may_access if named else access.is_allowed
         for name in names:
-            may_see = may_access if named else is_allowed
-            allowed = may_see(
-                self._services, self._context, Operation.DESCRIBE, topic_resource(name)
-            )
+            allowed = may_see(self._context, Operation.DESCRIBE, topic_resource(name))
             topic = self._image.topic(name)
             if not allowed:
                 if named:
@@ -91,7 +88,7 @@ class _Page:
         """With the authorized operations: they say whether the client may create it."""
         unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         answer = _failed(name, ErrorCode.INVALID_TOPIC_EXCEPTION if name_fault(name) else unknown)
-        allowed = authorized_operations.on_topic(self._services, self._context, name)
+        allowed = self._services.access.operations_on_topic(self._context, name)
         answer.topic_authorized_operations = allowed
         return answer
 
@@ -107,8 +104,8 @@ class _Page:
                 topic_id=topic.topic_id,
                 is_internal=topic.name in INTERNAL_TOPICS,
                 partitions=partitions,
-                topic_authorized_operations=authorized_operations.on_topic(
-                    self._services, self._context, topic.name
+                topic_authorized_operations=self._services.access.operations_on_topic(
+                    self._context, topic.name
                 ),
             )
         )
@@ -118,7 +115,7 @@ class _Page:
         return False
 
     def _partition(self, topic: Topic, number: int) -> Any:
-        state = partition_state(self._services, self._live, topic.partitions[number])
+        state = self._services.leadership.partition_state(self._live, topic.partitions[number])
         code, node, epoch = ErrorCode.LEADER_NOT_AVAILABLE, NO_NODE, NO_EPOCH
         if state.leader is not None:
             code, node, epoch = ErrorCode.NONE, state.leader.node, state.leader.term

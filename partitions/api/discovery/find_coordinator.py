@@ -14,10 +14,9 @@ from typing import Any
 from metadata.cluster.image import Broker, Topic
 from partitions import wire
 from partitions.api.discovery.leader_guesses import LeaderGuesses
-from partitions.api.framework.authorization import is_allowed, require
+from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.leadership import current_leader, endpoint, is_live
-from partitions.api.framework.services import Services
+from partitions.api.framework.leadership import endpoint
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import (
     CLUSTER,
@@ -46,7 +45,7 @@ class _Wait(CancellablePending):
         self.done = True
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
     """Answer when the topic exists or cannot be created."""
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise KafkaError(
@@ -60,7 +59,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     resources = [_resource(name, request.key_type) for name in keys]
     operation = _operation(request.key_type)
-    if not any(is_allowed(services, context, operation, each) for each in resources):
+    if not any(services.access.is_allowed(context, operation, each) for each in resources):
         return _answer(services, context, request)  # nobody without rights creates the topic
     wait = _Wait()
 
@@ -68,9 +67,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         if not wait.done:
             wait.resolve_with(lambda: _answer(services, context, request))
 
-    state = services.state
-    topics = state.offsets_topic, state.transactions_topic, state.share_state_topic
-    topics[request.key_type].ensure(services, made)
+    services.coordinator_topics[request.key_type].ensure(made)
     return wait
 
 
@@ -90,7 +87,7 @@ def _operation(kind: int) -> Operation:
     return Operation.CLUSTER_ACTION if kind == SHARE else Operation.DESCRIBE
 
 
-def _answer(services: Services, context: RequestContext, request: Any) -> Body:
+def _answer(services: DiscoveryServices, context: RequestContext, request: Any) -> Body:
     found = []
     for key in _keys(context, request):
         try:
@@ -100,8 +97,8 @@ def _answer(services: Services, context: RequestContext, request: Any) -> Body:
     return _body(context, found)
 
 
-def _found(services: Services, context: RequestContext, name: str, kind: int) -> Any:
-    require(services, context, _operation(kind), _resource(name, kind))
+def _found(services: DiscoveryServices, context: RequestContext, name: str, kind: int) -> Any:
+    services.access.require(context, _operation(kind), _resource(name, kind))
     if kind == SHARE and not _SHARE_KEY.fullmatch(name):
         text = "the key of a share group's state is GROUP:TOPIC_ID:PARTITION"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
@@ -129,11 +126,11 @@ def _found(services: Services, context: RequestContext, name: str, kind: int) ->
     )
 
 
-def _leader(services: Services, topic: Topic | None, number: int) -> Broker | None:
+def _leader(services: DiscoveryServices, topic: Topic | None, number: int) -> Broker | None:
     brokers = services.image().brokers
-    leader = current_leader(services, topic, number)
+    leader = services.leadership.current_leader(topic, number)
     broker = None if leader is None else brokers.get(leader.node)
-    if broker is None or not is_live(services, broker):
+    if broker is None or not services.leadership.is_live(broker):
         leader = None
     if topic is not None:
         leader = LeaderGuesses(services).leader(topic.partitions[number], leader)

@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from metadata.cluster.image import Partition
 from metadata.cluster.leaders import Leader
+from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.leadership import NO_EPOCH
-from partitions.api.framework.services import Services
 
 TURN_US = 1_000_000
 
@@ -24,8 +24,8 @@ class LeaderGuesses:
 
     __slots__ = ("_services", "beyond", "turn")
 
-    def __init__(self, services: Services) -> None:
-        is_connected, has_ended = services.partitions.is_connected, services.state.has_ended
+    def __init__(self, services: DiscoveryServices) -> None:
+        is_connected, has_ended = services.partitions.is_connected, services.partitions.has_ended
         self._services = services
         self.beyond = frozenset(
             [
@@ -54,7 +54,8 @@ class LeaderGuesses:
         nodes = self.candidates(partition)
         if not nodes:
             return known
-        if known is not None and (known.node not in nodes or self._services.state.has_controller()):
+        has_controller = self._services.controller.node() is not None
+        if known is not None and (known.node not in nodes or has_controller):
             return known
         guesses = [Leader(NO_EPOCH, node) for node in nodes]
         return [known or guesses[0], *guesses][self.turn % (len(nodes) + 1)]

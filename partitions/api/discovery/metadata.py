@@ -22,11 +22,10 @@ from metadata.cluster.leaders import Leader
 from partitions import wire
 from partitions.api.discovery.auto_create_topics import missing
 from partitions.api.discovery.leader_guesses import LeaderGuesses
-from partitions.api.framework import authorized_operations
-from partitions.api.framework.authorization import is_allowed, may_access
+from partitions.api.discovery.services import DiscoveryServices
+from partitions.api.framework.authorization import NOT_ASKED
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.leadership import endpoint, live_replicas, partition_state
-from partitions.api.framework.services import Services
+from partitions.api.framework.leadership import endpoint
 from partitions.api.framework.topic_creation import new_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
@@ -68,7 +67,7 @@ def reachable_brokers(candidates: Iterable[Broker], listener: str) -> dict[int, 
     return brokers
 
 
-def controller_node(services: Services, brokers: Mapping[int, Any]) -> int:
+def controller_node(services: DiscoveryServices, brokers: Mapping[int, Any]) -> int:
     """The controller shown to clients, for admin requests: one of `brokers`. Every broker forwards
     these requests, so it is this one.
 
@@ -99,7 +98,11 @@ class _View:
     )
 
     def __init__(
-        self, services: Services, context: RequestContext, guesses: LeaderGuesses, operations: bool
+        self,
+        services: DiscoveryServices,
+        context: RequestContext,
+        guesses: LeaderGuesses,
+        operations: bool,
     ) -> None:
         """`operations`: include the client's authorized operations on each topic."""
         self._operations = operations
@@ -107,13 +110,15 @@ class _View:
         self._services = services
         self._context = context
         self._image: MetadataImage = services.image()
-        self._live = live_replicas(services)
+        self._live = services.leadership.live_replicas()
         self.brokers = broker_list(self._image, context.listener)
         self._controller = controller_node(services, self.brokers)
 
     def allowed(self, name: str) -> bool:
         """May the client describe the topic?"""
-        return is_allowed(self._services, self._context, Operation.DESCRIBE, topic_resource(name))
+        return self._services.access.is_allowed(
+            self._context, Operation.DESCRIBE, topic_resource(name)
+        )
 
     def all_topics(self) -> list[Any]:
         """Every topic that the client may describe, sorted by name."""
@@ -128,12 +133,14 @@ class _View:
         if _is_by_id(wanted):
             return self._asked_by_id(wanted.topic_id)
         name = wanted.name
-        if not may_access(self._services, self._context, Operation.DESCRIBE, topic_resource(name)):
+        if not self._services.access.may_access(
+            self._context, Operation.DESCRIBE, topic_resource(name)
+        ):
             return _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         if name_fault(name):
             return self._missing(name, ErrorCode.INVALID_TOPIC_EXCEPTION)
         topic = self._image.topic(name)
-        if topic is None or self._services.state.auto_creation.is_making(name):
+        if topic is None or self._services.auto_creation.is_making(name):
             return self._missing(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self.topic(topic)
 
@@ -144,8 +151,8 @@ class _View:
 
     def _operations_on(self, name: str) -> int:
         if not self._operations:
-            return authorized_operations.NOT_ASKED
-        return authorized_operations.on_topic(self._services, self._context, name)
+            return NOT_ASKED
+        return self._services.access.operations_on_topic(self._context, name)
 
     def _asked_by_id(self, topic_id: bytes) -> Any:
         topic = self._image.topics.get(topic_id)
@@ -167,7 +174,7 @@ class _View:
         )
 
     def _partition(self, number: int, partition: Partition) -> Any:
-        state = partition_state(self._services, self._live, partition)
+        state = self._services.leadership.partition_state(self._live, partition)
         leader = state.leader
         if self._guesses.beyond:
             leader = self._guesses.leader(partition, leader)
@@ -219,11 +226,9 @@ class _View:
             cluster_id=self._services.cluster_id,
             controller_id=self._controller,
             topics=topics,
-            cluster_authorized_operations=authorized_operations.on_cluster(
-                self._services, self._context
-            )
+            cluster_authorized_operations=self._services.access.operations_on_cluster(self._context)
             if operations
-            else authorized_operations.NOT_ASKED,
+            else NOT_ASKED,
         )
 
 
@@ -234,7 +239,7 @@ class Operations(NamedTuple):
     cluster: bool
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
     """Answer from the image, and create missing topics if the client may."""
     wanted = _asked_topics(context, request)
     operations = Operations(
@@ -246,7 +251,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     creatable, refused = missing(services, context, request, wanted)
     if creatable:
         topics = [new_topic(name) for name in creatable]
-        services.state.auto_creation.begin(services, topics, context)
+        services.auto_creation.begin(topics, context)
     return _answer(services, context, wanted, operations, refused)
 
 
@@ -259,7 +264,7 @@ def _asked_topics(context: RequestContext, request: Any) -> list[Any] | None:
 
 
 def _answer(
-    services: Services,
+    services: DiscoveryServices,
     context: RequestContext,
     wanted: list[Any] | None,
     operations: Operations,
@@ -283,13 +288,13 @@ def _answer(
     asked = None if wanted is None else tuple([(w.name, w.topic_id) for w in wanted])
     if asked is not None and len(asked) > CACHED_NAMES_MAX:
         return make()
-    if any(services.state.auto_creation.is_making(name) for name, _ in asked or ()):
+    if any(services.auto_creation.is_making(name) for name, _ in asked or ()):
         return make()
     leaders = services.partitions.leaders_version, guesses.beyond, guesses.turn
     generation = (services.image().position, leaders)
-    scope = services.authorizer.scope(context)
+    scope = services.access.authorizer.scope(context)
     question = (context.api_version, context.listener, scope, operations, asked, refused)
-    return services.state.metadata_cache.encoded(generation, question, context.api_version, make)
+    return services.metadata_cache.encoded(generation, question, context.api_version, make)
 
 
 def _is_by_id(item: Any) -> bool:

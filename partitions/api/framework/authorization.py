@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.services import Services
 from partitions.errors import ErrorCode, KafkaError
-from partitions.security import Operation, Resource
+from partitions.security import (
+    CLUSTER,
+    AuditLog,
+    Authorizer,
+    Operation,
+    Resource,
+    group_resource,
+    topic_resource,
+)
 from partitions.security.authorizer import ResourceKind
 
 REFUSALS: Final[Mapping[ResourceKind, ErrorCode]] = {
@@ -17,35 +24,85 @@ REFUSALS: Final[Mapping[ResourceKind, ErrorCode]] = {
     ResourceKind.TRANSACTIONAL_ID: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
     ResourceKind.CLUSTER: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
 }
+NOT_ASKED = -(2**31)
+"""In place of authorized operations."""
+
+_CLUSTER_OPERATIONS = (
+    Operation.CREATE,
+    Operation.ALTER,
+    Operation.DESCRIBE,
+    Operation.CLUSTER_ACTION,
+    Operation.DESCRIBE_CONFIGS,
+    Operation.ALTER_CONFIGS,
+    Operation.IDEMPOTENT_WRITE,
+)
+_TOPIC_OPERATIONS = (
+    Operation.READ,
+    Operation.WRITE,
+    Operation.CREATE,
+    Operation.DELETE,
+    Operation.ALTER,
+    Operation.DESCRIBE,
+    Operation.DESCRIBE_CONFIGS,
+    Operation.ALTER_CONFIGS,
+)
+_GROUP_OPERATIONS = (
+    Operation.READ,
+    Operation.DELETE,
+    Operation.DESCRIBE,
+    Operation.DESCRIBE_CONFIGS,
+    Operation.ALTER_CONFIGS,
+)
 
 
-def is_allowed(
-    services: Services, context: RequestContext, operation: Operation, resource: Resource
-) -> bool:
-    """For responses that omit resources without permission, and for authorized operations."""
-    return services.authorizer.authorize(context, operation, resource)
+class Access:
+    """Asks the authorizer, and records refusals in the audit log."""
 
+    __slots__ = ("audit", "authorizer")
 
-def may_access(
-    services: Services, context: RequestContext, operation: Operation, resource: Resource
-) -> bool:
-    """For a resource that the client names: a refusal is logged."""
-    allowed = services.authorizer.authorize(context, operation, resource)
-    if not allowed:
-        services.audit.refused(context, operation, resource)
-    return allowed
+    def __init__(self, authorizer: Authorizer, audit: AuditLog) -> None:
+        self.authorizer = authorizer
+        self.audit = audit
 
+    def is_allowed(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
+        """For responses that omit resources without permission, and for authorized operations."""
+        return self.authorizer.authorize(context, operation, resource)
 
-def require(
-    services: Services, context: RequestContext, operation: Operation, *resources: Resource
-) -> None:
-    """Raise the last resource's KafkaError unless the operation is allowed on one of them. The
-    refusal is logged."""
-    for each in resources:
-        if services.authorizer.authorize(context, operation, each):
-            return
-    services.audit.refused(context, operation, resources[-1])
-    raise refusal(operation, resources[-1])
+    def may_access(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
+        """For a resource that the client names: a refusal is logged."""
+        allowed = self.authorizer.authorize(context, operation, resource)
+        if not allowed:
+            self.audit.refused(context, operation, resource)
+        return allowed
+
+    def require(self, context: RequestContext, operation: Operation, *resources: Resource) -> None:
+        """Raise the last resource's KafkaError unless the operation is allowed on one of them. The
+        refusal is logged."""
+        for each in resources:
+            if self.authorizer.authorize(context, operation, each):
+                return
+        self.audit.refused(context, operation, resources[-1])
+        raise refusal(operation, resources[-1])
+
+    def operations_on_cluster(self, context: RequestContext) -> int:
+        """The allowed operations as a bit field (KIP-430); 0 if the caller may not describe it."""
+        if not self.is_allowed(context, Operation.DESCRIBE, CLUSTER):
+            return 0
+        return self._bits(context, CLUSTER, _CLUSTER_OPERATIONS)
+
+    def operations_on_topic(self, context: RequestContext, name: str) -> int:
+        """The same for a topic."""
+        return self._bits(context, topic_resource(name), _TOPIC_OPERATIONS)
+
+    def operations_on_group(self, context: RequestContext, group_id: str) -> int:
+        """The same for a group."""
+        return self._bits(context, group_resource(group_id), _GROUP_OPERATIONS)
+
+    def _bits(
+        self, context: RequestContext, resource: Resource, operations: Iterable[Operation]
+    ) -> int:
+        allowed = [each for each in operations if self.is_allowed(context, each, resource)]
+        return sum(1 << each for each in allowed)
 
 
 def refusal(operation: Operation, resource: Resource) -> KafkaError:

@@ -6,15 +6,19 @@ All that they change is recorded in the audit log, also if the client does not w
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
 from typing import Any, NamedTuple
 
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.services import ControllerReply, Services
+from partitions.api.framework.gather import TIMEOUT_MS_MAX
+from partitions.api.framework.services import Configs, Controller, ControllerReply
 from partitions.errors import ErrorCode
-from partitions.security.quotas import Allowance
+from partitions.security import AuditLog
+from partitions.security.quotas import Allowance, ClientQuotas
+from raftlog.seams import Reactor
+from raftlog.timeouts import Timeouts
 
-TIMEOUT_MS_MAX = 120_000
-"""Upper limit of a client's time-out."""
 QUOTA_MESSAGE = (
     "the quota of created and deleted partitions is used up (controller_mutation_rate): try again "
     "after throttle_time_ms"
@@ -65,7 +69,7 @@ def fail(answer: Any, code: ErrorCode, message: str | None) -> None:
 class Mutations(NamedTuple):
     """For requests that create or delete partitions, which the client's quota may limit."""
 
-    partitions: Callable[[Services, Mapping[str, Any]], int]
+    partitions: Callable[[Mapping[str, Any]], int]
     """The number of partitions of an item."""
     strict_since: int
     """The first version whose clients know THROTTLING_QUOTA_EXCEEDED. Others only have to wait."""
@@ -74,69 +78,42 @@ class Mutations(NamedTuple):
 class ControllerCall(CancellablePending):
     """Resolves with `body` when the controller has replied, or at the time-out."""
 
-    __slots__ = ("_body", "_record", "_timeout", "_open", "_show")
+    __slots__ = ("_body", "_items", "_record", "_show", "_timeout")
 
     def __init__(
         self,
         body: Body,
-        open_answers: list[Any],
+        items: Items,
         show: Show | None,
         record: Callable[[ControllerReply], None],
+        timeouts: Timeouts,
+        when_us: int,
     ) -> None:
         super().__init__()
         self._record = record
         self._body = body
-        self._open = open_answers
+        self._items = items
         self._show = show
+        self._timeout = timeouts.add(when_us, self._expire)
 
-    def start(
-        self, services: Services, operation: str, arguments: Mapping[str, Any], when_us: int
-    ) -> None:
-        """Call the controller. New partitions have half of the time to elect leaders: the client,
-        whose time-out started earlier, must still receive the response."""
-        self._timeout = services.timeouts.add(when_us, self._expire)
-        self._call(services, operation, arguments, when_us)
-
-    def start_limited(
-        self,
-        services: Services,
-        context: RequestContext,
-        operation: str,
-        arguments: Mapping[str, Any],
-        when_us: int,
-        items: Items,
-        mutations: Mutations,
-    ) -> None:
-        """Like `start`, but only with the items that the client's quota allows."""
-        self._timeout = services.timeouts.add(when_us, self._expire)
-
-        def counted(allowed: int) -> None:
-            if self.done:
-                return
-            items.refuse_after(allowed, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_MESSAGE)
-            if items.asked:
-                self._call(services, operation, arguments, when_us)
-            else:
-                self._timeout.cancel()
-                self.resolve(self._body)
-
-        counts = [mutations.partitions(services, item) for item in items.asked]
-        strict = context.api_version >= mutations.strict_since
-        user, client_id = context.principal.name, context.client_id or ""
-        services.controller.use_mutations(user, client_id, counts, strict, counted)
-
-    def _call(
-        self, services: Services, operation: str, arguments: Mapping[str, Any], when_us: int
-    ) -> None:
-        now_us = services.reactor.now_us()
-        services.controller.call(operation, arguments, self._replied, (now_us + when_us) // 2)
+    def limit(self, ask: Callable[[], None], allowed: int) -> None:
+        """Only `ask` for the items that the client's quota allows."""
+        if self.done:
+            return
+        self._items.refuse_after(allowed, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_MESSAGE)
+        if self._items.asked:
+            ask()
+        else:
+            self._timeout.cancel()
+            self.resolve(self._body)
 
     def cancel(self) -> None:
         """The client has left; the controller may still carry out the request."""
         self._timeout.cancel()
         self.done = True
 
-    def _replied(self, reply: ControllerReply) -> None:
+    def replied(self, reply: ControllerReply) -> None:
+        """The controller has replied, maybe too late for the client."""
         self._timeout.cancel()
         self._record(reply)
         if self.done:
@@ -147,7 +124,7 @@ class ControllerCall(CancellablePending):
         if reply.error is not ErrorCode.NONE:
             self._fail_all(reply.error, reply.message)
             return self._body
-        for answer, outcome in zip(self._open, reply.items, strict=True):
+        for answer, outcome in zip(self._items.open, reply.items, strict=True):
             if outcome.error is not ErrorCode.NONE:
                 fail(answer, outcome.error, outcome.message)
             elif self._show is not None:
@@ -162,52 +139,67 @@ class ControllerCall(CancellablePending):
         self.resolve(self._body)
 
     def _fail_all(self, code: ErrorCode, message: str | None) -> None:
-        for answer in self._open:
+        for answer in self._items.open:
             fail(answer, code, message)
 
 
-def forward(
-    services: Services,
-    context: RequestContext,
-    operation: str,
-    extra: Mapping[str, Any],
-    items: Items,
-    body: Body,
-    timeout_ms: int,
-    show: Show | None = None,
-    mutations: Mutations | None = None,
-) -> Answer:
-    """Answer with `body` when the controller has replied; at once if no item is forwarded."""
-    if not items.asked:
-        return body
+@dataclass(frozen=True, slots=True)
+class ControllerCalls:
+    """Calls the controller for clients, within their quotas."""
 
-    def record(reply: ControllerReply) -> None:
-        if not extra.get("validate_only"):
-            outcomes = reply.items or [reply] * len(items.subjects)
-            names = [outcome.error.name for outcome in outcomes]
-            services.audit.changed(context, zip(items.subjects, names, strict=False))
+    reactor: Reactor
+    timeouts: Timeouts
+    controller: Controller
+    configs: Configs
+    quotas: ClientQuotas
+    audit: AuditLog
 
-    call = ControllerCall(body, items.open, show, record)
-    when_us = context.received_us + max(0, min(timeout_ms, TIMEOUT_MS_MAX)) * 1000
-    arguments = {"items": items.asked, **extra}
-    if extra.get("validate_only") or mutation_quota(services, context) is None:
-        mutations = None
-    if mutations is None:
-        call.start(services, operation, arguments, when_us)
-    else:
-        call.start_limited(services, context, operation, arguments, when_us, items, mutations)
-    return call
+    def forward(
+        self,
+        context: RequestContext,
+        operation: str,
+        extra: Mapping[str, Any],
+        items: Items,
+        body: Body,
+        timeout_ms: int,
+        show: Show | None = None,
+        mutations: Mutations | None = None,
+    ) -> Answer:
+        """Answer with `body` when the controller has replied; at once if no item is forwarded."""
+        if not items.asked:
+            return body
+        is_trial = extra.get("validate_only")
+        when_us = context.received_us + max(0, min(timeout_ms, TIMEOUT_MS_MAX)) * 1000
 
+        def record(reply: ControllerReply) -> None:
+            if not is_trial:
+                outcomes = reply.items or [reply] * len(items.subjects)
+                names = [outcome.error.name for outcome in outcomes]
+                self.audit.changed(context, zip(items.subjects, names, strict=False))
 
-def mutation_quota(services: Services, context: RequestContext) -> Allowance | None:
-    """The client's quota of created and deleted partitions, if it has one."""
-    if not services.quotas.active:
-        return None
-    now_us = services.reactor.now_us()
-    limits = services.quotas.of(context.principal.name, context.client_id, now_us)
-    return None if limits is None else limits.mutations
+        def ask() -> None:
+            # New partitions have half of the time to elect leaders: the client, whose time-out
+            # started earlier, must still receive the response.
+            due_us = (self.reactor.now_us() + when_us) // 2
+            self.controller.call(operation, {"items": items.asked, **extra}, call.replied, due_us)
 
+        call = ControllerCall(body, items, show, record, self.timeouts, when_us)
+        if mutations is None or is_trial or self.mutation_quota(context) is None:
+            ask()
+        else:
+            counts = [mutations.partitions(item) for item in items.asked]
+            strict = context.api_version >= mutations.strict_since
+            user, client_id = context.principal.name, context.client_id or ""
+            self.controller.use_mutations(user, client_id, counts, strict, partial(call.limit, ask))
+        return call
 
-def default_partitions(services: Services) -> int:
-    """The number of partitions of a new topic for which the client gives none."""
-    return int(services.configs.of_broker()["num.partitions"].text or 1)
+    def mutation_quota(self, context: RequestContext) -> Allowance | None:
+        """The client's quota of created and deleted partitions, if it has one."""
+        if not self.quotas.active:
+            return None
+        limits = self.quotas.of(context.principal.name, context.client_id, self.reactor.now_us())
+        return None if limits is None else limits.mutations
+
+    def default_partitions(self) -> int:
+        """The number of partitions of a new topic for which the client gives none."""
+        return int(self.configs.of_broker()["num.partitions"].text or 1)

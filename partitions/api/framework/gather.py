@@ -8,19 +8,20 @@ then.
 from __future__ import annotations
 
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.services import Services
 from raftlog.timeouts import Timeout, Timeouts
 
+TIMEOUT_MS_MAX = 120_000
+"""Upper limit of a client's time-out."""
 AT_ONCE_MS = 500
 """The actual time-out of writes with a time-out of 0. Clients expect a result, since a Kafka broker
 writes before it checks the time. Here a commit has to come first."""
 
 
-def write_due_us(services: Services, context: RequestContext, timeout_ms: int) -> int:
+def write_due_us(context: RequestContext, timeout_ms: int) -> int:
     """The deadline of a write with the time-out `timeout_ms`."""
     if timeout_ms <= 0:
         timeout_ms = AT_ONCE_MS
-    return context.received_us + 1000 * min(timeout_ms, services.settings.produce_timeout_ms_max)
+    return context.received_us + 1000 * min(timeout_ms, TIMEOUT_MS_MAX)
 
 
 class Gather(CancellablePending):

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
 from metadata.cluster.records import Listener
-from partitions.api.framework.services import Services
+from partitions.api.framework.services import Partitions
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import storage_error
@@ -28,76 +28,6 @@ def asked_topic(image: MetadataImage, name: str, topic_id: bytes | None) -> Topi
     return topic
 
 
-def leading_replica(
-    services: Services, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH
-) -> Replica:
-    """This broker's replica of partition `number`, if it leads.
-
-    `known_epoch` is the leader epoch known to the client (KIP-320), or NO_EPOCH.
-    Raises KafkaError UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
-    (this broker's replica is offline), FENCED_LEADER_EPOCH (the client is behind) or
-    UNKNOWN_LEADER_EPOCH (this broker is behind).
-    """
-    if topic is None or not 0 <= number < len(topic.partitions):
-        raise _unknown(topic, number)
-    replica = services.partitions.replica(topic.topic_id, number)
-    if replica is None or not replica.is_leader:
-        if services.partitions.is_offline(topic.partitions[number].group):
-            raise storage_error(topic.name, number)
-        raise KafkaError(
-            ErrorCode.NOT_LEADER_OR_FOLLOWER,
-            f"node {services.node_id} does not lead {topic.name}-{number}; refresh the metadata",
-        )
-    if known_epoch != NO_EPOCH and known_epoch != replica.leader_epoch:
-        raise _wrong_epoch(topic, number, known_epoch, replica.leader_epoch)
-    return replica
-
-
-def readable_replica(
-    services: Services, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH
-) -> Replica:
-    """This broker's replica of partition `number`, if it leads or follows a known leader (KIP-392).
-    Raises the same errors as `leading_replica`."""
-    replica = None if topic is None else services.partitions.replica(topic.topic_id, number)
-    epoch = None if replica is None or replica.is_leader else replica.followed_epoch
-    if topic is None or replica is None or epoch is None:
-        return leading_replica(services, topic, number, known_epoch)
-    if known_epoch not in (NO_EPOCH, epoch):
-        raise _wrong_epoch(topic, number, known_epoch, epoch)
-    return replica
-
-
-def replica_in_rack(
-    services: Services, listener: str, rack: str, replica: Replica, offset: int
-) -> int | None:
-    """The node from which a consumer in `rack` should read the partition that `replica` leads, from
-    `offset` on; None: this one. Like Kafka's RackAwareReplicaSelector: the leader if it is in the
-    rack, else the most up-to-date replica there, if there is one."""
-    if not replica.log_start_offset <= offset <= replica.high_watermark:
-        return None  # only the leader decides
-    brokers = services.image().brokers
-    here = brokers.get(services.node_id)
-    if here is not None and here.registration.rack == rack:
-        return None
-    for node in replica.followers_with(offset):
-        broker = brokers.get(node)
-        if broker is None or broker.fenced or broker.registration.rack != rack:
-            continue
-        if endpoint(broker, listener) is not None:
-            return node
-    return None
-
-
-def current_leader(services: Services, topic: Topic | None, number: int) -> Leader | None:
-    """The partition's leader, by this broker's own replica or by the leader table."""
-    if topic is None or not 0 <= number < len(topic.partitions):
-        return None
-    replica = services.partitions.replica(topic.topic_id, number)
-    if replica is not None and replica.is_leader:
-        return Leader(replica.leader_epoch, services.node_id)
-    return services.partitions.leader(topic.partitions[number].group)
-
-
 class PartitionState(NamedTuple):
     """A partition's state for descriptions."""
 
@@ -115,37 +45,6 @@ class PartitionState(NamedTuple):
         return [node for node in self.nodes if node not in self.offline]
 
 
-def is_live(services: Services, broker: Broker) -> bool:
-    """Is the broker connected to the controller, or to this broker? Followers and clients may reach
-    a broker that the controller does not reach."""
-    return not broker.fenced or services.partitions.is_connected(broker.replica)
-
-
-def live_replicas(services: Services) -> dict[int, ReplicaId]:
-    """The live brokers' replica ids, by node."""
-    brokers = services.image().brokers.values()
-    return {broker.node: broker.replica for broker in brokers if is_live(services, broker)}
-
-
-def partition_state(
-    services: Services, live: Mapping[int, ReplicaId], partition: Partition
-) -> PartitionState:
-    """The state of a partition as known to this broker; `live` is from `live_replicas`."""
-    is_offline, group = services.partitions.is_offline, partition.group
-    replicas = partition.replicas + partition.removing
-    offline = frozenset(
-        [
-            replica.node
-            for replica in replicas
-            if live.get(replica.node) != replica or is_offline(group, replica)
-        ]
-    )
-    leader = services.partitions.leader(group)
-    if leader is not None and (leader.node not in live or leader.node in offline):
-        leader = None
-    return PartitionState(tuple([r.node for r in replicas]), offline, leader)
-
-
 def endpoint(broker: Broker, listener: str) -> Listener | None:
     """The broker's advertised address on the named listener."""
     for candidate in broker.registration.listeners:
@@ -154,30 +53,131 @@ def endpoint(broker: Broker, listener: str) -> Listener | None:
     return None
 
 
-def reachable(
-    services: Services, node: int, listener: str
-) -> tuple[Broker, Listener] | tuple[None, None]:
-    """The live broker `node` and its address for clients of `listener`."""
-    broker = services.image().brokers.get(node)
-    if broker is None or not is_live(services, broker):
-        return None, None
-    address = endpoint(broker, listener)
-    return (None, None) if address is None else (broker, address)
+class Leadership:
+    """The leaders and replicas of partitions, as clients are told about them."""
 
+    __slots__ = ("_image", "_node_id", "_partitions")
 
-def node_endpoints(
-    services: Services, listener: str, nodes: Iterable[int]
-) -> Iterator[dict[str, Any]]:
-    """The fields of a NodeEndpoint (KIP-951) for each of these nodes that clients can reach."""
-    for node in nodes:
-        broker, address = reachable(services, node, listener)
-        if broker is not None and address is not None:
-            yield {
-                "node_id": node,
-                "host": address.host,
-                "port": address.port,
-                "rack": broker.registration.rack,
-            }
+    def __init__(
+        self, node_id: int, image: Callable[[], MetadataImage], partitions: Partitions
+    ) -> None:
+        self._node_id = node_id
+        self._image = image
+        self._partitions = partitions
+
+    def leading_replica(
+        self, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH
+    ) -> Replica:
+        """This broker's replica of partition `number`, if it leads.
+
+        `known_epoch` is the leader epoch known to the client (KIP-320), or NO_EPOCH.
+        Raises KafkaError UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
+        (this broker's replica is offline), FENCED_LEADER_EPOCH (the client is behind) or
+        UNKNOWN_LEADER_EPOCH (this broker is behind).
+        """
+        if topic is None or not 0 <= number < len(topic.partitions):
+            raise _unknown(topic, number)
+        replica = self._partitions.replica(topic.topic_id, number)
+        if replica is None or not replica.is_leader:
+            if self._partitions.is_offline(topic.partitions[number].group):
+                raise storage_error(topic.name, number)
+            raise KafkaError(
+                ErrorCode.NOT_LEADER_OR_FOLLOWER,
+                f"node {self._node_id} does not lead {topic.name}-{number}; refresh the metadata",
+            )
+        if known_epoch != NO_EPOCH and known_epoch != replica.leader_epoch:
+            raise _wrong_epoch(topic, number, known_epoch, replica.leader_epoch)
+        return replica
+
+    def readable_replica(
+        self, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH
+    ) -> Replica:
+        """This broker's replica of partition `number`, if it leads or follows a known leader
+        (KIP-392). Raises the same errors as `leading_replica`."""
+        replica = None if topic is None else self._partitions.replica(topic.topic_id, number)
+        epoch = None if replica is None or replica.is_leader else replica.followed_epoch
+        if topic is None or replica is None or epoch is None:
+            return self.leading_replica(topic, number, known_epoch)
+        if known_epoch not in (NO_EPOCH, epoch):
+            raise _wrong_epoch(topic, number, known_epoch, epoch)
+        return replica
+
+    def replica_in_rack(
+        self, listener: str, rack: str, replica: Replica, offset: int
+    ) -> int | None:
+        """The node from which a consumer in `rack` should read the partition that `replica` leads,
+        from `offset` on; None: this one. Like Kafka's RackAwareReplicaSelector: the leader if it is
+        in the rack, else the most up-to-date replica there, if there is one."""
+        if not replica.log_start_offset <= offset <= replica.high_watermark:
+            return None  # only the leader decides
+        brokers = self._image().brokers
+        here = brokers.get(self._node_id)
+        if here is not None and here.registration.rack == rack:
+            return None
+        for node in replica.followers_with(offset):
+            broker = brokers.get(node)
+            if broker is None or broker.fenced or broker.registration.rack != rack:
+                continue
+            if endpoint(broker, listener) is not None:
+                return node
+        return None
+
+    def current_leader(self, topic: Topic | None, number: int) -> Leader | None:
+        """The partition's leader, by this broker's own replica or by the leader table."""
+        if topic is None or not 0 <= number < len(topic.partitions):
+            return None
+        replica = self._partitions.replica(topic.topic_id, number)
+        if replica is not None and replica.is_leader:
+            return Leader(replica.leader_epoch, self._node_id)
+        return self._partitions.leader(topic.partitions[number].group)
+
+    def is_live(self, broker: Broker) -> bool:
+        """Is the broker connected to the controller, or to this broker? Followers and clients may
+        reach a broker that the controller does not reach."""
+        return not broker.fenced or self._partitions.is_connected(broker.replica)
+
+    def live_replicas(self) -> dict[int, ReplicaId]:
+        """The live brokers' replica ids, by node."""
+        brokers = self._image().brokers.values()
+        return {broker.node: broker.replica for broker in brokers if self.is_live(broker)}
+
+    def partition_state(
+        self, live: Mapping[int, ReplicaId], partition: Partition
+    ) -> PartitionState:
+        """The state of a partition as known to this broker; `live` is from `live_replicas`."""
+        is_offline, group = self._partitions.is_offline, partition.group
+        replicas = partition.replicas + partition.removing
+        offline = frozenset(
+            [
+                replica.node
+                for replica in replicas
+                if live.get(replica.node) != replica or is_offline(group, replica)
+            ]
+        )
+        leader = self._partitions.leader(group)
+        if leader is not None and (leader.node not in live or leader.node in offline):
+            leader = None
+        return PartitionState(tuple([r.node for r in replicas]), offline, leader)
+
+    def reachable(self, node: int, listener: str) -> tuple[Broker, Listener] | tuple[None, None]:
+        """The live broker `node` and its address for clients of `listener`."""
+        broker = self._image().brokers.get(node)
+        if broker is None or not self.is_live(broker):
+            return None, None
+        address = endpoint(broker, listener)
+        return (None, None) if address is None else (broker, address)
+
+    def node_endpoints(self, listener: str, nodes: Iterable[int]) -> Iterator[dict[str, Any]]:
+        """The fields of a NodeEndpoint (KIP-951) for each of these nodes that clients can reach."""
+        for node in nodes:
+            broker, address = self.reachable(node, listener)
+            if broker is not None and address is not None:
+                yield {
+                    "node_id": node,
+                    "host": address.host,
+                    "port": address.port,
+                    "rack": broker.registration.rack,
+                }
 
 
 def _unknown(topic: Topic | None, number: int) -> KafkaError:

@@ -1,90 +1,70 @@
-"""The interface of the broker for its request handlers: their only access to the rest of it."""
+"""What the handlers of all families need, and the interfaces of the broker's parts for them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
+from metadata.cluster.live_settings import LiveSettings
 from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
-from partitions.api.framework.byte_budget import ByteBudget
-from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.coordinators.groups.share.leader import ShareLeader
-from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
-from partitions.coordinators.runtime.coordinators import CatchUp
-from partitions.coordinators.transactions.admission import Admission
-from partitions.coordinators.transactions.coordinators import TransactionCoordinators
-from partitions.coordinators.transactions.markers import MarkerWriter
+from partitions.api.framework.authorization import Access
+from partitions.coordinators.groups.share.share_partition import Limits
 from partitions.errors import ErrorCode
 from partitions.loggers import Loggers
 from partitions.replicas.interface import DiskUsage, Replica
 from partitions.replicas.leadership_transfers import Begun, Transfer
 from partitions.replicas.watchers import Watchers
-from partitions.security import AuditLog, Authorizer
-from partitions.security.quotas import ClientQuotas
-from partitions.security.sasl.logins import Logins
 from partitions.storage.readers.pool import ReadPool
+from raftlog.engine.pacing.write_back import Backlog
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 from raftlog.types import ReplicaId
 
-if TYPE_CHECKING:
-    from partitions.api.state import HandlerState
 
-MIB = 1024 * 1024
+class ApiSettings:
+    """The broker's settings that are read with every request: `LiveSettings` is too slow."""
+
+    def __init__(self, live: LiveSettings) -> None:
+        self._live = live
+        self.fetch_partitions_max = 10_000
+        """Partitions in one Fetch: limits the memory of a long poll (watches, targets)."""
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Dynamic settings have changed."""
+        live = self._live
+        self.auto_create_topics = live.switch("auto.create.topics.enable")
+        self.delete_topics = live.switch("delete.topic.enable")
+        self.fetch_max_bytes = live.integer("fetch.max.bytes")
+        self.fetch_sessions_max = live.integer("max.incremental.fetch.session.cache.slots")
+        self.rack_aware = live.optional_text("replica.selector.class") is not None
+        self.validates_records = live.text("log.record.validation") == "records"
+        self.offset_metadata_max_bytes = live.integer("offset.metadata.max.bytes")
+        self.transaction_timeout_ms_max = live.integer("transaction.max.timeout.ms")
+        self.dead_letters_prefix = live.text("errors.deadletterqueue.topic.name.prefix")
+        self.create_dead_letters = live.switch("errors.deadletterqueue.auto.create.topics.enable")
+        self.share_sessions_max = live.integer("group.share.max.share.sessions")
+        self.share_limits = Limits(
+            live.integer("group.share.partition.max.record.locks"),
+            live.integer("group.share.delivery.count.limit"),
+            live.integer("group.share.record.lock.duration.ms") * 1000,
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class ApiSettings:
-    """The broker settings that handlers read; names and defaults are Kafka's."""
+class BaseServices:
+    """What every family of handlers gets. Each adds what it uses, in its own `services`."""
 
-    auto_create_topics: bool = True
-    """auto.create.topics.enable: Metadata may create a requested topic."""
-    delete_topics: bool = True
-    """delete.topic.enable: clients may delete topics through this broker."""
-    fetch_max_bytes: int = 55 * MIB
-    """fetch.max.bytes: limits one Fetch response."""
-    rack_aware: bool = False
-    """replica.selector.class: consumers are sent to the replica in their rack."""
-    fetch_partitions_max: int = 10_000
-    """Partitions in one Fetch: limits the memory of a long poll (watches, targets)."""
-    fetch_sessions_max: int = 1000
-    """max.incremental.fetch.session.cache.slots: limits the sessions of all consumers."""
-    validates_records: bool = False
-    """log.record.validation: the records of every produced batch are decoded."""
-    produce_timeout_ms_max: int = 120_000
-    """Upper limit of a client's time-out for Produce and DeleteRecords."""
-    offsets_topic_partitions: int = 50
-    """offsets.topic.num.partitions."""
-    offsets_topic_replication_factor: int = 3
-    """offsets.topic.replication.factor."""
-    offsets_topic_segment_bytes: int = 4 * MIB
-    """offsets.topic.segment.bytes."""
-    offset_metadata_max_bytes: int = 4096
-    """offset.metadata.max.bytes."""
-    transactions_topic_partitions: int = 50
-    """transaction.state.log.num.partitions."""
-    transactions_topic_replication_factor: int = 3
-    """transaction.state.log.replication.factor."""
-    transactions_topic_segment_bytes: int = 4 * MIB
-    """transaction.state.log.segment.bytes."""
-    share_topic_partitions: int = 50
-    """share.coordinator.state.topic.num.partitions."""
-    share_topic_replication_factor: int = 3
-    """share.coordinator.state.topic.replication.factor."""
-    share_topic_segment_bytes: int = 4 * MIB
-    """share.coordinator.state.topic.segment.bytes."""
-    share_sessions_max: int = 2000
-    """group.share.max.share.sessions."""
-    dead_letters_prefix: str = "dlq."
-    """errors.deadletterqueue.topic.name.prefix."""
-    create_dead_letters: bool = False
-    """errors.deadletterqueue.auto.create.topics.enable."""
-    transaction_timeout_ms_max: int = 900_000
-    """transaction.max.timeout.ms."""
+    reactor: Reactor
+    timeouts: Timeouts
+    image: Callable[[], MetadataImage]
+    """The newest image that this broker has."""
+    settings: ApiSettings
+    access: Access
 
 
 class ItemOutcome(NamedTuple):
@@ -127,6 +107,9 @@ OnAllowed = Callable[[int], None]
 
 class Controller(Protocol):
     """Requests to the controller, on whichever broker it runs."""
+
+    def node(self) -> int | None:
+        """The controller's node, if it is known."""
 
     def call(
         self,
@@ -172,6 +155,14 @@ class Partitions(Protocol):
     def leaders_version(self) -> int:
         """Changes whenever a result of `leader`, `is_offline` or `is_connected` may change."""
 
+    @property
+    def readers(self) -> ReadPool:
+        """Reads what is not in memory, and lets large reads take turns."""
+
+    @property
+    def disk_backlog(self) -> Backlog:
+        """Tells whether the disk is behind with writes."""
+
     def replica(self, topic_id: bytes, partition: int) -> Replica | None:
         """This broker's replica of a partition, or None."""
 
@@ -180,6 +171,9 @@ class Partitions(Protocol):
 
     def is_connected(self, replica: ReplicaId) -> bool:
         """Is this broker connected to `replica`'s broker (or the same)?"""
+
+    def has_ended(self, replica: ReplicaId) -> bool:
+        """Is it known that the process of a broker that is not connected has ended?"""
 
     def unheard(self, groups: Iterable[int], now_us: int) -> set[int]:
         """The groups led here that may have another leader by now, because there was no contact to
@@ -213,106 +207,3 @@ class Configs(Protocol):
     @property
     def loggers(self) -> Loggers:
         """The log levels of this process."""
-
-
-class Services(Protocol):
-    """Implemented by `partitions.broker`. Everything is called on the loop thread."""
-
-    @property
-    def node_id(self) -> int:
-        """This broker's id."""
-
-    @property
-    def cluster_id(self) -> str:
-        """The cluster's id, from `meta.properties`."""
-
-    @property
-    def log_directory(self) -> str:
-        """Absolute path of this broker's data directory."""
-
-    @property
-    def settings(self) -> ApiSettings:
-        """The current settings: some change at run time."""
-
-    @property
-    def reactor(self) -> Reactor:
-        """The clock and the event loop."""
-
-    @property
-    def timeouts(self) -> Timeouts:
-        """Coarse time-outs on `reactor`."""
-
-    @property
-    def authorizer(self) -> Authorizer:
-        """Checks permissions per resource."""
-
-    @property
-    def audit(self) -> AuditLog:
-        """Records refusals and administrative requests."""
-
-    @property
-    def logins(self) -> Logins:
-        """The logins of connections."""
-
-    @property
-    def quotas(self) -> ClientQuotas:
-        """What each client may use."""
-
-    @property
-    def poll_budget(self) -> ByteBudget:
-        """Memory of waiting Fetches."""
-
-    @property
-    def readers(self) -> ReadPool:
-        """Reads what is not in memory, and lets large reads take turns."""
-
-    @property
-    def response_budget(self) -> ByteBudget:
-        """Bytes of unsent responses, over all connections."""
-
-    @property
-    def groups(self) -> GroupCoordinators:
-        """The consumer groups that this broker coordinates."""
-
-    @property
-    def transactions(self) -> TransactionCoordinators:
-        """The transactional ids that this broker coordinates."""
-
-    @property
-    def share_states(self) -> ShareStateCoordinators:
-        """What share groups have acknowledged, as far as this broker keeps it."""
-
-    @property
-    def share_groups(self) -> ShareLeader:
-        """The share groups of the partitions that this broker leads."""
-
-    @property
-    def admission(self) -> Admission:
-        """Asks the coordinators of transactions, on whichever broker they run."""
-
-    @property
-    def markers(self) -> MarkerWriter:
-        """Ends transactions in the partitions that this broker leads."""
-
-    def image(self) -> MetadataImage:
-        """The newest image this broker has."""
-
-    @property
-    def catch_up(self) -> CatchUp:
-        """Comes before every decision on the image whose result is stored for good."""
-
-    @property
-    def controller(self) -> Controller:
-        """Access to the controller."""
-
-    @property
-    def partitions(self) -> Partitions:
-        """Leaders of partitions, and the replicas here."""
-
-    @property
-    def configs(self) -> Configs:
-        """Settings of topics and of this broker, and log levels."""
-
-    @property
-    def state(self) -> HandlerState:
-        """State that handlers keep between requests."""

@@ -10,8 +10,8 @@ import structlog
 
 from metadata.quorum.controller_operations import CREATE_TOPICS
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.controller_calls import default_partitions, mutation_quota
-from partitions.api.framework.services import ControllerReply, ItemOutcome, Services
+from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.services import ControllerReply, ItemOutcome
 from partitions.errors import ErrorCode
 
 log = structlog.get_logger()
@@ -43,8 +43,9 @@ def new_topic(
 class TopicCreation:
     """Lets the controller create topics of one kind. Concurrent requests create a topic once."""
 
-    def __init__(self, problem: str, **details: str) -> None:
+    def __init__(self, calls: ControllerCalls, problem: str, **details: str) -> None:
         """`problem` and `details` are logged when topics cannot be created."""
+        self._calls = calls
         self._problem = problem
         self._details = details
         self._making: set[str] = set()
@@ -57,7 +58,6 @@ class TopicCreation:
 
     def begin(
         self,
-        services: Services,
         topics: Sequence[dict[str, Any]],
         context: RequestContext | None = None,
         refused: Callable[[str, str], None] = lambda name, reason: None,
@@ -70,7 +70,7 @@ class TopicCreation:
         if (
             not topics
             or len(self._making) + len(topics) > MAKING_MAX
-            or (context is not None and not _count_partitions(services, context, topics))
+            or (context is not None and not self._count_partitions(context, topics))
         ):
             done()
             return
@@ -82,16 +82,16 @@ class TopicCreation:
             if reply.error is not ErrorCode.NONE:
                 outcomes = [reply] * len(topics)
             if context is not None:
-                _record(services, context, names, outcomes)
+                self._record(context, names, outcomes)
             for name, outcome in zip(names, outcomes, strict=True):
                 if outcome.error not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
                     refused(name, outcome.message or outcome.error.name)
-                    self._log(name, outcome, services.reactor.now_us())
+                    self._log(name, outcome, self._calls.reactor.now_us())
             self._making.difference_update(names)
             done()
 
         arguments = {"items": topics, "validate_only": False}
-        services.controller.call(CREATE_TOPICS, arguments, replied)
+        self._calls.controller.call(CREATE_TOPICS, arguments, replied)
 
     def _log(self, topic: str, outcome: ItemOutcome | ControllerReply, now_us: int) -> None:
         """Log a new reason at once, and repeat it rarely: every request may cause it."""
@@ -101,33 +101,29 @@ class TopicCreation:
             reason = outcome.message or outcome.error.name
             log.warning(self._problem, topic=topic, reason=reason, **self._details)
 
+    def _record(
+        self,
+        context: RequestContext,
+        names: Sequence[str],
+        outcomes: Sequence[ItemOutcome | ControllerReply],
+    ) -> None:
+        """Write new topics to the audit log. Clients keep repeating requests for the others."""
+        made = [
+            (f"topic:{name}", outcome.error.name)
+            for name, outcome in zip(names, outcomes, strict=True)
+            if outcome.error is ErrorCode.NONE
+        ]
+        self._calls.audit.changed(context, made)
 
-def _record(
-    services: Services,
-    context: RequestContext,
-    names: Sequence[str],
-    outcomes: Sequence[ItemOutcome | ControllerReply],
-) -> None:
-    """Write new topics to the audit log. Clients repeat requests for the others all the time."""
-    made = [
-        (f"topic:{name}", outcome.error.name)
-        for name, outcome in zip(names, outcomes, strict=True)
-        if outcome.error is ErrorCode.NONE
-    ]
-    services.audit.changed(context, made)
-
-
-def _count_partitions(
-    services: Services, context: RequestContext, topics: Sequence[dict[str, Any]]
-) -> bool:
-    """Count the partitions of new topics for the client's quota; False if it has to wait first."""
-    quota = mutation_quota(services, context)
-    if quota is None:
+    def _count_partitions(self, context: RequestContext, topics: Sequence[dict[str, Any]]) -> bool:
+        """Count the partitions of new topics for the client's quota; False if it has to wait."""
+        quota = self._calls.mutation_quota(context)
+        if quota is None:
+            return True
+        if quota.wait_us(self._calls.reactor.now_us()):
+            return False
+        default = self._calls.default_partitions()
+        counts = [default if t["partitions"] == BY_DEFAULT else t["partitions"] for t in topics]
+        user, client_id = context.principal.name, context.client_id or ""
+        self._calls.controller.use_mutations(user, client_id, counts, False, lambda allowed: None)
         return True
-    if quota.wait_us(services.reactor.now_us()):
-        return False
-    default = default_partitions(services)
-    counts = [default if t["partitions"] == BY_DEFAULT else t["partitions"] for t in topics]
-    user, client_id = context.principal.name, context.client_id or ""
-    services.controller.use_mutations(user, client_id, counts, False, lambda allowed: None)
-    return True

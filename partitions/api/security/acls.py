@@ -13,10 +13,10 @@ from metadata.cluster.access_rules import AclFilter, rule_text
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import TIMEOUT_MS_MAX, Items, fail, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items, fail
+from partitions.api.framework.gather import TIMEOUT_MS_MAX
+from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -25,8 +25,8 @@ _D = wire.messages(wire.ApiKey.DESCRIBE_ACLS)
 _X = wire.messages(wire.ApiKey.DELETE_ACLS)
 
 
-def _require_rules(services: Services) -> None:
-    if not services.authorizer.has_rules:
+def _require_rules(services: SecurityServices) -> None:
+    if not services.access.authorizer.has_rules:
         raise KafkaError(
             ErrorCode.SECURITY_DISABLED,
             "no authorizer is configured: set authorizer.class.name to "
@@ -34,9 +34,9 @@ def _require_rules(services: Services) -> None:
         )
 
 
-def create(services: Services, context: RequestContext, request: Any) -> Answer:
+def create(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """Add rules; those that exist already are no error."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     _require_rules(services)
     items, answers = Items(), dict[Acl, Any]()
     results = []
@@ -55,7 +55,7 @@ def create(services: Services, context: RequestContext, request: Any) -> Answer:
             items.ask(answers[rule], {"acl": list(rule)}, rule_text(rule))
         results.append(answers[rule])
     body = _C.CreateAclsResponse(results=results)
-    return forward(services, context, CREATE_ACLS, {}, items, body, TIMEOUT_MS_MAX)
+    return services.calls.forward(context, CREATE_ACLS, {}, items, body, TIMEOUT_MS_MAX)
 
 
 def refuse_create(context: RequestContext, request: Any, error: KafkaError) -> Body:
@@ -84,9 +84,9 @@ def _filter(request: Any) -> AclFilter:
     return wanted
 
 
-def describe(services: Services, context: RequestContext, request: Any) -> Answer:
+def describe(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """The rules that match a filter, by resource pattern."""
-    require(services, context, Operation.DESCRIBE, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE, CLUSTER)
     _require_rules(services)
     found: dict[tuple[int, str, int], list[Any]] = {}
     for rule in sorted(_filter(request).select(services.image().acls)):
@@ -114,9 +114,9 @@ def refuse_describe(context: RequestContext, request: Any, error: KafkaError) ->
     )
 
 
-def delete(services: Services, context: RequestContext, request: Any) -> Answer:
+def delete(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """Remove the rules that match each filter, and return them."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     _require_rules(services)
     items, answers = Items(), dict[AclFilter, Any]()
     results = []
@@ -132,7 +132,9 @@ def delete(services: Services, context: RequestContext, request: Any) -> Answer:
             fail(answer, error.code, error.message)
             results.append(answer)
     body = _X.DeleteAclsResponse(filter_results=results)
-    return forward(services, context, DELETE_ACLS, {}, items, body, TIMEOUT_MS_MAX, _show_removed)
+    return services.calls.forward(
+        context, DELETE_ACLS, {}, items, body, TIMEOUT_MS_MAX, _show_removed
+    )
 
 
 def _show_removed(answer: Any, values: Mapping[str, Any]) -> None:

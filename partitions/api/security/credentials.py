@@ -18,10 +18,10 @@ from metadata.cluster.scram_credentials import (
 )
 from metadata.quorum.controller_operations import ALTER_CREDENTIALS
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import TIMEOUT_MS_MAX, Items, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.gather import TIMEOUT_MS_MAX
+from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -29,9 +29,9 @@ _A = wire.messages(wire.ApiKey.ALTER_USER_SCRAM_CREDENTIALS)
 _D = wire.messages(wire.ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
 
 
-def alter(services: Services, context: RequestContext, request: Any) -> Answer:
+def alter(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """Set and delete credentials; all changes of a user are made, or none."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     items = Items()
     changes: dict[str, list[Any]] = {}
     for change in (*request.deletions, *request.upsertions):
@@ -46,7 +46,7 @@ def alter(services: Services, context: RequestContext, request: Any) -> Answer:
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
     body = _A.AlterUserScramCredentialsResponse(results=items.answers)
-    return forward(services, context, ALTER_CREDENTIALS, {}, items, body, TIMEOUT_MS_MAX)
+    return services.calls.forward(context, ALTER_CREDENTIALS, {}, items, body, TIMEOUT_MS_MAX)
 
 
 def _credential(change: Any) -> list[Any] | None:
@@ -69,9 +69,9 @@ def _credential(change: Any) -> list[Any] | None:
     return list(credential(mechanism, change.salted_password, change.salt, change.iterations))
 
 
-def describe(services: Services, context: RequestContext, request: Any) -> Answer:
+def describe(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """The mechanisms of some users, or of all; never their keys."""
-    require(services, context, Operation.DESCRIBE, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE, CLUSTER)
     known: dict[str, list[Any]] = {}
     for (user, mechanism), keys in sorted(services.image().credentials.items()):
         if mechanism in NUMBERS:

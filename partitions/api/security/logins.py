@@ -17,7 +17,7 @@ from partitions.api.framework.context import (
     CloseConnection,
     RequestContext,
 )
-from partitions.api.framework.services import Services
+from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.pending import Pending
 from partitions.security.sasl.exchange import LoginFailed, NotReady
@@ -50,7 +50,12 @@ class _Refusal(CancellablePending):
     __slots__ = ("_body", "_connection_id", "_reason", "_services", "_timeout")
 
     def __init__(
-        self, services: Services, context: RequestContext, login: Login, body: Body, reason: str
+        self,
+        services: SecurityServices,
+        context: RequestContext,
+        login: Login,
+        body: Body,
+        reason: str,
     ) -> None:
         super().__init__()
         self._services = services
@@ -80,7 +85,7 @@ class _Check(CancellablePending):
     __slots__ = ("_context", "_refusal", "_services")
 
     def __init__(
-        self, services: Services, context: RequestContext, outcome: Pending[Outcome]
+        self, services: SecurityServices, context: RequestContext, outcome: Pending[Outcome]
     ) -> None:
         super().__init__()
         self._services = services
@@ -107,7 +112,7 @@ class _Check(CancellablePending):
             self._refusal.cancel()
 
 
-def handshake(services: Services, context: RequestContext, request: Any) -> Answer:
+def handshake(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """The client chooses a mechanism."""
     login = _login(services, context)
     mechanisms = list(login.rules.mechanisms)
@@ -125,7 +130,7 @@ def handshake(services: Services, context: RequestContext, request: Any) -> Answ
     return _Refusal(services, context, login, body, reason)
 
 
-def authenticate(services: Services, context: RequestContext, request: Any) -> Answer:
+def authenticate(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """The next message of the mechanism."""
     _login(services, context)
     try:
@@ -137,7 +142,7 @@ def authenticate(services: Services, context: RequestContext, request: Any) -> A
     return _success(context, step) if isinstance(step, Step) else _Check(services, context, step)
 
 
-def _refuse(services: Services, context: RequestContext, error: LoginFailed) -> _Refusal:
+def _refuse(services: SecurityServices, context: RequestContext, error: LoginFailed) -> _Refusal:
     login = _login(services, context)
     _record(services, context, login.mechanism, error.user, str(error))
     code = ErrorCode.SASL_AUTHENTICATION_FAILED
@@ -153,7 +158,7 @@ def _success(context: RequestContext, step: Step) -> Body:
     )
 
 
-def _login(services: Services, context: RequestContext) -> Login:
+def _login(services: SecurityServices, context: RequestContext) -> Login:
     login = services.logins.of(context.connection_id)
     if login is None:
         raise KafkaError(
@@ -165,9 +170,9 @@ def _login(services: Services, context: RequestContext) -> Login:
 
 
 def _record(
-    services: Services, context: RequestContext, mechanism: str, user: str, reason: str
+    services: SecurityServices, context: RequestContext, mechanism: str, user: str, reason: str
 ) -> None:
-    services.audit.login_failed(context.peer, context.listener, mechanism, user, reason)
+    services.access.audit.login_failed(context.peer, context.listener, mechanism, user, reason)
 
 
 def _failure(code: ErrorCode, message: str) -> Body:

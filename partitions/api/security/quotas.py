@@ -9,10 +9,10 @@ from typing import Any, Final
 from metadata.cluster.records import QuotaEntity
 from metadata.quorum.controller_operations import ALTER_QUOTAS
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import TIMEOUT_MS_MAX, Items, forward
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.gather import TIMEOUT_MS_MAX
+from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 
@@ -25,9 +25,9 @@ _A = wire.messages(wire.ApiKey.ALTER_CLIENT_QUOTAS)
 _D = wire.messages(wire.ApiKey.DESCRIBE_CLIENT_QUOTAS)
 
 
-def alter(services: Services, context: RequestContext, request: Any) -> Answer:
+def alter(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """Change the quotas of each entity, completely or not at all."""
-    require(services, context, Operation.ALTER_CONFIGS, CLUSTER)
+    services.access.require(context, Operation.ALTER_CONFIGS, CLUSTER)
     times = Counter(map(_listed, request.entries))
     items = Items()
     for entry in request.entries:
@@ -47,7 +47,7 @@ def alter(services: Services, context: RequestContext, request: Any) -> Answer:
             items.refuse(answer, error.code, error.message)
     body = _A.AlterClientQuotasResponse(entries=items.answers)
     extra = {"validate_only": request.validate_only}
-    return forward(services, context, ALTER_QUOTAS, extra, items, body, TIMEOUT_MS_MAX)
+    return services.calls.forward(context, ALTER_QUOTAS, extra, items, body, TIMEOUT_MS_MAX)
 
 
 def _listed(entry: Any) -> frozenset[tuple[str, str | None]]:
@@ -81,9 +81,9 @@ def _position(entity_type: str, unknown: ErrorCode = ErrorCode.INVALID_REQUEST) 
     return at
 
 
-def describe(services: Services, context: RequestContext, request: Any) -> Answer:
+def describe(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
     """The quotas of all entities that match the filter."""
-    require(services, context, Operation.DESCRIBE_CONFIGS, CLUSTER)
+    services.access.require(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     wanted = _filter(request.components)
     found: dict[QuotaEntity, list[Any]] = {}
     for (entity, key), value in sorted(services.image().quotas.items(), key=_order):

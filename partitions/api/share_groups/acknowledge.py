@@ -7,16 +7,12 @@ from functools import partial
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import (
     asked_topic,
-    current_leader,
-    leading_replica,
-    node_endpoints,
 )
-from partitions.api.framework.services import Services
+from partitions.api.share_groups.services import ShareServices
 from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
@@ -42,7 +38,7 @@ class _Answers(Gather):
 
     __slots__ = ("_context", "_services")
 
-    def __init__(self, services: Services, context: RequestContext) -> None:
+    def __init__(self, services: ShareServices, context: RequestContext) -> None:
         super().__init__()
         self._services = services
         self._context = context
@@ -53,13 +49,13 @@ class _Answers(Gather):
         return body
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     """Answer when the new states are durable."""
     check_member(services, context, request)
     if request.share_session_epoch == FIRST_EPOCH:
         text = "there is nothing to acknowledge at the start of a session"
         raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, text)
-    session = services.state.share_sessions.of(request)
+    session = services.share_sessions.of(request)
     gather, topics, parts = _Answers(services, context), [], []
     for topic in request.topics:
         answers = [_part(part.partition_index) for part in topic.partitions]
@@ -70,17 +66,17 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         done = partial(_arrived, services, topic_id, gather, answer)
         acknowledge(services, context, request, topic_id, part, done)
     if request.share_session_epoch == FINAL_EPOCH:
-        services.state.share_sessions.end(session.name, services.share_groups)
+        services.share_sessions.end(session.name, services.share_groups)
     lock_us = services.share_groups.rules(request.group_id).limits.lock_us
     body = _M.ShareAcknowledgeResponse(responses=topics, acquisition_lock_timeout=lock_us // 1000)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def check_member(services: Services, context: RequestContext, request: Any) -> None:
+def check_member(services: ShareServices, context: RequestContext, request: Any) -> None:
     """Check the member's group, id and right to read, and that it acknowledges records of each
     partition once: otherwise the request could take minutes."""
     group_id, member_id = request.group_id, request.member_id
-    require(services, context, Operation.READ, group_resource(group_id or ""))
+    services.access.require(context, Operation.READ, group_resource(group_id or ""))
     if not group_id:
         code = ErrorCode.INVALID_REQUEST if group_id is None else ErrorCode.INVALID_GROUP_ID
         raise KafkaError(code, "group_id: empty")
@@ -97,16 +93,18 @@ def check_member(services: Services, context: RequestContext, request: Any) -> N
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
 
 
-def leader_of(services: Services, context: RequestContext, topic_id: bytes, number: int) -> Replica:
+def leader_of(
+    services: ShareServices, context: RequestContext, topic_id: bytes, number: int
+) -> Replica:
     """The partition's leader, if it is here and the client may read it. Raises KafkaError."""
     topic = asked_topic(services.image(), "", topic_id)
     assert topic is not None
-    require(services, context, Operation.READ, topic_resource(topic.name))
-    return leading_replica(services, topic, number)
+    services.access.require(context, Operation.READ, topic_resource(topic.name))
+    return services.leadership.leading_replica(topic, number)
 
 
 def acknowledge(
-    services: Services,
+    services: ShareServices,
     context: RequestContext,
     request: Any,
     topic_id: bytes,
@@ -149,7 +147,7 @@ def _acknowledgements(batches: Any, renews: bool) -> list[Acknowledgement]:
 
 
 def _arrived(
-    services: Services, topic_id: bytes, gather: Gather, answer: Any, error: KafkaError | None
+    services: ShareServices, topic_id: bytes, gather: Gather, answer: Any, error: KafkaError | None
 ) -> None:
     answer.error_code = 0 if error is None else error.code.value
     answer.error_message = None if error is None else error.message
@@ -158,21 +156,23 @@ def _arrived(
 
 
 def hint(
-    messages: Any, services: Services, topic_id: bytes, number: int, error: KafkaError | None
+    messages: Any, services: ShareServices, topic_id: bytes, number: int, error: KafkaError | None
 ) -> Any:
     """The partition's leader, if the client has asked another broker (KIP-951)."""
     leader = None
     if error is not None and error.code in _HINTED:
-        leader = current_leader(services, services.image().topics.get(topic_id), number)
+        leader = services.leadership.current_leader(services.image().topics.get(topic_id), number)
     if leader is None:
         return messages.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1)
     return messages.LeaderIdAndEpoch(leader_id=leader.node, leader_epoch=leader.term)
 
 
-def endpoints(messages: Any, services: Services, context: RequestContext, parts: list[Any]) -> Any:
+def endpoints(
+    messages: Any, services: ShareServices, context: RequestContext, parts: list[Any]
+) -> Any:
     """Addresses of the leaders that the answers name."""
     nodes = dict.fromkeys([part.current_leader.leader_id for part in parts])
-    found = node_endpoints(services, context.listener, nodes)
+    found = services.leadership.node_endpoints(context.listener, nodes)
     return [messages.NodeEndpoint(**each) for each in found]
 
 

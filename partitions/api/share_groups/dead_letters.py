@@ -13,8 +13,12 @@ from metadata.cluster.image import Topic
 from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
 from partitions.api.data.produce import ALL, accepted
 from partitions.api.data.record_checks import RecordChecks
-from partitions.api.framework.leadership import asked_topic, current_leader, leading_replica
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.leadership import (
+    Leadership,
+    asked_topic,
+)
+from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
 from partitions.errors import ErrorCode, KafkaError
@@ -34,10 +38,14 @@ class DeadLetterAccess:
     """One per broker. Implements `partitions.coordinators.groups.share.dead_letters`'s
     DeadLetterTopics."""
 
-    def __init__(self, services: Services, rpc: Rpc) -> None:
+    def __init__(
+        self, services: BaseServices, leadership: Leadership, calls: ControllerCalls, rpc: Rpc
+    ) -> None:
         self._services = services
+        self._leadership = leadership
+        self._configs = calls.configs
         self._rpc = rpc
-        self._creation = TopicCreation("cannot create a topic for dead letters")
+        self._creation = TopicCreation(calls, "cannot create a topic for dead letters")
         rpc.serve(OPERATION, _ARGUMENTS, self._serve)
 
     def find(self, topic: str, source: Replica) -> Destination:
@@ -46,14 +54,14 @@ class DeadLetterAccess:
         found = self._services.image().topic(topic)
         if found is None:
             raise self._missing(topic)
-        configs = self._services.configs.of_topic(topic)
+        configs = self._configs.of_topic(topic)
         if not configs[ENABLED].value:
             text = f"topic {topic} does not accept dead letters: set its {ENABLED}=true"
             raise KafkaError(ErrorCode.INVALID_CONFIG, text)
         return self._place(found, source.partition % len(found.partitions), configs)
 
     def _place(self, topic: Topic, number: int, configs: Any) -> Destination:
-        leader = current_leader(self._services, topic, number)
+        leader = self._leadership.current_leader(topic, number)
         if leader is None:
             text = f"topic {topic.name} has a partition without a leader"
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, text)
@@ -81,7 +89,7 @@ class DeadLetterAccess:
         if not self._services.settings.create_dead_letters:
             return KafkaError(code, f"there is no topic {topic}: create it with {ENABLED}=true")
         configs = {ENABLED: "true", "message.timestamp.type": "CreateTime"}
-        self._creation.begin(self._services, [new_topic(topic, configs=configs)])
+        self._creation.begin([new_topic(topic, configs=configs)])
         return KafkaError(code, f"topic {topic} is being created")
 
     # --- writing
@@ -107,7 +115,7 @@ class DeadLetterAccess:
 
         try:
             topic = asked_topic(self._services.image(), "", topic_id)
-            replica = leading_replica(self._services, topic, number)
+            replica = self._leadership.leading_replica(topic, number)
             now_ms = self._services.reactor.wall_ms()
             records = memoryview(bytearray(batch))
             records, header = accepted(replica, records, RecordChecks(), now_ms, lambda: True)

@@ -15,14 +15,14 @@ from partitions.api.consumer_groups.descriptions import (
     without_members,
 )
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
+from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.errors import ErrorCode, KafkaError
 
 _M = wire.messages(wire.ApiKey.SHARE_GROUP_DESCRIBE)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     def described(group_id: str) -> Described:
         group = services.groups.find(group_id).share_groups.get(group_id)
         if group is None:
@@ -42,7 +42,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     return _M.ShareGroupDescribeResponse(groups=groups)
 
 
-def _member(services: Services, member: MemberDescription) -> Any:
+def _member(services: ShareServices, member: MemberDescription) -> Any:
     subscription = member.subscription
     return _M.Member(
         member_id=member.member_id,

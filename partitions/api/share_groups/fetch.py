@@ -21,7 +21,6 @@ from partitions.api.framework.context import (
     RequestContext,
 )
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
 from partitions.api.share_groups.acknowledge import (
     TIMEOUT_US,
     acknowledge,
@@ -30,6 +29,7 @@ from partitions.api.share_groups.acknowledge import (
     hint,
     leader_of,
 )
+from partitions.api.share_groups.services import ShareServices
 from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Place, ShareSession
 from partitions.coordinators.groups.share.leader import LedSharePartition
 from partitions.coordinators.groups.share.reading import Wanted
@@ -46,7 +46,7 @@ _M = wire.messages(wire.ApiKey.SHARE_FETCH)
 _Part = _M.PartitionData
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     """Acknowledge, then answer with records, or wait for them."""
     check_member(services, context, request)
     _check(services, context, request)
@@ -56,7 +56,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         if error.code is not ErrorCode.SHARE_SESSION_LIMIT_REACHED:
             raise
         return _later(services, context, request, error)
-    services.state.share_state_topic.ensure(services, lambda: None)
+    services.share_state_topic.ensure(lambda: None)
     is_last = request.share_session_epoch == FINAL_EPOCH
     if is_last or _renews(context, request):
         fetch = partial(_response, services, request, [], [])
@@ -64,11 +64,11 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
         fetch = partial(_fetch, services, context, request, session)
     answer = _acknowledge(services, context, request, fetch)
     if is_last:
-        services.state.share_sessions.end(session.name, services.share_groups)
+        services.share_sessions.end(session.name, services.share_groups)
     return answer
 
 
-def _check(services: Services, context: RequestContext, request: Any) -> None:
+def _check(services: ShareServices, context: RequestContext, request: Any) -> None:
     asked = sum(len(topic.partitions) for topic in request.topics)
     if asked > services.settings.fetch_partitions_max:
         text = f"{asked} partitions; {services.settings.fetch_partitions_max} at most"
@@ -86,8 +86,8 @@ def _wait_ms(request: Any) -> int:
     return max(0, min(int(request.max_wait), WAIT_MS_MAX))
 
 
-def _session(services: Services, context: RequestContext, request: Any) -> ShareSession:
-    sessions, settings = services.state.share_sessions, services.settings
+def _session(services: ShareServices, context: RequestContext, request: Any) -> ShareSession:
+    sessions, settings = services.share_sessions, services.settings
     if request.share_session_epoch == FIRST_EPOCH:
         if _acknowledged(request):
             text = "there is nothing to acknowledge at the start of a session"
@@ -109,7 +109,9 @@ def _parts(request: Any) -> list[tuple[bytes, Any]]:
     return [(topic.topic_id, part) for topic in request.topics for part in topic.partitions]
 
 
-def _later(services: Services, context: RequestContext, request: Any, error: KafkaError) -> Answer:
+def _later(
+    services: ShareServices, context: RequestContext, request: Any, error: KafkaError
+) -> Answer:
     """The error after the time of a long poll: the client will ask again at once."""
     gather = Gather()
     gather.expect()
@@ -199,7 +201,7 @@ class _Acknowledging(CancellablePending):
 
 
 def _acknowledge(
-    services: Services, context: RequestContext, request: Any, fetch: Callable[[], Answer]
+    services: ShareServices, context: RequestContext, request: Any, fetch: Callable[[], Answer]
 ) -> Answer:
     """The response to both; `fetch` makes one without acknowledgements."""
     parts = _acknowledged(request)
@@ -234,7 +236,7 @@ class SharePlan:
     """The partitions of a session, which can be read repeatedly."""
 
     def __init__(
-        self, services: Services, context: RequestContext, request: Any, session: ShareSession
+        self, services: ShareServices, context: RequestContext, request: Any, session: ShareSession
     ) -> None:
         self._services = services
         self._context = context
@@ -330,7 +332,7 @@ class SharePlan:
 
 
 def _fetch(
-    services: Services, context: RequestContext, request: Any, session: ShareSession
+    services: ShareServices, context: RequestContext, request: Any, session: ShareSession
 ) -> Answer:
     plan = SharePlan(services, context, request, session)
     address = context.peer.rpartition(":")[0]
@@ -364,7 +366,7 @@ def _by_topic(parts: list[tuple[Place, Any]]) -> list[Any]:
     return list(topics.values())
 
 
-def _response(services: Services, request: Any, answers: list[Any], nodes: list[Any]) -> Body:
+def _response(services: ShareServices, request: Any, answers: list[Any], nodes: list[Any]) -> Body:
     lock_us = services.share_groups.rules(request.group_id).limits.lock_us
     return _M.ShareFetchResponse(
         error_code=0,

@@ -15,7 +15,7 @@ from partitions.api.consumer_groups.heartbeats import (
 )
 from partitions.api.consumer_groups.membership import check_names
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
+from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.assigned.members import NOTHING
 from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES, Heartbeat
 from partitions.errors import KafkaError
@@ -23,7 +23,7 @@ from partitions.errors import KafkaError
 _M = wire.messages(wire.ApiKey.SHARE_GROUP_HEARTBEAT)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     """Answered at once if nothing has changed."""
     require_access(services, context, request.group_id, request.subscribed_topic_names or ())
     _check(request)

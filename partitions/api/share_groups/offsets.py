@@ -14,10 +14,9 @@ from typing import Any
 
 from metadata.cluster.image import Topic
 from partitions import wire
-from partitions.api.framework.authorization import is_allowed, require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
+from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.share.leader import AGAIN_US, NOT_READY
 from partitions.coordinators.groups.share.state_coordinators import Progress
@@ -43,7 +42,7 @@ States = dict[ShareKey, Progress]
 # --- describe
 
 
-def describe(services: Services, context: RequestContext, request: Any) -> Answer:
+def describe(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     """The requested partitions of each group, or all that it has read."""
     gather, groups, waiting = Gather(), [], deque[Callable[[], None]]()
     for wanted in request.groups:
@@ -52,7 +51,7 @@ def describe(services: Services, context: RequestContext, request: Any) -> Answe
         )
         groups.append(group)
         try:
-            require(services, context, Operation.DESCRIBE, group_resource(wanted.group_id))
+            services.access.require(context, Operation.DESCRIBE, group_resource(wanted.group_id))
             services.groups.find(wanted.group_id)
         except KafkaError as error:
             group.error_code, group.error_message = error.code.value, error.message
@@ -66,7 +65,7 @@ def describe(services: Services, context: RequestContext, request: Any) -> Answe
 
 
 def _look_up(
-    services: Services,
+    services: ShareServices,
     context: RequestContext,
     wanted: Any,
     group: Any,
@@ -88,7 +87,7 @@ def _look_up(
 
 
 def _all_topics(
-    services: Services, context: RequestContext, wanted: Any, states: States
+    services: ShareServices, context: RequestContext, wanted: Any, states: States
 ) -> list[Any]:
     image, numbers = services.image(), dict[bytes, list[int]]()
     for key in sorted(states):
@@ -97,18 +96,18 @@ def _all_topics(
     return [
         _topic(services, wanted.group_id, topic, numbers[topic.topic_id], states)
         for topic in topics
-        if is_allowed(services, context, Operation.DESCRIBE, topic_resource(topic.name))
+        if services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(topic.name))
     ]
 
 
 def _named_topics(
-    services: Services, context: RequestContext, wanted: Any, states: States
+    services: ShareServices, context: RequestContext, wanted: Any, states: States
 ) -> list[Any]:
     found = []
     for each in wanted.topics:
         error = ErrorCode.NONE
         try:
-            require(services, context, Operation.DESCRIBE, topic_resource(each.topic_name))
+            services.access.require(context, Operation.DESCRIBE, topic_resource(each.topic_name))
         except KafkaError as refused:
             error = refused.code
         topic = services.image().topic(each.topic_name)
@@ -129,7 +128,7 @@ def _named_topics(
 
 
 def _topic(
-    services: Services, group_id: str, topic: Topic, numbers: list[int], states: States
+    services: ShareServices, group_id: str, topic: Topic, numbers: list[int], states: States
 ) -> Any:
     parts = []
     for number in numbers:
@@ -165,7 +164,7 @@ class _Change:
     """A request that changes states. It begins when their topic exists, and when the image is
     current: a topic's name may stand for a new one, or for more partitions."""
 
-    def __init__(self, services: Services, context: RequestContext, group_id: str) -> None:
+    def __init__(self, services: ShareServices, context: RequestContext, group_id: str) -> None:
         self._services = services
         self._context = context
         self._group_id = group_id
@@ -184,7 +183,7 @@ class _Change:
         if error:
             caught_up(False)
         else:
-            services.state.share_state_topic.ensure(services, lambda: services.catch_up(caught_up))
+            services.share_state_topic.ensure(lambda: services.catch_up(caught_up))
 
     def answer(self, body: Body) -> Answer:
         """`body`, when it has all its parts."""
@@ -220,10 +219,10 @@ class _Change:
             change(written)
 
 
-def alter(services: Services, context: RequestContext, request: Any) -> Answer:
+def alter(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     """The group continues at these offsets. It is created if there is none."""
     group_id = request.group_id
-    require(services, context, Operation.READ, group_resource(group_id))
+    services.access.require(context, Operation.READ, group_resource(group_id))
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     coordinator = services.groups.find(group_id)
@@ -275,11 +274,11 @@ def _check_empty(coordinator: Coordinator, group_id: str) -> None:
 
 
 def _readable(
-    services: Services, context: RequestContext, name: str
+    services: ShareServices, context: RequestContext, name: str
 ) -> tuple[Topic | None, ErrorCode]:
     """The topic, or the error."""
     try:
-        require(services, context, Operation.READ, topic_resource(name))
+        services.access.require(context, Operation.READ, topic_resource(name))
     except KafkaError as refused:
         return None, refused.code
     return services.image().topic(name), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -292,9 +291,9 @@ def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Bo
     )
 
 
-def delete(services: Services, context: RequestContext, request: Any) -> Answer:
+def delete(services: ShareServices, context: RequestContext, request: Any) -> Answer:
     """The group forgets these topics: if it reads them again, it begins as a new one."""
-    require(services, context, Operation.DELETE, group_resource(request.group_id))
+    services.access.require(context, Operation.DELETE, group_resource(request.group_id))
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     coordinator = services.groups.find(request.group_id)

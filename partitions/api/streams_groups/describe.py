@@ -15,8 +15,8 @@ from partitions.api.consumer_groups.descriptions import (
     without_members,
 )
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
 from partitions.api.streams_groups.heartbeat import task_ids
+from partitions.api.streams_groups.services import StreamsServices
 from partitions.coordinators.groups.assigned.requests import MemberDescription
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.requests import Instance
@@ -27,7 +27,7 @@ from partitions.errors import ErrorCode, KafkaError
 _M = wire.messages(wire.ApiKey.STREAMS_GROUP_DESCRIBE)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: StreamsServices, context: RequestContext, request: Any) -> Answer:
     def described(group_id: str) -> Described:
         group = services.groups.find(group_id).streams_groups.get(group_id)
         if not isinstance(group, StreamsGroup):

@@ -18,7 +18,7 @@ from partitions.api.consumer_groups.heartbeats import (
 )
 from partitions.api.consumer_groups.membership import check_names
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
+from partitions.api.streams_groups.services import StreamsServices
 from partitions.coordinators.groups.assigned.members import NOTHING
 from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW
 from partitions.coordinators.groups.streams.internal_topics import invalid
@@ -43,7 +43,7 @@ TASK_OFFSETS_MS = 60_000
 _M = wire.messages(wire.ApiKey.STREAMS_GROUP_HEARTBEAT)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: StreamsServices, context: RequestContext, request: Any) -> Answer:
     """Answered at once if nothing has changed."""
     _check(request)
     topology = None if request.topology is None else _topology(request.topology)
@@ -192,7 +192,7 @@ def task_ids(messages: Any, tasks: Tasks, role: Role) -> list[Any]:
 
 
 def _answer(
-    services: Services,
+    services: StreamsServices,
     context: RequestContext,
     seen: MetadataImage,
     answer: StreamsAnswer | ErrorCode,
@@ -203,7 +203,7 @@ def _answer(
         return _refused(answer.value)
     created = ""
     if answer.missing:
-        created = services.state.streams_topics.create(services, context, seen, answer.missing)
+        created = services.streams_topics.create(context, seen, answer.missing)
     tasks = answer.assigned
     return _M.StreamsGroupHeartbeatResponse(
         error_code=0,

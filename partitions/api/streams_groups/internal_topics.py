@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from metadata.cluster.image import MetadataImage
-from partitions.api.framework.authorization import is_allowed
+from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import RequestContext
-from partitions.api.framework.services import Services
+from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.topic_creation import BY_DEFAULT, MAKING_MAX, TopicCreation, new_topic
 from partitions.coordinators.groups.streams.topology import InternalTopic
 from partitions.security import CLUSTER, Operation, topic_resource
@@ -21,14 +21,16 @@ SHOWN = 3
 class StreamsTopics:
     """One per broker."""
 
-    def __init__(self) -> None:
+    def __init__(self, services: GroupServices, calls: ControllerCalls) -> None:
+        self._services = services
         self._refused: dict[str, tuple[str, int]] = {}
         """Topics that could not be created: why, and when to try again."""
-        self._creation = TopicCreation("cannot create a topic that a streams application needs")
+        self._creation = TopicCreation(
+            calls, "cannot create a topic that a streams application needs"
+        )
 
     def create(
         self,
-        services: Services,
         context: RequestContext,
         seen: MetadataImage,
         topics: Sequence[InternalTopic],
@@ -38,11 +40,14 @@ class StreamsTopics:
 
         Their sizes follow from those of the source topics in `seen`, and stay for good. If a
         current image has other topics, the next heartbeat asks again."""
-        if not is_allowed(services, context, Operation.CREATE, CLUSTER):
+        services = self._services
+        if not services.access.is_allowed(context, Operation.CREATE, CLUSTER):
             denied = [
                 topic.name
                 for topic in topics
-                if not is_allowed(services, context, Operation.CREATE, topic_resource(topic.name))
+                if not services.access.is_allowed(
+                    context, Operation.CREATE, topic_resource(topic.name)
+                )
             ]
             if denied:
                 return f"; the client may not create {', '.join(denied[:SHOWN])}"
@@ -56,23 +61,21 @@ class StreamsTopics:
 
         def caught_up(sure: bool) -> None:
             if sure and services.image().topics is seen.topics:
-                self._begin(services, context, wanted)
+                self._begin(context, wanted)
 
         if wanted:
             services.catch_up(caught_up)
         reasons = [f"{name}: {reason}" for name, reason in list(refused.items())[:SHOWN]]
         return f"; cannot create {', '.join(reasons)}" if reasons else ""
 
-    def _begin(
-        self, services: Services, context: RequestContext, topics: Sequence[InternalTopic]
-    ) -> None:
+    def _begin(self, context: RequestContext, topics: Sequence[InternalTopic]) -> None:
         for topic in topics:
             self._refused.pop(topic.name, None)
 
         def refused(name: str, reason: str) -> None:
             if len(self._refused) >= MAKING_MAX:
                 self._refused.clear()
-            self._refused[name] = reason, services.reactor.now_us() + AGAIN_US
+            self._refused[name] = reason, self._services.reactor.now_us() + AGAIN_US
 
         wanted = [
             new_topic(
@@ -83,4 +86,4 @@ class StreamsTopics:
             )
             for topic in topics
         ]
-        self._creation.begin(services, wanted, context, refused)
+        self._creation.begin(wanted, context, refused)

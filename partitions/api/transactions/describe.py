@@ -6,9 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import is_allowed, require
 from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.services import Services
+from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.transactions.transaction import Status, Transaction
 from partitions.errors import ErrorCode, KafkaError
@@ -20,7 +19,7 @@ _D = wire.messages(wire.ApiKey.DESCRIBE_TRANSACTIONS)
 _L = wire.messages(wire.ApiKey.LIST_TRANSACTIONS)
 
 
-def describe(services: Services, context: RequestContext, request: Any) -> Answer:
+def describe(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
     """The state of each requested id."""
     states = []
     for name in dict.fromkeys(request.transactional_ids):
@@ -31,14 +30,14 @@ def describe(services: Services, context: RequestContext, request: Any) -> Answe
     return _D.DescribeTransactionsResponse(transaction_states=states)
 
 
-def _described(services: Services, context: RequestContext, name: str) -> Any:
-    require(services, context, Operation.DESCRIBE, transaction_resource(name))
+def _described(services: TransactionServices, context: RequestContext, name: str) -> Any:
+    services.access.require(context, Operation.DESCRIBE, transaction_resource(name))
     known = services.transactions.find(name).get(name)
     if known is None:
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND, "there is no such transactional id")
     topics: dict[str, list[int]] = {}
     for topic, partition in sorted(known.partitions):
-        if is_allowed(services, context, Operation.DESCRIBE, topic_resource(topic)):
+        if services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(topic)):
             topics.setdefault(topic, []).append(partition)
     return _D.TransactionState(
         error_code=0,
@@ -71,7 +70,9 @@ def refuse_describe(context: RequestContext, request: Any, error: KafkaError) ->
     return _D.DescribeTransactionsResponse(transaction_states=[_failed(n, error) for n in names])
 
 
-def list_transactions(services: Services, context: RequestContext, request: Any) -> Answer:
+def list_transactions(
+    services: TransactionServices, context: RequestContext, request: Any
+) -> Answer:
     """The ids that match every filter."""
     by_label = {status.label: status for status in Status}
     states = {by_label[label] for label in request.state_filters if label in by_label}
@@ -83,7 +84,7 @@ def list_transactions(services: Services, context: RequestContext, request: Any)
         )
         for name, known in _matching(services, request)
         if (not request.state_filters or known.status in states)
-        and is_allowed(services, context, Operation.DESCRIBE, transaction_resource(name))
+        and services.access.is_allowed(context, Operation.DESCRIBE, transaction_resource(name))
     ]
     return _L.ListTransactionsResponse(
         error_code=0,
@@ -94,7 +95,7 @@ def list_transactions(services: Services, context: RequestContext, request: Any)
     )
 
 
-def _matching(services: Services, request: Any) -> Iterator[tuple[str, Transaction]]:
+def _matching(services: TransactionServices, request: Any) -> Iterator[tuple[str, Transaction]]:
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
     if producers and services.transactions.by_state()[State.FAILED]:
         # The transactions of a producer that is left out would look as if nobody ended them.

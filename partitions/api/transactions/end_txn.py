@@ -5,11 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
 from partitions.api.transactions.errors import OPEN, shown
+from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode, KafkaError
@@ -22,10 +21,10 @@ EPOCH_VERSION = 5
 _Response = wire.messages(wire.ApiKey.END_TXN).EndTxnResponse
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
     """End the producer's transaction."""
     name = request.transactional_id
-    require(services, context, Operation.WRITE, transaction_resource(name))
+    services.access.require(context, Operation.WRITE, transaction_resource(name))
     coordinator = services.transactions.find(name)
     version = BUMPS_EPOCH if context.api_version >= EPOCH_VERSION else 0
     body, gather = _Response(error_code=OPEN.value), Gather()

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.api.framework.services import ProducerIdReply, Services
+from partitions.api.framework.services import ProducerIdReply
 from partitions.api.transactions.errors import shown
+from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, ResourceKind, transaction_resource
@@ -51,7 +51,7 @@ class _Allocation(CancellablePending):
         )
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
     """A new id with epoch 0, or the next epoch of a transactional id.
 
     A client without transactions that names its old id and epoch (KIP-360, version 3 on) gets a new
@@ -60,10 +60,10 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
     allocation = _Allocation(context.api_version)
     name, timeout_ms = request.transactional_id, request.transaction_timeout
     if name is not None:
-        require(services, context, Operation.WRITE, transaction_resource(name))
-    elif not services.authorizer.authorize_any(context, Operation.WRITE, ResourceKind.TOPIC):
+        services.access.require(context, Operation.WRITE, transaction_resource(name))
+    elif not services.access.authorizer.authorize_any(context, Operation.WRITE, ResourceKind.TOPIC):
         # Who may write to any topic may do so idempotently, the default of most clients (KIP-679).
-        require(services, context, Operation.IDEMPOTENT_WRITE, CLUSTER)
+        services.access.require(context, Operation.IDEMPOTENT_WRITE, CLUSTER)
     expected = Producer(request.producer_id, request.producer_epoch)
     if (expected.id < 0) != (expected.epoch < 0):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "producer_id and producer_epoch do not match")

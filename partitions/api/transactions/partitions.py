@@ -5,11 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import may_access, require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
 from partitions.api.transactions.errors import OPEN, shown
+from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
@@ -23,10 +22,10 @@ _P = wire.messages(wire.ApiKey.ADD_PARTITIONS_TO_TXN)
 _O = wire.messages(wire.ApiKey.ADD_OFFSETS_TO_TXN)
 
 
-def add(services: Services, context: RequestContext, request: Any) -> Answer:
+def add(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
     """Add partitions: all, or none if there is an error with one."""
     name = request.v3_and_below_transactional_id
-    require(services, context, Operation.WRITE, transaction_resource(name))
+    services.access.require(context, Operation.WRITE, transaction_resource(name))
     coordinator = services.transactions.find(name)
     faults = {
         (topic.name, number): _fault(services, context, topic.name, number)
@@ -52,8 +51,10 @@ def add(services: Services, context: RequestContext, request: Any) -> Answer:
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def _fault(services: Services, context: RequestContext, name: str, number: int) -> ErrorCode:
-    allowed = may_access(services, context, Operation.WRITE, topic_resource(name))
+def _fault(
+    services: TransactionServices, context: RequestContext, name: str, number: int
+) -> ErrorCode:
+    allowed = services.access.may_access(context, Operation.WRITE, topic_resource(name))
     if not allowed or name in INTERNAL_TOPICS:
         return ErrorCode.TOPIC_AUTHORIZATION_FAILED
     topic = services.image().topic(name)
@@ -87,11 +88,11 @@ def refuse_add(context: RequestContext, request: Any, error: KafkaError) -> Body
     return _body(request, {(t.name, number): code for t in topics for number in t.partitions})
 
 
-def add_offsets(services: Services, context: RequestContext, request: Any) -> Answer:
+def add_offsets(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
     """Add a consumer group, whose offsets the transaction is going to commit."""
     name = request.transactional_id
-    require(services, context, Operation.WRITE, transaction_resource(name))
-    require(services, context, Operation.READ, group_resource(request.group_id))
+    services.access.require(context, Operation.WRITE, transaction_resource(name))
+    services.access.require(context, Operation.READ, group_resource(request.group_id))
     services.transactions.find(name)
     services.groups.partition_of(request.group_id)  # checks the id
     producer, gather = Producer(request.producer_id, request.producer_epoch), Gather()
@@ -115,7 +116,7 @@ def add_offsets(services: Services, context: RequestContext, request: Any) -> An
 
     gather.expect()
     # A producer looks for the group's coordinator after this, and there may be no consumer yet.
-    services.state.offsets_topic.ensure(services, add_partition)
+    services.offsets_topic.ensure(add_partition)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 

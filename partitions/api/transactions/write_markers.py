@@ -10,10 +10,9 @@ from functools import partial
 from typing import Any
 
 from partitions import wire
-from partitions.api.framework.authorization import require
 from partitions.api.framework.context import Answer, Body, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.services import Services
+from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
@@ -23,9 +22,9 @@ TIMEOUT_US = 10_000_000
 _M = wire.messages(wire.ApiKey.WRITE_TXN_MARKERS)
 
 
-def handle(services: Services, context: RequestContext, request: Any) -> Answer:
+def handle(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
     """Write a marker to each partition; answered when all are committed."""
-    require(services, context, Operation.ALTER, CLUSTER)
+    services.access.require(context, Operation.ALTER, CLUSTER)
     gather = Gather()
     body = _body(request, ErrorCode.REQUEST_TIMED_OUT)
 
@@ -47,7 +46,7 @@ def handle(services: Services, context: RequestContext, request: Any) -> Answer:
                 place = (topic.name, answer.partition_index)
                 services.markers.write(place, end, partial(done, answer))
     producers = {marker.producer_id for marker in request.markers}
-    services.audit.changed(context, [(f"producer:{each}", "STARTED") for each in producers])
+    services.access.audit.changed(context, [(f"producer:{each}", "STARTED") for each in producers])
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 

@@ -14,7 +14,7 @@ from typing import NamedTuple, Protocol
 import structlog
 
 from partitions.security.quotas import ConnectionRates, Quotas
-from partitions.server.statistics import SessionStatistics
+from partitions.server.session import SessionStatistics
 from raftlog.seams import Reactor, Timer
 
 log = structlog.get_logger()
@@ -79,7 +79,7 @@ class Connections:
     def set_limits(self, limits: ConnectionLimits) -> None:
         """Change the limits. Existing connections above them stay open. Idle connections are
         checked at the new interval at once."""
-        self._limits = limits
+        self.limits = limits
         self._rates.update(limits.quotas, limits.per_second, limits.saved_us)
         self._check_us = max(LOOK_US_MIN, limits.idle_us // CHECKS_PER_IDLE_TIME)
         if self._timer is not None:
@@ -126,12 +126,12 @@ class Connections:
 
     def refusal(self, address: str) -> str | None:
         """The limit that another connection from `address` would exceed, or None."""
-        if self._present >= self._limits.total:
-            return f"max.connections ({self._limits.total})"
-        if (limit := self._limits.descriptors(self._present)) is not None:
+        if self._present >= self.limits.total:
+            return f"max.connections ({self.limits.total})"
+        if (limit := self.limits.descriptors(self._present)) is not None:
             return limit
-        if self._by_address.get(address, 0) >= self._limits.per_address:
-            return f"max.connections.per.ip ({self._limits.per_address})"
+        if self._by_address.get(address, 0) >= self.limits.per_address:
+            return f"max.connections.per.ip ({self.limits.per_address})"
         if self._rates.is_over(address, self._reactor.now_us()):
             return "the address's quota (connection_creation_rate)"
         return None
@@ -172,7 +172,7 @@ class Connections:
     def _check(self) -> None:
         now = self._reactor.now_us()
         idle = [connection for connection in self._seen if self._is_idle(connection, now)]
-        reason = f"idle for {self._limits.idle_us // 1000} ms (connections.max.idle.ms)"
+        reason = f"idle for {self.limits.idle_us // 1000} ms (connections.max.idle.ms)"
         for connection in idle:
             del self._seen[connection]
             connection.close(reason)
@@ -187,7 +187,7 @@ class Connections:
         if moved != seen.moved_bytes or now_at.in_flight:
             self._seen[connection] = _Seen(moved, now)
             return False
-        return now - seen.since_us >= self._limits.idle_us
+        return now - seen.since_us >= self.limits.idle_us
 
 
 def _is_busy(connection: WatchedConnection) -> bool:

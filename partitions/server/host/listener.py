@@ -9,7 +9,7 @@ from typing import NamedTuple, NoReturn
 
 import trio
 
-from partitions.api.framework.services import Services
+from partitions.api import SessionServices
 from partitions.ops.requests import RequestCounters
 from partitions.security import ANONYMOUS, Principal
 from partitions.server.host.connections import Connections
@@ -18,8 +18,7 @@ from partitions.server.host.stalled_clients import Progress, StallDetector
 from partitions.server.host.tls import ClientTls
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
-from partitions.server.session import Session
-from partitions.server.statistics import SessionStatistics
+from partitions.server.session import Session, SessionStatistics
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
 from raftlog.host.accepting import accept
@@ -192,7 +191,7 @@ class Listener:
         self,
         name: str,
         sock: socket.socket,
-        services: Services,
+        services: SessionServices,
         limits: SessionLimits,
         shared: Shared,
         counters: RequestCounters | None = None,

@@ -17,13 +17,15 @@ import structlog
 import trio
 
 from metadata.cluster.decisions import Capacity
+from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.records import Listener as ListenerRecord
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import leaves_peers_open, protects_peers
 from metadata.settings.topics import INT32
-from partitions.broker.broker import Addresses, Broker
+from partitions.broker.broker import Broker
 from partitions.broker.component_settings import quota_windows
+from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
 from partitions.broker.operations import sources_of
 from partitions.ops.endpoints import Answer, answer
@@ -145,16 +147,14 @@ class _Process:
         limits, room = self._limit_memory(broker)
         descriptors = self._descriptors
         connections = Connections(reactor, _connection_limits(broker, descriptors))
-        broker.on_reconfigured = lambda: connections.set_limits(
-            _connection_limits(broker, descriptors)
-        )
-        stalls = StallDetector(reactor, room, broker.services.response_budget)
+        broker.metadata.watch(partial(_follow_limits, broker, descriptors, connections))
+        stalls = StallDetector(reactor, room, broker.sessions.response_budget)
         counters = RequestCounters()
         shared = Shared(room, Pump(reactor), connections, stalls, lines)
         sources = _sources(broker, counters, room, connections)
         listeners = [
             Listener(
-                name, sock, broker.services, limits, shared, counters, self._tls.clients.get(name)
+                name, sock, broker.sessions, limits, shared, counters, self._tls.clients.get(name)
             )
             for name, sock in sockets.items()
         ]
@@ -188,18 +188,18 @@ class _Process:
         about = self._settings, self._properties, addresses
         limits = self._files, Capacity(self._memory.replicas, self._memory.name)
         gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
-        broker = Broker(*about, self._fs, reactor, mesh, compactor, self.die, *limits)
-        mesh.events, broker.refuses = broker, mesh.refuses
+        dial = partial(_set_peers, mesh)
+        broker = Broker(*about, self._fs, reactor, mesh, dial, compactor, self.die, *limits)
+        mesh.events = broker
         broker.engine.wal.run_all = ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all
         LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
-        broker.on_peers_changed = lambda: mesh.set_peers(_peer_addresses(broker))
-        broker.on_peers_changed()
+        dial(broker.peers.known)
         return broker
 
     def _limit_memory(self, broker: Broker) -> tuple[SessionLimits, RequestBudget]:
         """The settings for requests and responses, as far as there is memory for them."""
         most, name = self._memory.budget_bytes, self._memory.name
-        for budget in (broker.services.response_budget, broker.services.poll_budget):
+        for budget in (broker.sessions.response_budget, broker.services.for_data.poll_budget):
             budget.limit = min(budget.limit, most)
         limits = SessionLimits(self._settings.integer("socket.request.max.bytes"))
         if most < limits.request_bytes_max:
@@ -330,6 +330,17 @@ def _connection_limits(broker: Broker, descriptors: Descriptors) -> ConnectionLi
     )
 
 
+def _follow_limits(
+    broker: Broker,
+    descriptors: Descriptors,
+    connections: Connections,
+    image: MetadataImage,
+    delta: ImageDelta,
+) -> None:
+    if broker.live.touched(delta) or image.quotas is not connections.limits.quotas:
+        connections.set_limits(_connection_limits(broker, descriptors))
+
+
 async def _listen_when_ready(
     broker: Broker,
     reactor: TrioReactor,
@@ -350,8 +361,8 @@ async def _listen_when_ready(
     log.info("serving clients", node=broker.me.node)
     notifier.ready("serving clients")
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(fetch_keys, broker.services.logins.key_sets())
-        nursery.start_soon(run_checks, broker.services.logins, reactor)
+        nursery.start_soon(fetch_keys, broker.sessions.logins.key_sets())
+        nursery.start_soon(run_checks, broker.sessions.logins, reactor)
         for listener in listeners:
             nursery.start_soon(listener.run)
 
@@ -366,14 +377,14 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
             "not serving clients yet: the metadata quorum does not respond",
             reason="; ".join(mesh.unresolved())
             or "is a majority of the voters running and connected?",
-            controller=broker.services.controller.node(),
+            controller=broker.control.access.node(),
             connected=mesh.connected(),
         )
         wait_s = min(wait_s * 2, READY_LOG_MAX_S)
 
 
-def _peer_addresses(broker: Broker) -> dict[int, PeerAddress]:
-    return {node: PeerAddress(*split(address)) for node, address in broker.peers.known.items()}
+def _set_peers(mesh: Mesh, addresses: Mapping[int, str]) -> None:
+    mesh.set_peers({node: PeerAddress(*split(address)) for node, address in addresses.items()})
 
 
 def _port(sock: socket.socket) -> int:
@@ -405,7 +416,8 @@ def _ports(sockets: Mapping[str, socket.socket | None]) -> dict[str, int]:
 
 
 def _front(broker: Broker, room: RequestBudget, connections: Connections) -> ConnectionStatistics:
-    requests, responses = room.statistics(), broker.services.response_budget
+    requests, responses = room.statistics(), broker.sessions.response_budget
+    services = broker.services
     return ConnectionStatistics(
         connections.present,
         connections.accepted,
@@ -414,11 +426,11 @@ def _front(broker: Broker, room: RequestBudget, connections: Connections) -> Con
         requests.waiting,
         responses.used,
         responses.limit,
-        len(broker.services.state.fetch_sessions),
-        broker.services.state.fetch_sessions.partitions,
-        len(broker.services.state.share_sessions),
-        len(broker.services.share_groups),
-        broker.services.dead_letters.written,
-        broker.services.dead_letters.failures,
-        broker.services.share_groups.failed,
+        len(services.for_data.fetch_sessions),
+        services.for_data.fetch_sessions.partitions,
+        len(services.for_shares.share_sessions),
+        len(services.share_leader),
+        services.dead_letters.written,
+        services.dead_letters.failures,
+        services.share_leader.failed,
     )

@@ -67,6 +67,7 @@ class Rig:
             mine,
             interval_us=2_000_000,
             timeout_us=SESSION_US,
+            on_fatal=pytest.fail,
         )
         self.lead(FORMER)
         self.life.start()

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from partitions import wire
+from partitions.api.registry import Handler
 from partitions.server import RequestBudget, Session, SessionLimits
 from tests.partitions.api.fakes import FakeServices
 
@@ -35,13 +38,15 @@ class Client:
         connection_id: int = 1,
         room: RequestBudget | None = None,
         peer: str = "10.0.0.1:5000",
+        handlers: Mapping[int, Handler] | None = None,
         **session: Any,
     ) -> None:
+        """`handlers` replace those of the broker."""
         self.services = services
         self.log = Lines()
         self.wakes = 0
         self.session = Session(
-            services,
+            replace(services.sessions, handlers={**services.sessions.handlers, **(handlers or {})}),
             connection_id=connection_id,
             peer=peer,
             listener=listener,

@@ -11,6 +11,7 @@ from typing import Any
 from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.cluster.image import Broker, Cluster, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
+from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import BrokerRegistered, Listener
 from metadata.rpc import Rpc
 from metadata.settings import (
@@ -22,26 +23,13 @@ from metadata.settings import (
     topic_entries,
 )
 from partitions.api import (
-    ApiSettings,
-    ByteBudget,
     ControllerReply,
     ProducerIdReply,
     QuorumReply,
 )
-from partitions.api.share_groups.dead_letters import DeadLetterAccess
-from partitions.api.state import HandlerState
-from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
+from partitions.broker.services import BrokerCoordinators, BrokerServices
 from partitions.coordinators.groups.settings import CoordinatorSettings
-from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
-from partitions.coordinators.groups.share.leader import GroupRules, ShareLeader
-from partitions.coordinators.groups.share.state_coordinators import (
-    ShareStateCoordinators,
-    ShareStates,
-)
-from partitions.coordinators.transactions.admission import Admission
-from partitions.coordinators.transactions.coordinator import TransactionSettings
-from partitions.coordinators.transactions.coordinators import TransactionCoordinators
-from partitions.coordinators.transactions.markers import MarkerSender, MarkerWriter
+from partitions.coordinators.groups.share.leader import GroupRules
 from partitions.errors import ErrorCode, KafkaError
 from partitions.loggers import Loggers
 from partitions.records import BatchHeader, build_batch, parse_header, stamp
@@ -58,7 +46,6 @@ from partitions.replicas.leadership_transfers import Begun, Transfer
 from partitions.replicas.watchers import Watchers
 from partitions.security import (
     AllowAll,
-    AuditLog,
     Authorizer,
     Caller,
     Operation,
@@ -66,10 +53,10 @@ from partitions.security import (
     ResourceKind,
 )
 from partitions.security.quotas import ClientQuotas
-from partitions.security.sasl.logins import Logins
+from partitions.security.sasl.login import LoginRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
-from raftlog.timeouts import Timeouts
+from raftlog.engine.pacing.write_back import Backlog
 from raftlog.types import Buffer, ReplicaId
 
 
@@ -333,51 +320,29 @@ class AllowNothing(AllowAll):
         return False
 
 
-class FakeServices:
-    """Node 1 of brokers 1 and 2 (and 3, fenced)."""
+class FakeServices(BrokerServices):
+    """The broker's wiring around fakes of its controller, partitions and configs, which this object
+    is too. It is node 1 of brokers 1 and 2 (and 3, fenced)."""
 
-    def __init__(self) -> None:
+    def __init__(self, listeners: Mapping[str, LoginRules] | None = None) -> None:
         self.node_id = 1
         self.cluster_id = "test-cluster"
-        self.settings = ApiSettings()
         self.reactor = ManualReactor()
-        self.timeouts = Timeouts(self.reactor)
-        self.authorizer: Authorizer = AllowAll()
-        self.audit = AuditLog(self.reactor)
-        self.logins = Logins(self.reactor, self.timeouts, {})
-        self.quotas = ClientQuotas()
         self.readers = ReadPool(None, self.reactor)
-        self.response_budget, self.poll_budget = ByteBudget(1 << 30), ByteBudget(1 << 30)
+        self.disk_backlog = Backlog()
         self.loggers = Loggers()
-        self.controller = self.partitions = self.configs = self
-        self.state = HandlerState()
         self.group_settings = CoordinatorSettings()
+        self.share_rules = GroupRules()
+        self.topic_settings: dict[str, dict[str, str]] = {}
+        """By topic."""
         self.catching_up: list[Callable[[bool], None]] = []
         """Coordinators that wait for the image."""
-        self.groups = GroupCoordinators(
-            self.reactor,
-            self.image,
-            self.catching_up.append,
-            lambda: self.group_settings,
-            600_000_000,
-        )
-        self.rpc = Rpc(self.reactor, ReplicaId(1, bytes([1]) * 16), lambda node, frame: None)
-        self.markers = MarkerWriter(self.image, self.replica, self.groups)
-        self.markers.serve(self.rpc)
+        self.behind: list[Callable[[bool], None]] | None = None
+        """Calls of `catch_up` that wait; None: the image is current."""
+        self.replicas: dict[tuple[bytes, int], FakeReplica] = {}
         self.leaders_version = 0
         self.leader_changes = Watchers()
         self.leaders: dict[int, Leader] = {}
-        self.transactions = TransactionCoordinators(
-            self.reactor,
-            self.image,
-            TransactionSettings,
-            MarkerSender(self.reactor, self.rpc, self.image, self.catching_up.append, self),
-            lambda on_done: self.allocate_producer_id(lambda reply: on_done(*reply)),
-            self.unheard,
-            600_000_000,
-        )
-        self.admission = Admission(self.rpc, self, self.transactions)
-        self._share()
         self.offline: set[tuple[int, int]] = set()
         """(group, node)"""
         self.alone: set[int] = set()
@@ -389,38 +354,42 @@ class FakeServices:
         self.quorum_questions: list[Callable[[QuorumReply], None]] = []
         self.moves: list[tuple[int, list[Transfer], Callable[[Begun], None]]] = []
         """Leaderships that node (first) was asked to give away."""
-        self.log_directory = "/data/1"
         self.usage: DiskUsage | None = DiskUsage(1000, 400, ())
         """None: the file system does not answer."""
         self.brokers = {node: broker(node, fenced=node == 3) for node in (1, 2, 3)}
         self.topics: dict[str, Topic] = {}
         self._image = MetadataImage()
         self.refresh()
+        self._wire(listeners or {})
 
-    def _share(self) -> None:
-        self.behind: list[Callable[[bool], None]] | None = None
-        """Calls of `catch_up` that wait; None: the image is current."""
-        self.replicas: dict[tuple[bytes, int], FakeReplica] = {}
-        self.share_states = ShareStateCoordinators(
-            self.reactor, self.image, self.catching_up.append
+    def _wire(self, listeners: Mapping[str, LoginRules]) -> None:
+        self.rpc = Rpc(self.reactor, ReplicaId(1, bytes([1]) * 16), lambda node, frame: None)
+        self.quotas = ClientQuotas()
+        live = LiveSettings({"log.dirs": "/data/1"}, self.node_id, self.image)
+        parts = self.reactor, self.rpc, live, self.image
+        coordinators = BrokerCoordinators(
+            *parts, self.catching_up.append, self, self, lambda: self.group_settings
         )
-        self.share_rules = GroupRules()
-        self.topic_settings: dict[str, dict[str, str]] = {}
-        """By topic."""
-        access = DeadLetterAccess(self, self.rpc)
-        self.dead_letters = DeadLetterWriter(self.reactor, lambda group: self.share_rules, access)
-        states = ShareStates(self.rpc, self, self.share_states)
-        states.serve_reminders(
-            lambda key: self.share_groups.resume(key.group_id, self.replicas[key[1:]])
-        )
-        self.share_groups: ShareLeader = ShareLeader(
-            self.reactor,
-            ShareGroupExistence(self.rpc, self, self.groups).ask,
-            states,
-            lambda group_id: self.share_rules,
-            self.catch_up,
-            self.dead_letters.write,
-        )
+        rest = self, self, self, coordinators, self.quotas, listeners, lambda: None
+        super().__init__(self.node_id, self.cluster_id, *parts, self.catch_up, *rest)
+        self.sessions = self.for_sessions()
+        self.groups, self.transactions, self.share_states = coordinators.all
+        self.admission, self.markers = coordinators.admission, coordinators.markers
+        self.share_groups = self.share_leader
+        self.timeouts, self.logins = self.sessions.timeouts, self.sessions.logins
+        self.response_budget = self.for_data.response_budget
+        self.poll_budget = self.for_data.poll_budget
+
+    @property
+    def authorizer(self) -> Authorizer:
+        return self.access.authorizer
+
+    @authorizer.setter
+    def authorizer(self, authorizer: Authorizer) -> None:
+        self.access.authorizer = authorizer
+
+    def _share_rules(self, group_id: str) -> GroupRules:
+        return self.share_rules
 
     def catch_up(self, on_done: Callable[[bool], None]) -> None:
         if self.behind is None:
@@ -478,8 +447,14 @@ class FakeServices:
     def is_connected(self, replica: ReplicaId) -> bool:
         return replica in self.connected
 
+    def has_ended(self, replica: ReplicaId) -> bool:
+        return True
+
     def unheard(self, groups: Iterable[int], now_us: int) -> set[int]:
         return self.alone & set(groups)
+
+    def node(self) -> int | None:
+        return self.node_id
 
     def call(
         self,

@@ -151,7 +151,7 @@ def test_a_description_of_settings_ends_somewhere() -> None:
     services = FakeServices()
     defaults = TopicEntries(BrokerLayers())
     own = dict.fromkeys(("retention.ms", "segment.ms", "flush.ms", "max.message.bytes"), "5")
-    services.configs.of_topic = lambda name: defaults.of(own)  # type: ignore[method-assign]
+    services.of_topic = lambda name: defaults.of(own)  # type: ignore[method-assign]
     services.add_topic("t0")
     count = 6000
     for number in range(1, count):

@@ -129,7 +129,7 @@ def test_every_version_can_refuse(api: Api, version: int) -> None:
         raise ZeroDivisionError
 
     services, topic_id = broker()
-    client = Client(services, apis={**BY_KEY, api.key: api._replace(handle=broken)})
+    client = Client(services, handlers={api.key: broken})
     body = client.ask(api.key, version, request(api.key, version, topic_id))
     assert len(client.log.errors) == 1
     assert -1 in error_codes(body)
@@ -244,7 +244,7 @@ def test_kafka_errors_of_a_handler_keep_their_code() -> None:
         raise KafkaError(ErrorCode.POLICY_VIOLATION, "no")
 
     services, topic_id = broker()
-    client = Client(services, apis={**BY_KEY, 37: BY_KEY[37]._replace(handle=refusing)})
+    client = Client(services, handlers={37: refusing})
     body = client.ask(37, 3, request(37, 3, topic_id))
     assert (body.results[0].error_code, body.results[0].error_message) == (44, "no")
     assert client.log.errors == []

@@ -156,7 +156,7 @@ def test_survivors_serve_together_afterwards() -> None:
         shown = {
             replica.node
             for replica in partition.replicas
-            if not leading.broker.services.partitions.is_offline(partition.group, replica)
+            if not leading.broker.partitions.is_offline(partition.group, replica)
         }
         assert BEHIND not in shown
 

@@ -93,9 +93,9 @@ def test_leaderships_come_back_once_it_is_enabled_and_stay_once_it_is_not() -> N
             "replace": False,
         }
         replies: list[ControllerReply] = []
-        services = cluster.brokers[2].broker.services
+        controller = cluster.brokers[2].broker.control.access
         arguments = {"items": [item], "validate_only": False}
-        services.controller.call(ALTER_CONFIGS, arguments, replies.append)
+        controller.call(ALTER_CONFIGS, arguments, replies.append)
         while not replies:
             await cluster.sleep(10_000)
 

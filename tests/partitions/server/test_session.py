@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.api import BY_KEY, Api, CancellablePending, EncodedBody, Failed
+from partitions.api import BY_KEY, CancellablePending, EncodedBody, Failed
 from partitions.pending import Pending
 from partitions.server import RequestBudget, SessionLimits
 from partitions.wire import ApiKey
@@ -36,12 +36,6 @@ def services() -> FakeServices:
 @pytest.fixture
 def replica(services: FakeServices) -> FakeReplica:
     return services.add_topic("t")[0]
-
-
-def with_handler(handle: Any, *, overlaps: bool = False) -> dict[int, Api]:
-    """The registry with another handler for DescribeCluster."""
-    api = BY_KEY[60]
-    return {**BY_KEY, 60: api._replace(handle=handle, overlaps=overlaps)}
 
 
 class Waits(CancellablePending):
@@ -213,7 +207,7 @@ def test_a_request_is_handled_when_all_before_it_are_answered(
         seen.append(replica.high_watermark)
         return CLUSTER.DescribeClusterResponse(cluster_id="c", brokers=[])
 
-    client = Client(services, apis=with_handler(handle))
+    client = Client(services, handlers={60: handle})
     writes = [client.encode(0, 9, produce(("t", 0, batch()))) for _ in range(2)]
     read = client.encode(60, 0, describe_cluster())
     data = b"".join([*writes, read, writes[0]])
@@ -259,7 +253,7 @@ def test_what_a_client_sent_before_it_closed_takes_effect(
     """Nothing is waited for, since nobody takes the answers."""
     answers = [Waits() for _ in range(2)]
     waiting = iter(answers)
-    client = Client(services, apis=with_handler(lambda *_: next(waiting)))
+    client = Client(services, handlers={60: lambda *_: next(waiting)})
     write = client.encode(0, 9, produce(("t", 0, batch())))
     ask = client.encode(60, 0, describe_cluster())
     rest = write + ask + write
@@ -285,7 +279,10 @@ def test_acks_0_takes_no_place_in_the_order(services: FakeServices, replica: Fak
     assert len(replica.batches) == 2
 
 
-def test_answers_in_every_order_leave_in_request_order(services: FakeServices) -> None:
+def test_answers_in_every_order_leave_in_request_order(
+    services: FakeServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(BY_KEY, 60, BY_KEY[60]._replace(overlaps=True))
     random = Random(3)
     for _ in range(50):
         pendings: list[Pending[Any]] = []
@@ -294,7 +291,7 @@ def test_answers_in_every_order_leave_in_request_order(services: FakeServices) -
             pendings.append(Pending())
             return pendings[-1]
 
-        client = Client(services, apis=with_handler(handle, overlaps=True))
+        client = Client(services, handlers={60: handle})
         for _ in range(8):
             client.send(60, 0, describe_cluster())
         order = list(range(8))
@@ -314,7 +311,7 @@ def test_an_answer_inside_consume_wakes_nobody(services: FakeServices) -> None:
         pending.resolve(CLUSTER.DescribeClusterResponse(cluster_id="c", brokers=[]))
         return pending
 
-    client = Client(services, apis=with_handler(handle))
+    client = Client(services, handlers={60: handle})
     client.send(60, 0, describe_cluster())
     assert client.wakes == 0
     assert len(client.receive()) == 1
@@ -325,7 +322,7 @@ def test_an_encoded_body_is_sent_as_it_is(services: FakeServices) -> None:
         body = CLUSTER.DescribeClusterResponse(cluster_id="cached", brokers=[])
         return EncodedBody(b"".join(wire.encode_response(60, 0, 0, body))[8:])
 
-    client = Client(services, apis=with_handler(handle))
+    client = Client(services, handlers={60: handle})
     assert client.ask(60, 0, describe_cluster()).cluster_id == "cached"
 
 
@@ -390,7 +387,7 @@ def test_an_unforeseen_exception_is_an_error_response(
 
 def test_a_failure_while_waiting_closes(services: FakeServices) -> None:
     pending: Pending[Any] = Pending()
-    client = Client(services, apis=with_handler(lambda *_: pending))
+    client = Client(services, handlers={60: lambda *_: pending})
     client.send(60, 0, describe_cluster())
     pending.resolve(Failed(OSError("disk")))
     assert client.session.close_reason is not None
@@ -399,7 +396,7 @@ def test_a_failure_while_waiting_closes(services: FakeServices) -> None:
 
 
 def test_a_response_that_cannot_be_encoded_closes(services: FakeServices) -> None:
-    client = Client(services, apis=with_handler(lambda *_: "nonsense"))
+    client = Client(services, handlers={60: lambda *_: "nonsense"})
     client.send(60, 0, describe_cluster())
     assert "could not be encoded" in str(client.session.close_reason)
     assert len(client.log.errors) == 1
@@ -407,7 +404,7 @@ def test_a_response_that_cannot_be_encoded_closes(services: FakeServices) -> Non
 
 def test_closing_cancels_what_waits(services: FakeServices, replica: FakeReplica) -> None:
     answer = Waits()
-    clients = [Client(services, apis=with_handler(lambda *_: answer)) for _ in range(3)]
+    clients = [Client(services, handlers={60: lambda *_: answer}) for _ in range(3)]
     clients[0].send(60, 0, describe_cluster())
     clients[1].send(1, 12, fetch(("t", 0, 0)))
     clients[2].send(0, 9, produce(("t", 0, batch())))

@@ -8,7 +8,7 @@ import pytest
 
 from metadata.cluster.records import QuotaEntity
 from partitions import wire
-from partitions.api import BY_KEY, Api
+from partitions.api import Api
 from partitions.security.quotas import SECOND_US, QuotaWindows
 from partitions.server import RequestBudget
 from raftlog.timeouts import SLICE_US
@@ -151,11 +151,11 @@ def test_a_consumer_over_its_quota_gets_nothing_until_it_has_waited(
 def test_the_time_of_handlers_counts(services: FakeServices) -> None:
     limit(services, request_percentage="10")
 
-    def slow(fakes: Any, context: Any, body: Any) -> Any:
-        fakes.reactor.advance(SECOND_US // 2)
-        return BY_KEY[60].handle(fakes, context, body)
+    def slow(context: Any, body: Any) -> Any:
+        services.reactor.advance(SECOND_US // 2)
+        return services.sessions.handlers[60](context, body)
 
-    client = Client(services, apis={**BY_KEY, 60: BY_KEY[60]._replace(handle=slow)})
+    client = Client(services, handlers={60: slow})
     body = client.ask(60, 0, wire.messages(60).DescribeClusterRequest())
     assert body.throttle_time == 4_000, "half a second is earned in five, and one was saved"
 
@@ -197,7 +197,7 @@ def test_produce_requests_wait_while_the_disk_is_behind(
     services: FakeServices, replica: FakeReplica, hangs_up: bool
 ) -> None:
     producer, other = Client(services), Client(services)
-    services.state.disk_backlog.is_behind = True
+    services.disk_backlog.is_behind = True
     send_batch(producer)
     assert producer.session.is_delayed and replica.end_offset == 0
     other.send(1, 12, fetch(("t", 0, 0), max_wait=0))
@@ -205,6 +205,6 @@ def test_produce_requests_wait_while_the_disk_is_behind(
     if hangs_up:
         producer.session.hung_up()
     else:
-        services.state.disk_backlog.caught_up()
+        services.disk_backlog.caught_up()
     producer._go_on()
     assert replica.end_offset == 1

@@ -23,7 +23,7 @@ def test_rules_reach_every_broker_also_one_that_restarts() -> None:
     replies: list[ControllerReply] = []
 
     async def add() -> None:
-        controller: Any = cluster.brokers[3].broker.services.controller
+        controller: Any = cluster.brokers[3].broker.control.access
         controller.call(CREATE_ACLS, {"items": [{"acl": list(WRITE_T)}]}, replies.append)
         await cluster.sleep(SETTLE_US)
 
@@ -37,6 +37,6 @@ def test_rules_reach_every_broker_also_one_that_restarts() -> None:
     cluster.run(restart())
     client = Caller(ANONYMOUS, "10.0.0.1:5000")
     for broker in cluster.running():
-        authorizer = broker.broker.services.authorizer
+        authorizer = broker.broker.services.access.authorizer
         assert authorizer.authorize(client, Operation.WRITE, topic_resource("t"))
         assert not authorizer.authorize(client, Operation.READ, topic_resource("t"))

@@ -85,7 +85,7 @@ def test_a_thousand_consumers_of_old_data_take_turns_within_the_budgets(monkeypa
     cluster = SimCluster(1, 1, settings=settings, whole_trace=False)
     cluster.start()
     client, broker, served, sizes = cluster.client(), cluster.brokers[1], [], []
-    pool, responses = broker.broker.manager.readers, broker.broker.services.response_budget
+    pool, responses = broker.broker.manager.readers, broker.broker.sessions.response_budget
 
     def latency(random):
         sizes.append((pool.buffer.size, responses.used))

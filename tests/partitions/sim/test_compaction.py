@@ -58,7 +58,7 @@ def latest_of(replica: PartitionReplica) -> set[int]:
 
 def state_of(broker: SimBroker) -> CompactedPartition:
     """The compaction of the topic's only partition on one broker."""
-    (state,) = broker.broker.compactions.partitions.values()
+    (state,) = broker.broker.upkeep.compactions.partitions.values()
     return state
 
 
@@ -100,7 +100,7 @@ def test_a_compaction_can_be_requested() -> None:
     pass_time(cluster, 60)
     for broker in cluster.running():
         assert state_of(broker).completed_ms == int(now_ms)
-        assert broker.broker.compactions.statistics.runs == 1
+        assert broker.broker.upkeep.compactions.statistics.runs == 1
     assert cluster.run(read(client)) == list(range(55, 60))
 
 

@@ -44,7 +44,7 @@ def missing(cluster: SimCluster, name: str, partitions: int) -> dict[int, Any]:
     for broker in cluster.running():
         topic = broker.broker.metadata.image.topic(name)
         known = () if topic is None else topic.partitions
-        leader = broker.broker.services.partitions.leader
+        leader = broker.broker.partitions.leader
         led = [number for number, part in enumerate(known) if leader(part.group) is not None]
         found[broker.node] = set(range(partitions)).difference(led)
     return {node: numbers for node, numbers in found.items() if numbers}

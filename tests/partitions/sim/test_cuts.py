@@ -129,7 +129,7 @@ def test_a_leader_that_lost_its_majority_is_named_by_nobody() -> None:
         assert topic is not None
         group = topic.partitions[0].group
         await cluster.sleep(3 * SECOND_US)
-        told = {broker.broker.services.partitions.leader(group) for broker in cluster.running()}
+        told = {broker.broker.partitions.leader(group) for broker in cluster.running()}
         assert told == {None}
         cluster.start()
         await check_healed(cluster, TOPIC, 1)

@@ -71,7 +71,7 @@ def test_every_broker_describes_the_quorum_as_its_leader_sees_it() -> None:
                 replica = cluster.brokers[member.replica_id].replica
                 assert member.replica_directory_id == replica.directory
                 assert member.log_end_offset == node.last_index
-                now_ms = controller.broker.services.reactor.wall_ms()
+                now_ms = controller.broker.engine.reactor.wall_ms()
                 assert now_ms - 2_000 <= member.last_fetch_timestamp <= now_ms
                 assert member.last_caught_up_timestamp == member.last_fetch_timestamp
             assert {each.node_id for each in answer.nodes} == {2, 3, 4}
@@ -92,7 +92,7 @@ def test_a_voter_that_is_away_is_shown_with_its_lag_and_when_it_was_heard() -> N
         controller = cluster.controller()
         assert controller is not None
         away = next(broker for broker in cluster.running() if broker is not controller)
-        before_ms = controller.broker.services.reactor.wall_ms()
+        before_ms = controller.broker.engine.reactor.wall_ms()
         away.kill()
         await cluster.sleep(4 * SECOND_US)
         await client.create_topic(TOPIC, 3, 2)
@@ -217,7 +217,7 @@ def test_a_preferred_leader_is_elected_whichever_broker_is_asked(asked: int) -> 
         results = await elect(cluster, asked, 0)
         assert results[0].error_code == 0, results
         assert cluster.leader(TOPIC, 0) is first
-        assert cluster.brokers[asked].broker.services.partitions.leader(
+        assert cluster.brokers[asked].broker.partitions.leader(
             cluster.replicas(TOPIC, 0)[first.node].group
         ) == (cluster.replicas(TOPIC, 0)[first.node].leader_epoch, first.node)
         results = await elect(cluster, asked, 0)

@@ -39,7 +39,7 @@ async def drain(cluster: SimCluster, node: int, on: bool = True) -> None:
     item = {"type": 4, "name": str(node), "changes": [change], "replace": False}
     arguments: dict[str, Any] = {"items": [item], "validate_only": False}
     asked = next(each for each in cluster.running() if each.node != node)
-    asked.broker.services.controller.call(ALTER_CONFIGS, arguments, replies.append)
+    asked.broker.control.access.call(ALTER_CONFIGS, arguments, replies.append)
     while not replies:
         await cluster.sleep(10_000)
     assert replies[0].error is ErrorCode.NONE, replies

@@ -26,9 +26,9 @@ def change(
     item = {"type": kind, "name": name, "changes": [list(c) for c in changes], "replace": False}
 
     async def work() -> ControllerReply:
-        services = cluster.brokers[3].broker.services
+        controller = cluster.brokers[3].broker.control.access
         arguments: dict[str, Any] = {"items": [item], "validate_only": False}
-        services.controller.call(ALTER_CONFIGS, arguments, replies.append)
+        controller.call(ALTER_CONFIGS, arguments, replies.append)
         while not replies:
             await cluster.sleep(10_000)
         await cluster.sleep(SETTLE_US)
@@ -49,7 +49,7 @@ def succeed(
 def in_force(cluster: SimCluster, name: str) -> dict[int, str | None]:
     """The text of a broker's setting, by node."""
     services = {broker.node: broker.broker.services for broker in cluster.running()}
-    return {node: each.configs.of_broker()[name].text for node, each in services.items()}
+    return {node: each.for_admin.configs.of_broker()[name].text for node, each in services.items()}
 
 
 def test_every_broker_follows_also_one_that_does_not_vote_and_one_that_restarts() -> None:

@@ -52,7 +52,7 @@ async def until_led_by_another(cluster: SimCluster, former: SimBroker) -> SimBro
 def coordinator_on(broker: SimBroker) -> Coordinator | None:
     """The one that has loaded there, if it has."""
     try:
-        return broker.broker.services.groups.find("g")
+        return broker.broker.services.coordinators.groups.find("g")
     except KafkaError:
         return None
 

@@ -112,7 +112,7 @@ def test_a_coordinator_among_the_two_is_found_and_listed() -> None:
         client = cluster.client()
         await coordinator(client, 1, "any")
         three, two = await made(cluster, offsets)
-        partition_of = cluster.brokers[1].broker.services.groups.partition_of
+        partition_of = cluster.brokers[1].broker.services.coordinators.groups.partition_of
         group = next(name for name in "abcdefgh" if partition_of(name) == 0)
         await cut(cluster, three, two)
         named = set()

@@ -21,7 +21,7 @@ async def caught_up(cluster: SimCluster) -> None:
 
     def agree() -> bool:
         running = [broker.broker for broker in cluster.running()]
-        views = [(b.metadata.applied, b.services.controller.node()) for b in running]
+        views = [(b.metadata.applied, b.control.access.node()) for b in running]
         alive = [broker.node for broker in cluster.running()]
         return views[0][1] in alive and all(view == views[0] for view in views)
 

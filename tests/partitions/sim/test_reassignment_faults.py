@@ -156,7 +156,7 @@ def test_a_removed_broker_that_is_alive_registers_again() -> None:
         cluster.cut_off(4)
         await until(cluster, lambda: image().brokers[4].fenced)
         replies: list[Any] = []
-        controller = cluster.brokers[5].broker.services.controller
+        controller = cluster.brokers[5].broker.control.access
         controller.call(REMOVE_BROKER, {"items": [{"node": 4}]}, replies.append)
         await until(cluster, lambda: replies)
         assert 4 not in image().brokers

@@ -164,11 +164,11 @@ def test_new_directories_join_and_the_lost_copies_are_shown_as_lost() -> None:
     cluster.run(story())
     topic = image_of(disaster.survivor).topic(TOPIC)
     assert topic is not None
-    services = disaster.survivor.broker.services
+    partitions = disaster.survivor.broker.partitions
     for partition in topic.partitions:
         assert {replica.node for replica in partition.replicas} == {1, 2, 3}
         for replica in partition.replicas:
-            assert services.partitions.is_offline(partition.group, replica) == (replica.node != 3)
+            assert partitions.is_offline(partition.group, replica) == (replica.node != 3)
     members = cluster.brokers[1].broker.engine.groups[METADATA_GROUP].node.configuration
     assert {*members.voters} == present, "the new directories have votes again"
 

@@ -65,12 +65,12 @@ def test_the_scrub_keeps_its_rate_and_goes_on_after_a_restart(monkeypatch):
     monkeypatch.setattr(log_scrubbing, "SAVE_US", 1_000_000)
     cluster, _ = started(**{RATE: "100000"})
     broker = cluster.brokers[1]
-    while broker.broker.scrub.position.offset < BATCHES * 2 // 3:
+    while broker.broker.upkeep.scrub.position.offset < BATCHES * 2 // 3:
         wait(cluster, 0.5)
-    assert broker.broker.scrub.read_bytes <= 100_000 * cluster.reactor.now_us() / 1e6
+    assert broker.broker.upkeep.scrub.read_bytes <= 100_000 * cluster.reactor.now_us() / 1e6
     broker.kill()
     cluster.start()
-    scrub = broker.broker.scrub
+    scrub = broker.broker.upkeep.scrub
     while not scrub.passes:
         wait(cluster, 0.02)
     assert BATCH_BYTES < scrub.read_bytes < BATCHES * BATCH_BYTES * 2 // 3
@@ -84,7 +84,7 @@ def test_new_files_come_with_the_feature_level_also_for_idle_partitions(monkeypa
     disk = cluster.brokers[1].disk
     paths = log_scrubbing.POSITION_NAME, f"{log_of(cluster).path}/{CATALOG_NAME}"
     wait(cluster, 11)
-    assert cluster.brokers[1].broker.scrub.passes
+    assert cluster.brokers[1].broker.upkeep.scrub.passes
     assert not any(map(disk.exists, paths))
     cluster.run(client.update_features(LEVEL_FEATURE, LARGE_DATA))
     wait(cluster, 11)

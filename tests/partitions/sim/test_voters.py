@@ -170,7 +170,7 @@ def test_before_the_end_of_an_upgrade_no_voter_is_removed(upgraded: SimCluster) 
 
     async def story() -> None:
         await upgraded.sleep(5_000_000)
-        access = upgraded.brokers[1].broker.services.controller
+        access = upgraded.brokers[1].broker.control.access
         access.call(REMOVE_BROKER, {"items": [{"node": 3}]}, replies.append)
         while not replies:
             await upgraded.sleep(10_000)

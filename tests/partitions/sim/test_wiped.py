@@ -46,8 +46,8 @@ def test_its_vote_does_not_bring_back_an_older_log() -> None:
         await cluster.sleep(10 * SECOND_US)
 
     cluster.run(wait())
-    assert old.broker.services.controller.node() is None
-    assert wiped.broker.services.controller.node() is None
+    assert old.broker.control.access.node() is None
+    assert wiped.broker.control.access.node() is None
     assert "formatted again since it was met" in old.mesh.refused[2]
     assert "before it was formatted again" in wiped.mesh.refused[3]
     cluster.brokers[1].start()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -206,7 +205,7 @@ def test_deleting_needs_permission_and_ids_reveal_nothing(services: FakeServices
 @pytest.mark.parametrize("version", [1, 6])
 def test_a_broker_that_deletes_no_topics(services: FakeServices, version: int) -> None:
     services.add_topic("a")
-    services.settings = replace(services.settings, delete_topics=False)
+    services.settings.delete_topics = False
     request = D.DeleteTopicsRequest(topic_names=["a"], topics=[D.DeleteTopicState(name="a")])
     body = Client(services).ask(20, version, request)
     assert codes(body.responses) == [("a", ErrorCode.TOPIC_DELETION_DISABLED)]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -79,7 +78,7 @@ def test_a_commit_that_was_admitted_to_a_transaction_does_not_follow_its_end() -
     def admit(*_: Any, adds: bool, done: Callable[[ErrorCode], None]) -> None:
         answers.append(done)
 
-    services.admission = SimpleNamespace(ask=admit)  # type: ignore[assignment]
+    services.admission.ask = admit  # type: ignore[method-assign]
     delayed, client = Client(services), Client(services)
     for each in (delayed, client):
         each.send(28, 3, transaction_requests(28)[28]())
@@ -105,7 +104,7 @@ def test_open_transactions_have_a_limited_part_of_the_memory(
     def admit(*_: Any, adds: bool, done: Callable[[ErrorCode], None]) -> None:
         done(ErrorCode.NONE)
 
-    services.admission = SimpleNamespace(ask=admit)  # type: ignore[assignment]
+    services.admission.ask = admit  # type: ignore[method-assign]
     codes = []
     for producer_id in range(30):
         request = transaction_requests(28)[28]()

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions import wire
-from partitions.api import ByteBudget
-from partitions.api.data.fetch_reading import PATIENCE_US
+from partitions.api.data.fetch_plan import PATIENCE_US
 from partitions.api.data.list_offsets import SEARCH_US, WAITING_MAX
 from partitions.errors import ErrorCode
 from partitions.storage.readers.pool import ReadLimits
@@ -130,7 +129,7 @@ def test_in_a_crowd_a_client_has_one_read_at_a_time():
 
 def test_the_limits_of_a_response_hold_over_all_its_reads():
     rig = Rig(3, cold=[0, 1, 2])
-    rig.services.response_budget = ByteBudget(2 * rig.size)
+    rig.services.response_budget.limit = 2 * rig.size
     rig.fetch()
     for number in (2, 1, 0):
         rig.end(number)

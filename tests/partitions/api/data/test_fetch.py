@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.api import ByteBudget
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import EpochEnd
 from partitions.security import Operation
@@ -219,7 +218,7 @@ def test_the_brokers_limit_holds(services: FakeServices, replica: FakeReplica) -
     for _ in range(4):
         replica.store(1, value=bytes(1000))
     size = len(replica.batches[0])
-    services.settings = type(services.settings)(fetch_max_bytes=2 * size)
+    services.settings.fetch_max_bytes = 2 * size
     assert sizes(Client(services).ask(1, 12, fetch(("t", 0, 0)))) == [2 * size]
 
 
@@ -231,7 +230,7 @@ def test_the_start_rotates_only_under_a_limit_that_the_client_does_not_know(
 ) -> None:
     for replica in services.add_topic("t", 3):
         replica.store(1, value=bytes(1000))
-    services.response_budget = ByteBudget(memory)
+    services.response_budget.limit = memory
     client, order, found = Client(services), (2, 0, 1), []
     for _ in range(3):
         body = client.ask(1, 12, fetch(*[("t", n, 0) for n in order], max_bytes=max_bytes))
@@ -241,7 +240,7 @@ def test_the_start_rotates_only_under_a_limit_that_the_client_does_not_know(
 
 def test_without_response_memory_it_waits(services: FakeServices, replica: FakeReplica) -> None:
     replica.store(1)
-    services.response_budget = ByteBudget(100)
+    services.response_budget.limit = 100
     services.response_budget.take(100)
     client = Client(services)
     client.send(1, 12, fetch(("t", 0, 0), max_wait=10_000))
@@ -255,7 +254,7 @@ def test_response_memory_bounds_a_fetch(services: FakeServices, replica: FakeRep
     for _ in range(10):
         replica.store(1, value=bytes(1000))
     size = len(replica.batches[0])
-    services.response_budget = ByteBudget(3 * size)
+    services.response_budget.limit = 3 * size
     assert sizes(Client(services).ask(1, 12, fetch(("t", 0, 0)))) == [3 * size]
 
 
@@ -376,7 +375,7 @@ def test_replicas_are_refused(services: FakeServices, replica: FakeReplica) -> N
 
 def test_the_number_of_partitions_is_bounded(services: FakeServices) -> None:
     services.add_topic("t", 3)
-    services.settings = type(services.settings)(fetch_partitions_max=2)
+    services.settings.fetch_partitions_max = 2
     body = Client(services).ask(1, 12, fetch(*[("t", n, 0) for n in range(3)]))
     assert body.error_code == ErrorCode.INVALID_REQUEST
 

@@ -73,7 +73,7 @@ def test_partitions_are_added_and_forgotten(services: FakeServices, consumer: Co
     first, second, third = services.replicas.values()
     forgotten = wire.messages(1).ForgottenTopic(topic="t", topic_id=bytes(16), partitions=[0])
     assert told(consumer.poll(("t", 2, 0), forgotten_topics_data=[forgotten])) == {2: 0}
-    assert services.state.fetch_sessions.partitions == 2
+    assert services.for_data.fetch_sessions.partitions == 2
     for replica in (first, second, third):
         replica.store(1)
     assert told(consumer.poll()).keys() == {1, 2}
@@ -127,7 +127,7 @@ def test_a_full_request_ends_the_old_session(
     before, consumer.epoch = consumer.session, epoch
     assert told(consumer.poll(("t", 0, 0))) == {0: 0}
     assert consumer.session != before
-    assert len(services.state.fetch_sessions) == (epoch == fetch_sessions.FIRST_EPOCH)
+    assert len(services.for_data.fetch_sessions) == (epoch == fetch_sessions.FIRST_EPOCH)
 
 
 @pytest.mark.parametrize("limit", ["sessions", "partitions"])
@@ -135,7 +135,7 @@ def test_a_new_session_needs_room(
     services: FakeServices, consumer: Consumer, limit: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if limit == "sessions":
-        services.settings = type(services.settings)(fetch_sessions_max=1)
+        services.settings.fetch_sessions_max = 1
     else:
         monkeypatch.setattr(fetch_sessions, "PARTITIONS_MAX", 2)
     other = Consumer(services)
@@ -152,12 +152,12 @@ def test_a_session_cannot_grow_above_a_limit(
     services: FakeServices, consumer: Consumer, limit: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if limit == "of a request":
-        services.settings = type(services.settings)(fetch_partitions_max=2)
+        services.settings.fetch_partitions_max = 2
     elif limit == "of all sessions":
         monkeypatch.setattr(fetch_sessions, "PARTITIONS_MAX", 2)
     name = "t" if limit != "of a name" else 250 * "t"
     assert consumer.poll((name, 2, 0)).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
-    sessions = services.state.fetch_sessions
+    sessions = services.for_data.fetch_sessions
     assert len(sessions) == sessions.partitions == 0
 
 
@@ -169,7 +169,7 @@ def test_an_offset_beyond_the_end_is_news(consumer: Consumer) -> None:
 def test_a_session_ends_with_its_last_partition(services: FakeServices, consumer: Consumer) -> None:
     forgotten = wire.messages(1).ForgottenTopic(topic="t", partitions=[0, 1])
     assert told(consumer.poll(forgotten_topics_data=[forgotten])) == {}
-    assert (consumer.session, len(services.state.fetch_sessions)) == (0, 0)
+    assert (consumer.session, len(services.for_data.fetch_sessions)) == (0, 0)
 
 
 def test_partitions_take_turns_when_there_is_room_for_one(services, consumer: Consumer) -> None:

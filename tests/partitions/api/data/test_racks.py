@@ -17,7 +17,7 @@ from tests.partitions.api.requests import fetch
 def services() -> FakeServices:
     """Node 1 leads and has ten records, as has node 2."""
     services = FakeServices()
-    services.settings = replace(services.settings, rack_aware=True)
+    services.settings.rack_aware = True
     (replica,) = services.add_topic("t")
     replica.store(10)
     replica.followers = {2: 10}
@@ -53,7 +53,7 @@ def test_others_read_from_the_leader(services: FakeServices, rack: str) -> None:
 
 
 def test_nobody_is_sent_away_unless_the_operator_says_so(services: FakeServices) -> None:
-    services.settings = replace(services.settings, rack_aware=False)
+    services.settings.rack_aware = False
     assert asked(services, "rack2").preferred_read_replica == -1
 
 

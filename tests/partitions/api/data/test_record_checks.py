@@ -7,7 +7,6 @@ import pytest
 
 from metadata.settings import BrokerLayers, topic_config
 from partitions.api.data import record_checks
-from partitions.api.framework.services import ApiSettings
 from partitions.errors import ErrorCode
 from partitions.records import (
     Codec,
@@ -109,7 +108,7 @@ def timed(times, codec=Codec.NONE, *, keyless=(), offsets=None, **fields):
 def send(*batches, validation="header", **settings):
     """(the partitions of the response, the stored batches)."""
     services = FakeServices()
-    services.settings = ApiSettings(validates_records=validation == "records")
+    services.settings.validates_records = validation == "records"
     replica = services.add_topic("t")[0]
     own = {name.replace("_", "."): str(value) for name, value in settings.items()}
     replica.config = topic_config(own, BrokerLayers())

@@ -176,7 +176,7 @@ def test_another_connection_or_a_known_producer_goes_on(services: FakeServices) 
 def test_batches_without_a_producer_leave_no_trace(services: FakeServices) -> None:
     not_leader(services)
     Client(services).send(0, 9, produce(("t", 0, batch())))
-    assert len(services.state.refused_batches) == 0
+    assert len(services.for_data.refused_batches) == 0
 
 
 def test_the_memory_is_bounded() -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -29,7 +28,7 @@ class Broker:
         self.answers: list[Answer] = []
         self.adds: list[bool] = []
         self.places: list[list[tuple[str, int]]] = []
-        self.services.admission = SimpleNamespace(ask=self._ask)  # type: ignore[assignment]
+        self.services.admission.ask = self._ask  # type: ignore[method-assign]
         self.client = Client(self.services)
 
     def _ask(self, name: str, producer: Any, places: Any, *, adds: bool, done: Answer) -> None:
@@ -70,7 +69,7 @@ def test_the_next_batches_wait_behind_the_first_ones() -> None:
     broker.send(3)
     assert broker.sequences == [0, 1, 2, 3] and len(broker.answers) == 3
     assert broker.codes() == [0] * 4
-    assert not broker.services.state.waiting_batches
+    assert not broker.services.for_data.waiting_batches
 
 
 def test_answers_count_in_the_order_of_the_batches() -> None:

@@ -57,7 +57,7 @@ def test_admin_requests_go_to_the_broker_that_is_asked(services: FakeServices) -
 
 def test_a_broker_that_is_cut_off_or_fenced_names_another_one(services: FakeServices) -> None:
     services.connected.clear()
-    services.partitions.leaders_version += 1
+    services.leaders_version += 1
     assert named(services) == 2
     services.brokers[1] = broker(1, fenced=True)
     services.refresh()
@@ -127,7 +127,7 @@ def test_a_leader_that_only_this_broker_hears_is_named_with_its_address(
     services.lead(replica.group, 7, 3)
     assert Client(services).ask(3, 9, everything()).topics[0].partitions[0].leader_id == -1
     services.connected.add(services.brokers[3].replica)
-    services.partitions.leaders_version += 1
+    services.leaders_version += 1
     body = Client(services).ask(3, 9, everything())
     (part,) = body.topics[0].partitions
     assert (part.error_code, part.leader_id, part.leader_epoch) == (0, 3, 7)
@@ -228,9 +228,9 @@ def test_what_could_not_be_made_is_asked_for_again(
 
 def test_creation_can_be_off(services: FakeServices) -> None:
     client = Client(services)
-    services.settings = type(services.settings)(auto_create_topics=False)
+    services.settings.auto_create_topics = False
     client.ask(3, 9, about("new", auto=True))
-    services.settings = type(services.settings)()
+    services.settings.auto_create_topics = True
     client.ask(3, 9, about("new", auto=False))
     services.authorizer = Denying((Operation.CREATE, "kafka-cluster"), (Operation.CREATE, "new"))
     (topic,) = client.ask(3, 9, about("new", auto=True)).topics
@@ -247,7 +247,10 @@ def test_the_same_question_is_encoded_once(services: FakeServices) -> None:
     first = [client.ask(3, 9, body) for body in (everything(), about("t"))]
     again = [Client(services).ask(3, 9, body) for body in (everything(), about("t"))]
     assert first == again
-    assert (services.state.metadata_cache.hits, services.state.metadata_cache.misses) == (2, 2)
+    assert (
+        services.for_discovery.metadata_cache.hits,
+        services.for_discovery.metadata_cache.misses,
+    ) == (2, 2)
 
 
 def test_the_cache_never_answers_another_question(services: FakeServices) -> None:
@@ -262,7 +265,7 @@ def test_the_cache_never_answers_another_question(services: FakeServices) -> Non
     services.add_topic("u")
     assert len(outside.ask(3, 9, everything()).topics) == 2
     services.connected.clear()
-    services.partitions.leaders_version += 1
+    services.leaders_version += 1
     assert outside.ask(3, 9, everything()).controller_id == 2
 
 

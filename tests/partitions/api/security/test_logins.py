@@ -13,7 +13,7 @@ from partitions.errors import ErrorCode
 from partitions.security import ANONYMOUS
 from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
 from partitions.security.sasl.login import LoginRules, Mechanism
-from partitions.security.sasl.logins import CHECK_DELAY_US, LOGIN_US_MAX, Done, Logins
+from partitions.security.sasl.logins import CHECK_DELAY_US, LOGIN_US_MAX, Done
 from partitions.security.sasl.plain import PlainExchange
 from partitions.wire import ApiKey
 from raftlog.timeouts import SLICE_US
@@ -30,11 +30,10 @@ class Broker(FakeServices):
     """Its listener CLOSED has PLAIN."""
 
     def __init__(self, lifetime_ms: int = 0) -> None:
-        super().__init__()
         self.deleted = False
         plain = Mechanism(self._exchange, lifetime_ms)
         rules = LoginRules({"PLAIN": plain}, request_bytes_max=1_000, failure_delay_us=DELAY_US)
-        self.logins = Logins(self.reactor, self.timeouts, {"CLOSED": rules})
+        super().__init__({"CLOSED": rules})
 
     def _exchange(self) -> Any:
         return self

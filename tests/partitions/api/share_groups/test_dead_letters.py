@@ -213,7 +213,7 @@ def test_a_topic_that_is_not_allowed(topic: str, configs: dict[str, str], reason
 
 def test_a_group_must_not_get_its_own_dead_letters() -> None:
     services, replica, _ = burying(dead_letter_topic="t")
-    services.settings = services.settings.__class__(dead_letters_prefix="")
+    services.settings.dead_letters_prefix = ""
     services.topic_settings["t"] = {ENABLED: "true"}
     reject(services, 0, 0)
     services.reactor.advance(AGAIN_MAX_US)
@@ -318,7 +318,7 @@ def test_a_group_without_dead_letters_drops_what_waits() -> None:
 
 def test_a_missing_topic_is_created_if_that_is_wanted() -> None:
     services, _, _ = burying(dead_letter_topic="dlq.new")
-    services.settings = services.settings.__class__(create_dead_letters=True)
+    services.settings.create_dead_letters = True
     reject(services, 0, 0)
     services.reactor.advance(AGAIN_MAX_US)
     ((operation, arguments, _),) = services.calls

@@ -234,7 +234,7 @@ def test_session_epochs() -> None:
 
 def test_too_many_sessions() -> None:
     services, _ = sharing()
-    services.settings = type(services.settings)(share_sessions_max=1)
+    services.settings.share_sessions_max = 1
     Member(services, "a", 1).fetch()
     other = Member(services, "b", 2)
     other.send_fetch()
@@ -266,7 +266,11 @@ def test_a_group_without_members_is_forgotten() -> None:
     for _ in range(3):
         go_on(services)
     assert len(services.share_groups) == 0
-    assert len(services.state.share_sessions) == services.state.share_sessions.partitions == 0
+    assert (
+        len(services.for_shares.share_sessions)
+        == services.for_shares.share_sessions.partitions
+        == 0
+    )
     assert durable(services).start == 5
 
 

@@ -22,7 +22,7 @@ from partitions.server.host.listener import Listener, Pump, Shared
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
-from partitions.server.statistics import SessionStatistics
+from partitions.server.session import SessionStatistics
 from raftlog.engine.network.handshake import CONTROL, Hello, encode_hello
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.limited_log import ADDRESS_LINES_MAX
@@ -121,7 +121,7 @@ async def serving(
     services, room = services or FakeServices(), room or RequestBudget(1 << 28)
     stalls = StallDetector(reactor, room, services.response_budget, CHECK_US)
     shared = Shared(room, Pump(reactor), connections, stalls, Complaints(reactor))
-    listener = Listener("PLAIN", sock, services, SessionLimits(), shared)
+    listener = Listener("PLAIN", sock, services.sessions, SessionLimits(), shared)
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)
         nursery.start_soon(listener.run)

@@ -18,7 +18,7 @@ from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.systemd import Notifier
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
-from partitions.server.statistics import SessionStatistics
+from partitions.server.session import SessionStatistics
 from raftlog.host import Complaints, TrioReactor
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.server.host.test_connections import FakeConnection, ask_versions
@@ -111,7 +111,7 @@ async def test_who_is_connected_is_served_on_and_nobody_else_gets_in() -> None:
     stalls = StallDetector(reactor, room, ByteBudget(1 << 28))
     limits = SessionLimits()
     shared = Shared(room, Pump(reactor), connections, stalls, Complaints(reactor))
-    listener = Listener("PLAIN", sock, services, limits, shared)
+    listener = Listener("PLAIN", sock, services.sessions, limits, shared)
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)
         nursery.start_soon(listener.run)

@@ -1,0 +1,27 @@
+"""What the handlers of administration use of the broker."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from partitions.api.admin.store_quorum import StoreView
+from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.services import BaseServices, Configs, Controller, Partitions
+
+
+@dataclass(frozen=True, slots=True)
+class AdminServices(BaseServices):
+    """The controller, and what this broker knows about itself."""
+
+    node_id: int
+    cluster_id: str
+    partitions: Partitions
+    leadership: Leadership
+    controller: Controller
+    calls: ControllerCalls
+    configs: Configs
+    log_directory: str
+    """An absolute path."""
+    store_view: Callable[[], StoreView | None]

@@ -1,0 +1,77 @@
+"""One partition of a Fetch: a plan reads it, and a session keeps it between requests."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from metadata.cluster.image import Topic
+from partitions.api.framework.leadership import NO_EPOCH
+from partitions.errors import KafkaError
+from partitions.replicas.interface import Replica
+
+TOPIC_ID_VERSION = 13
+"""First version with topic ids (KIP-516)."""
+READ_COMMITTED = 1
+NO_NODE = -1
+
+
+def readable_end(replica: Replica, isolation: int) -> int:
+    """The offset up to which a consumer may read."""
+    return replica.last_stable_offset if isolation == READ_COMMITTED else replica.high_watermark
+
+
+class Target:
+    """One requested partition: where to read, or the error."""
+
+    __slots__ = (
+        "elsewhere",
+        "epoch",
+        "error",
+        "index",
+        "last_epoch",
+        "max_bytes",
+        "offset",
+        "replica",
+        "sent",
+        "topic",
+    )
+
+    def __init__(self, part: Any) -> None:
+        """`part` is the request's FetchPartition, which is not kept."""
+        self.index: int = part.partition
+        self.offset: int = part.fetch_offset
+        self.max_bytes: int = part.partition_max_bytes
+        self.epoch: int = max(NO_EPOCH, part.current_leader_epoch)
+        self.last_epoch: int = part.last_fetched_epoch
+        self.topic: Topic | None = None
+        self.replica: Replica | None = None
+        self.error: KafkaError | None = None
+        self.elsewhere: int | None = None
+        """The node that the client should read from instead."""
+        self.sent: tuple[int, int, int] | None = None
+        """In a session: high watermark, last stable offset and log start offset in the last
+        response."""
+
+    def is_quiet(self, isolation: int) -> bool:
+        """True if a session's client has read everything, and knows the offsets."""
+        replica, sent = self.replica, self.sent
+        return (
+            replica is not None
+            and sent is not None
+            and readable_end(replica, isolation) <= self.offset <= replica.end_offset
+            and replica.high_watermark == sent[0]
+            and replica.last_stable_offset == sent[1]
+            and replica.log_start_offset == sent[2]
+            and self.last_epoch == NO_EPOCH
+            and self.elsewhere is None
+        )
+
+    def is_news(self, answer: Any) -> bool:
+        """Does the answer tell the client of a session something new? It counts as sent."""
+        if answer.error_code:
+            self.sent = None
+            return True
+        before = self.sent
+        self.sent = answer.high_watermark, answer.last_stable_offset, answer.log_start_offset
+        redirects = answer.preferred_read_replica != NO_NODE or answer.diverging_epoch is not None
+        return self.sent != before or redirects or len(answer.records) > 0

@@ -1,0 +1,34 @@
+"""What the handlers of records and offsets use of the broker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from partitions.api.data.fetch_sessions import FetchSessions
+from partitions.api.data.refused_batches import RefusedBatches
+from partitions.api.data.transactional_batches import WaitingBatches
+from partitions.api.framework.byte_budget import ByteBudget
+from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.services import BaseServices, Partitions
+from partitions.coordinators.transactions.admission import Admission
+from partitions.security.quotas import ClientQuotas
+from partitions.storage.readers.pool import ReadPool
+
+
+@dataclass(frozen=True, slots=True)
+class DataServices(BaseServices):
+    """The replicas, memory for reads, and what is kept between requests."""
+
+    node_id: int
+    partitions: Partitions
+    leadership: Leadership
+    readers: ReadPool
+    response_budget: ByteBudget
+    """Bytes of unsent responses, over all connections."""
+    poll_budget: ByteBudget
+    """Memory of waiting Fetches."""
+    quotas: ClientQuotas
+    admission: Admission
+    fetch_sessions: FetchSessions
+    refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
+    waiting_batches: WaitingBatches = field(default_factory=WaitingBatches)

@@ -1,0 +1,31 @@
+"""What the handlers of discovery use of the broker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from partitions.api.discovery.metadata_cache import MetadataCache
+from partitions.api.framework.coordinator_topic import CoordinatorTopics
+from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.services import BaseServices, Controller, Partitions
+from partitions.api.framework.topic_creation import TopicCreation
+from partitions.coordinators.groups.coordinators import GroupCoordinators
+from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
+from partitions.coordinators.transactions.coordinators import TransactionCoordinators
+
+
+@dataclass(frozen=True, slots=True)
+class DiscoveryServices(BaseServices):
+    """Where leaders and coordinators are."""
+
+    node_id: int
+    cluster_id: str
+    partitions: Partitions
+    leadership: Leadership
+    controller: Controller
+    groups: GroupCoordinators
+    transactions: TransactionCoordinators
+    share_states: ShareStateCoordinators
+    coordinator_topics: CoordinatorTopics
+    auto_creation: TopicCreation
+    metadata_cache: MetadataCache = field(default_factory=MetadataCache)

@@ -1,0 +1,26 @@
+"""What the handlers of share groups use of the broker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.framework.byte_budget import ByteBudget
+from partitions.api.framework.coordinator_topic import CoordinatorTopic
+from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.services import Partitions
+from partitions.api.share_groups.sessions import ShareSessions
+from partitions.storage.readers.pool import ReadPool
+
+
+@dataclass(frozen=True, slots=True)
+class ShareServices(GroupServices):
+    """Members also read from the partitions that this broker leads."""
+
+    partitions: Partitions
+    leadership: Leadership
+    readers: ReadPool
+    response_budget: ByteBudget
+    poll_budget: ByteBudget
+    share_state_topic: CoordinatorTopic
+    share_sessions: ShareSessions = field(default_factory=ShareSessions)

@@ -1,0 +1,15 @@
+"""What the handlers of streams groups use of the broker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from partitions.api.consumer_groups.services import GroupServices
+from partitions.api.streams_groups.internal_topics import StreamsTopics
+
+
+@dataclass(frozen=True, slots=True)
+class StreamsServices(GroupServices):
+    """Streams applications also have topics created."""
+
+    streams_topics: StreamsTopics

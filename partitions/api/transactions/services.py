@@ -1,0 +1,22 @@
+"""What the handlers of transactions use of the broker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from partitions.api.framework.coordinator_topic import CoordinatorTopic
+from partitions.api.framework.services import BaseServices, Controller
+from partitions.coordinators.groups.coordinators import GroupCoordinators
+from partitions.coordinators.transactions.coordinators import TransactionCoordinators
+from partitions.coordinators.transactions.markers import MarkerWriter
+
+
+@dataclass(frozen=True, slots=True)
+class TransactionServices(BaseServices):
+    """The coordinators, and the markers of the partitions that this broker leads."""
+
+    controller: Controller
+    transactions: TransactionCoordinators
+    groups: GroupCoordinators
+    markers: MarkerWriter
+    offsets_topic: CoordinatorTopic

@@ -1,0 +1,112 @@
+"""A broker's part in the metadata quorum: a client of the controller, and the controller itself
+while it is elected."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from metadata.cluster.decisions import Capacity
+from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES
+from metadata.cluster.live_settings import LiveSettings
+from metadata.cluster.records import Listener
+from metadata.quorum.balancer import Balancer
+from metadata.quorum.client import BrokerLifecycle, ControllerClient, Registration
+from metadata.quorum.controller import Controller, ControllerSettings
+from metadata.quorum.controller_placement import ControllerPlacement
+from metadata.quorum.description import QuorumDescriber
+from metadata.quorum.feature_updates import serve_features
+from metadata.quorum.fetch import MetadataSource
+from metadata.quorum.first_users import read_first_users
+from metadata.quorum.leader_notices import LeaderNotices
+from metadata.quorum.position import CatchUps, serve_position
+from metadata.quorum.replica import MetadataReplica
+from metadata.quorum.visibility import TopicVisibility
+from metadata.rpc import Rpc
+from metadata.settings import BrokerSettings
+from metadata.settings.consistency import leaves_peers_open
+from partitions.broker.component_settings import balancer_settings, topic_defaults
+from partitions.broker.controller_access import ControllerAccess, serve_mutations
+from partitions.security.quotas import ClientQuotas
+from raftlog.disk.properties import Properties
+from raftlog.engine import Engine
+from raftlog.seams import FileSystem
+
+
+class Addresses(NamedTuple):
+    """The addresses of this broker's listeners, once bound."""
+
+    listeners: tuple[Listener, ...]
+    """Advertised addresses, in the order of the settings."""
+    peer_host: str
+    peer_port: int
+
+
+class ControlPlane:
+    """Its parts follow the quorum's leadership, in the order in which they are built."""
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        properties: Properties,
+        fs: FileSystem,
+        engine: Engine,
+        rpc: Rpc,
+        metadata: MetadataReplica,
+        live: LiveSettings,
+        addresses: Addresses,
+        leader_notices: LeaderNotices,
+        fail: Callable[[str], None],
+        capacity: Capacity | None,
+    ) -> None:
+        self.node_id, self.cluster_id = properties.node_id, properties.cluster_id
+        reactor, reach, me = engine.reactor, engine.reachability, engine.me
+        session_us = settings.integer("broker.session.timeout.ms") * 1000
+        client = ControllerClient(reactor, rpc, metadata, reach.is_up, reach.connected_nodes)
+        features = FORMER_FEATURES if leaves_peers_open(settings.values) else ()
+        rack = settings.optional_text("broker.rack")
+        self.life = BrokerLifecycle(
+            reactor,
+            client,
+            metadata,
+            me,
+            Registration(reactor.random.randbytes(16), *addresses, rack, features),
+            interval_us=settings.integer("broker.heartbeat.interval.ms") * 1000,
+            timeout_us=session_us,
+            on_fatal=fail,
+        )
+        self._balancer = Balancer(reactor, metadata, client, partial(balancer_settings, live))
+        wanted = ControllerSettings(
+            properties.cluster_id,
+            partial(topic_defaults, live),
+            session_us,
+            properties.abandoned,
+            read_first_users(fs),
+            live.layers,
+            capacity,
+        )
+        self._controller = Controller(reactor, rpc, metadata, wanted)
+        source = MetadataSource(reactor, rpc, metadata)
+        self._describer = QuorumDescriber(reactor, rpc, metadata, source)
+        self._placement = ControllerPlacement(reactor, rpc, engine, metadata)
+        self.client, self.catch_up = client, CatchUps(reactor, client).ask
+        self.quotas = ClientQuotas()
+        visibility = TopicVisibility(reactor, rpc, me, metadata, leader_notices, reach.hears)
+        self.access = ControllerAccess(reactor, client, self.life, visibility, me.node, self.quotas)
+        serve_features(rpc, features or FEATURES)
+        serve_position(rpc, metadata)
+        serve_mutations(rpc, reactor, self.quotas, self.is_controller)
+
+    def start(self) -> None:
+        """Register with the controller."""
+        self._placement.start()
+        self.life.start()
+
+    def is_controller(self) -> bool:
+        """Is this broker the controller?"""
+        return self._controller.active
+
+    def has_caught_up(self) -> bool:
+        """Does the image have everything from before this process began?"""
+        return self.life.caught_up
