@@ -79,7 +79,7 @@ class _Decoder:
         with src.block("def decode(b):"):
             src.add("end = len(b); mv = memoryview(b)" if self._has_records() else "end = len(b)")
             src.add(f"client_id = None; p = {({'request': 8, 'response': 4, 'data': 0})[prefix]}")
-            self._budget = prefix != "response"
+            self._budget = prefix != "response" and not self._schema.stored
             if self._budget:
                 src.add(f"left = {REQUEST_ELEMENTS_MAX}")
             self._header(prefix)
@@ -87,8 +87,9 @@ class _Decoder:
             self._flush()
             quirks = {"request": TRAILING_BYTES, "response": TRAILING_IN_RESPONSES}.get(prefix, {})
             allowed = quirks.get(self._schema.key, 0) if self._flexible else 0
-            with src.block(f"if p != end and end - p != {allowed}:"):
-                src.add("bad(f'{end - p} bytes follow the message')")
+            if not self._schema.stored:
+                with src.block(f"if p != end and end - p != {allowed}:"):
+                    src.add("bad(f'{end - p} bytes follow the message')")
             src.add("return client_id, body")
         return src.compile("decode", f"decode {self._schema.name} {prefix} v{self._version}")
 
@@ -123,7 +124,7 @@ class _Decoder:
             tagged = [field for field in fields if field.tag is not None]
             if tagged:
                 self._tags(target, tagged)
-            else:
+            elif target != "body" or not self._schema.stored:
                 self._no_tags()
 
     def _absent(self, target: str, name: str) -> None:
@@ -144,7 +145,7 @@ class _Decoder:
         elif field.type in LENGTH_CODE:
             self._blob(target, field.name, field.type, flexible=self._flexible, nullable=nullable)
         elif nullable:
-            self._nullable_struct(target, field.type)
+            self._nullable_struct(target, field)
         else:
             self._nested(target, field.type)
 
@@ -154,15 +155,15 @@ class _Decoder:
         self._flush()
         self._source.add(f"{target} = {local}")
 
-    def _nullable_struct(self, target: str, name: str) -> None:
-        """A marker byte, negative for null (KIP-893)."""
+    def _nullable_struct(self, target: str, field: Field) -> None:
+        """A marker byte, negative for null (KIP-893); in a tag it is 0."""
         marker = self._source.fresh("m")
         self._run.append((marker, "b"))
         self._flush()
-        with self._source.block(f"if {marker} < 0:"):
+        with self._source.block(f"if {marker} {'< 0' if field.tag is None else '!= 1'}:"):
             self._source.add(f"{target} = None")
         with self._source.block("else:"):
-            self._nested(target, name)
+            self._nested(target, field.type)
 
     def _flush(self) -> None:
         """Emit the pending run of fixed-size fields as one unpack."""
@@ -199,12 +200,15 @@ class _Decoder:
             src.add(f"q = p + {n}")
             src.add(f"if q > end: bad('{name} is longer than what is left of the frame')")
             value = {
-                "string": "str(b[p:q], 'utf-8')",
+                "string": "b[p:q].decode()" if self._schema.stored else "str(b[p:q], 'utf-8')",
                 "bytes": "bytes(b[p:q])",
                 "records": "mv[p:q]",
             }
             src.add(f"{target} = {value[kind]}; p = q")
-        self._null(target, name, n, nullable)
+        if self._schema.stored and kind == "string":
+            src.add(f"else: {target} = {None if nullable else repr('')}")
+        else:
+            self._null(target, name, n, nullable)
 
     def _null(self, target: str, name: str, n: str, nullable: bool) -> None:
         src = self._source
@@ -269,7 +273,10 @@ class _Decoder:
         with src.block(f"if {n}:"):
             src.add(f"if {n} > 127: {n}, p = uv(b, p - 1)")
             with src.block(f"for _ in range({n}):"):
-                src.add(f"{tag}, p = uv(b, p); {size}, p = uv(b, p); {stop} = p + {size}")
+                src.add(f"{tag} = b[p]; {size} = b[p + 1]")
+                src.add(f"if {tag} | {size} < 128: p += 2")
+                src.add(f"else: {tag}, p = uv(b, p); {size}, p = uv(b, p)")
+                src.add(f"{stop} = p + {size}")
                 src.add(f"if {stop} > end: bad('a tagged field is longer than the frame')")
                 word = "if"
                 for field in fields:

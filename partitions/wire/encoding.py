@@ -34,7 +34,7 @@ def compile_encoder(
 
     prefix `request`: (correlation id, client id, body) -> buffers with size prefix;
     prefix `response`: (correlation id, body) -> buffers with size prefix;
-    prefix `data`: (body) -> buffers without a size prefix.
+    prefix `data`: (body) -> bytes without a size prefix.
     """
     return _Encoder(schema, version).compile(struct_name, prefix)
 
@@ -55,10 +55,12 @@ class _Encoder:
             self._header(prefix)
             self._struct("body", struct_name)
             self._flush()
-            src.add("chunks.append(out)")
-            if prefix != "data":
+            if prefix == "data":
+                src.add("return b''.join([*chunks, out]) if chunks else bytes(out)")
+            else:
+                src.add("chunks.append(out)")
                 src.add("pack_size(chunks[0], 0, sum(map(len, chunks)) - 4)")
-            src.add("return chunks")
+                src.add("return chunks")
         return src.compile("encode", f"encode {self._schema.name} {prefix} v{self._version}")
 
     def _header(self, prefix: str) -> None:
@@ -97,7 +99,7 @@ class _Encoder:
         elif field.type in LENGTH_CODE:
             self._blob(value, field.type, flexible=self._flexible, nullable=nullable)
         elif nullable:
-            self._nullable_struct(value, field.type)
+            self._nullable_struct(value, field)
         else:
             self._nested(value, field.type)
 
@@ -111,14 +113,14 @@ class _Encoder:
         self._source.add(f"{local} = {value}")
         self._struct(local, name)
 
-    def _nullable_struct(self, value: str, name: str) -> None:
-        """A marker byte, -1 for null, 1 before the struct (KIP-893)."""
+    def _nullable_struct(self, value: str, field: Field) -> None:
+        """A marker byte: 1 before the struct; -1 for null (KIP-893), or 0 in a tag."""
         local = self._source.fresh("o")
         self._source.add(f"{local} = {value}")
-        self._run.append((f"-1 if {local} is None else 1", "b"))
+        self._run.append((f"{-1 if field.tag is None else 0} if {local} is None else 1", "b"))
         self._flush()
         with self._source.block(f"if {local} is not None:"):
-            self._struct(local, name)
+            self._struct(local, field.type)
             self._flush()
 
     def _flush(self) -> None:
@@ -225,19 +227,28 @@ class _Encoder:
         src = self._source
         self._flush()
         tests = [self._is_default(f"{value}.{field.name}", field) for field in fields]
-        with src.block(f"if {' and '.join(tests)}:"):
-            src.add("out.append(0)")
-        with src.block("else:"):
-            kept, tags = src.fresh("k"), src.fresh("t")
-            src.add(f"{kept} = out; {tags} = []")
-            for field, test in zip(fields, tests, strict=True):
-                with src.block(f"if not {test}:"):
-                    src.add("out = bytearray()")
-                    self._field(f"{value}.{field.name}", field)
-                    self._flush()
-                    src.add(f"{tags}.append(({field.tag}, out))")
-            src.add(f"out = {kept}; out.append(len({tags}))")
-            src.add(f"for tag, data in {tags}: wuv(out, tag); wuv(out, len(data)); out += data")
+        count = src.fresh("c")
+        src.add(f"{count} = len(out); out.append(0)")
+        for field, test in zip(fields, tests, strict=True):
+            with src.block(f"if not {test}:"):
+                src.add(f"out[{count}] += 1")
+                self._tagged(f"{value}.{field.name}", field)
+
+    def _tagged(self, value: str, field: Field) -> None:
+        """Its tag, its size and its value."""
+        src = self._source
+        assert field.tag is not None and field.tag < 128, "a tag of more than one byte"
+        if field.type in FIXED:
+            size = self._schema.least_bytes(field.type, self._version)
+            self._run += [(str(field.tag), "B"), (str(size), "B")]
+            self._fixed(value, field.type)
+            self._flush()
+            return
+        kept = src.fresh("k")
+        src.add(f"{kept} = out; out = bytearray()")
+        self._field(value, field)
+        self._flush()
+        src.add(f"{kept}.append({field.tag}); wuv({kept}, len(out)); {kept} += out; out = {kept}")
 
     def _is_default(self, value: str, field: Field) -> str:
         """An expression that is true when the tagged field need not be written."""
@@ -245,6 +256,8 @@ class _Encoder:
             return f"({value} is not None and not {value})"
         if field.is_array or field.type in FIXED or field.type in LENGTH_CODE:
             return f"({value} == {field.default!r})"
+        if field.nullable_in(self._version):
+            return "False"  # to Kafka, an absent struct is one with default values, and not null
         parts = [
             self._is_default(f"{value}.{inner.name}", inner)
             for inner in self._schema.fields(field.type, self._version)

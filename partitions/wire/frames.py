@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
+from functools import cache
 from types import SimpleNamespace
 from typing import Any, NamedTuple, TypeVar
 
@@ -32,8 +33,6 @@ _request_decoders: dict[tuple[int, int], _Codec] = {}
 _response_encoders: dict[tuple[int, int], _Codec] = {}
 _request_encoders: dict[tuple[int, int], _Codec] = {}
 _response_decoders: dict[tuple[type[Response], int], _Codec] = {}
-_data_encoders: dict[tuple[type[Message], int], _Codec] = {}
-_data_decoders: dict[tuple[type[Message], int], _Codec] = {}
 
 
 class RequestHeader(NamedTuple):
@@ -133,24 +132,23 @@ def decode_response(kind: type[_R], version: int, frame: Buffer) -> tuple[int, _
 
 def encode_data(message: Message, version: int) -> bytes:
     """Encode a struct of a data schema; the caller writes the version number before it, if any."""
-    kind = type(message)
-    encode = _data_encoders.get((kind, version))
-    if encode is None:
-        encode = _data_encoders[kind, version] = _encoder(
-            kind.SCHEMA, kind.__name__, version, "data"
-        )
-    return b"".join(encode(message))
+    data: bytes = _data_encoder(type(message), version)(message)
+    return data
 
 
 def decode_data(kind: type[_M], version: int, buffer: Buffer) -> _M:
     """Decode a struct of a data schema that fills `buffer`; raises MalformedFrame."""
-    decode = _data_decoders.get((kind, version))
-    if decode is None:
-        decode = _data_decoders[kind, version] = _decoder(
-            kind.SCHEMA, kind.__name__, version, "data"
-        )
-    message: _M = _decoded(decode, buffer, kind.SCHEMA.name, version)[1]
+    message: _M = _decoded(data_decoder(kind, version), buffer, kind.SCHEMA.name, version)[1]
     return message
+
+
+_data_encoder: Callable[..., _Codec] = cache(
+    lambda kind, version: _encoder(kind.SCHEMA, kind.__name__, version, "data")
+)
+data_decoder: Callable[..., _Codec] = cache(
+    lambda kind, version: _decoder(kind.SCHEMA, kind.__name__, version, "data")
+)
+"""The compiled decoder of a class and version, for long loops: see `compile_decoder`."""
 
 
 def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> Any:

@@ -3,7 +3,7 @@
 There is one file per API (and per data schema that is embedded in others' bytes fields). It has
 every struct merged over all versions; each field has its range of versions. The files are written
 by `partitions.wire.generate`, those in `schemas/coordinators` by hand. They are trusted, unlike the
-bytes they describe.
+bytes they describe. A field without `versions` is in all of them.
 """
 
 from __future__ import annotations
@@ -81,6 +81,9 @@ class Schema(NamedTuple):
     """Name of the request's struct; of the only struct for a data schema."""
     response: str
     structs: dict[str, tuple[Field, ...]]
+    stored: bool = False
+    """Records of our own logs, decoded from `bytes`. Arrays have no budget, a null string is empty
+    unless it is nullable, and what follows the last known field is ignored."""
 
     def fields(self, struct: str, version: int) -> list[Field]:
         """The struct's fields in `version`: ordinary ones in wire order, then by tag."""
@@ -146,7 +149,10 @@ def load_schema(name: str) -> Schema:
         raw = _read(f"coordinators/{name}")
     structs = raw.pop("structs")
     assert isinstance(structs, dict)
-    fields = {struct: tuple(_field(row) for row in rows) for struct, rows in structs.items()}
+    always: dict[str, object] = {"versions": [raw["first"], raw["last"]]}
+    fields = {
+        struct: tuple(_field(always | row) for row in rows) for struct, rows in structs.items()
+    }
     return Schema(structs=fields, **raw)  # type: ignore[arg-type]
 
 

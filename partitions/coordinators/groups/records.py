@@ -4,44 +4,43 @@ Keys begin with an int16 for their type (0 and 1: a committed offset, 2: a class
 `consumer.records`), values with the version of their layout. A null value is a tombstone. Offsets
 are written in version 4, which has a field for the topic's id, and classic groups in version 3:
 their version 4 differs only in being flexible.
+
+Most records are committed offsets. For speed, the usual ones are packed and unpacked directly.
 """
 
 from __future__ import annotations
 
 from struct import Struct
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
 from partitions.coordinators.groups.consumer.records import KINDS_WITH_NAME, ConsumerKey, Kind
-from partitions.coordinators.runtime.record_reader import RecordReader, read, value_reader
-from partitions.coordinators.runtime.record_writer import text as flexible_text
+from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
 from partitions.coordinators.runtime.state import BadRecord, Change
-
-T = TypeVar("T")
+from partitions.wire import encode_data, record_keys
+from partitions.wire import offset_records as schema
 
 OFFSET_KEYS, GROUP_KEY = (0, 1), 2
 """Versions of keys."""
-FLEXIBLE = 4
 _OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
 _WITH_EXPIRY = 1
 """The only version of an offset's value with an expiry time (and without a leader epoch)."""
-_INT16, _INT32, _INT64 = Struct(">h"), Struct(">i"), Struct(">q")
-_OFFSET_HEAD = Struct(">hqi")
 _NO_TIME = -1
-_STRING_BYTES_MAX = 32_767
-_TOPIC_ID_TAG, _TOPIC_ID_BYTES = 0, 16
-_TOPIC_ID_HEAD = bytes([1, _TOPIC_ID_TAG, _TOPIC_ID_BYTES])
-"""The bytes before the id, if it is the only tagged field."""
-_OFFSET_KIND, _GROUP_KIND = _INT16.pack(_OFFSET_KEY_WRITTEN), _INT16.pack(GROUP_KEY)
+_OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(2)
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
-    _INT16.pack(kind): 2 if kind in KINDS_WITH_NAME else 1 for kind in Kind
+    kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in Kind
 }
 """Number of strings in a key of each type."""
 RECORD_OVERHEAD_BYTES = 84
 """Upper limit of a record's size in a batch, without its strings and a group's members."""
-_NO_TOPIC_ID = bytes(_TOPIC_ID_BYTES)
+_NO_TOPIC_ID = bytes(16)
 """Kafka's value for "not set"."""
-_OFFSET_VALUE = _INT16.pack(_OFFSET_WRITTEN)
+_INT16, _INT32 = Struct(">h"), Struct(">i")
+_OFFSET_HEAD, _OFFSET_TAIL = Struct(">hqiB"), Struct(">q3s16s")
+_TOPIC_ID_HEAD = bytes([1, 0, 16])
+"""One tagged field, its tag and its size."""
+_new = tuple.__new__
+"""Makes a NamedTuple in half the time of its constructor."""
 
 
 class OffsetKey(NamedTuple):
@@ -110,61 +109,61 @@ def _bytes_of(text: str) -> int:
 def encode_key(key: Key) -> bytes:
     """The record's key."""
     if type(key) is OffsetKey:
-        head = _INT16.pack(_OFFSET_KEY_WRITTEN) + _string(key.group) + _string(key.topic)
-        return head + _INT32.pack(key.partition)
-    if type(key) is ConsumerKey:
-        name = _string(key.name) if key.kind in KINDS_WITH_NAME else b""
-        return _INT16.pack(key.kind) + _string(key.group) + name
-    return _INT16.pack(GROUP_KEY) + _string(key.group)
+        group, topic = key.group.encode(), key.topic.encode()
+        head = _OFFSET_KIND + _INT16.pack(len(group)) + group + _INT16.pack(len(topic))
+        return head + topic + _INT32.pack(key.partition)
+    if type(key) is ConsumerKey and key.kind in KINDS_WITH_NAME:
+        return encode_data(record_keys.MemberKey(kind=key.kind, group=key.group, name=key.name), 0)
+    kind = key.kind if type(key) is ConsumerKey else GROUP_KEY
+    return encode_data(record_keys.OwnerKey(kind=kind, owner=key.group), 0)
 
 
 def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
     """The record's value; None: a tombstone."""
     if not isinstance(value, CommittedOffset):
         return value
-    if value.expire_ms >= 0:
-        head = _INT16.pack(_WITH_EXPIRY) + _INT64.pack(value.offset) + _string(value.metadata)
-        return head + _INT64.pack(value.commit_ms) + _INT64.pack(value.expire_ms)
-    head = _OFFSET_HEAD.pack(_OFFSET_WRITTEN, value.offset, value.leader_epoch)
-    tags = _TOPIC_ID_HEAD + value.topic_id if value.topic_id else b"\0"
-    return head + flexible_text(value.metadata) + _INT64.pack(value.commit_ms) + tags
+    offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id = value
+    if expire_ms < 0 and topic_id and len(text := metadata.encode()) < 0x7F:
+        head = _OFFSET_HEAD.pack(_OFFSET_WRITTEN, offset, leader_epoch, len(text) + 1)
+        return head + text + _OFFSET_TAIL.pack(commit_ms, _TOPIC_ID_HEAD, topic_id)
+    record = schema.OffsetValue(
+        version=_WITH_EXPIRY if expire_ms >= 0 else _OFFSET_WRITTEN,
+        offset=offset,
+        leader_epoch=leader_epoch,
+        metadata=metadata,
+        commit_ms=commit_ms,
+        expire_ms=expire_ms,
+        topic_id=topic_id or None,
+    )
+    return encode_data(record, record.version)
 
 
 def encode_group(value: GroupValue) -> bytes:
     """The value of a group's record."""
     snapshot = value.snapshot
-    parts = [
-        _INT16.pack(_GROUP_WRITTEN),
-        _string(snapshot.protocol_type),
-        _INT32.pack(snapshot.generation),
-        _string(snapshot.protocol),
-        _string(snapshot.leader),
-        _INT64.pack(value.since_ms),
-        _INT32.pack(len(snapshot.members)),
+    members = [
+        schema.Member(
+            member_id=member.member_id,
+            group_instance_id=member.group_instance_id,
+            client_id=member.client_id,
+            client_host=member.client_host,
+            rebalance_timeout_ms=member.rebalance_timeout_ms,
+            session_timeout_ms=member.session_timeout_ms,
+            subscription=member.subscription,
+            assignment=member.assignment,
+        )
+        for member in snapshot.members
     ]
-    for member in snapshot.members:
-        parts += [
-            _string(member.member_id),
-            _string(member.group_instance_id),
-            _string(member.client_id),
-            _string(member.client_host),
-            _INT32.pack(member.rebalance_timeout_ms),
-            _INT32.pack(member.session_timeout_ms),
-            _bytes(member.subscription),
-            _bytes(member.assignment),
-        ]
-    return b"".join(parts)
-
-
-def _string(text: str | None) -> bytes:
-    if text is None:
-        return _INT16.pack(-1)
-    data = text.encode()
-    return _INT16.pack(len(data)) + data
-
-
-def _bytes(data: bytes) -> bytes:
-    return _INT32.pack(len(data)) + data
+    record = schema.GroupValue(
+        version=_GROUP_WRITTEN,
+        protocol_type=snapshot.protocol_type,
+        generation=snapshot.generation,
+        protocol=snapshot.protocol,
+        leader=snapshot.leader,
+        since_ms=value.since_ms,
+        members=members,
+    )
+    return encode_data(record, record.version)
 
 
 # --- reading
@@ -174,125 +173,68 @@ def decode(key: bytes | None, value: bytes | None) -> Change | None:
     """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
     if key is None:
         raise BadRecord("a record has no key")
-    found = read(decode_key, key)
-    if found is None:
-        return None
-    if value is None or type(found) is not OffsetKey:
-        return Change(found, value)
-    return Change(found, read(_decode_offset, value))
-
-
-def decode_key(data: bytes) -> Key | None:
-    """The key; None if its type is unknown."""
-    (kind,) = _INT16.unpack_from(data)
+    kind = key_type(key)
     if kind in OFFSET_KEYS:
-        group, at = _text(data, 2)
-        topic, at = _text(data, at)
-        (partition,) = _INT32.unpack_from(data, at)
-        return OffsetKey(group, topic, partition)
+        place = read_key(record_keys.OffsetKey, key)
+        found = _new(OffsetKey, (place.group, place.topic, place.partition))
+        return _new(Change, (found, None if value is None else _decode_offset(value)))
     if kind == GROUP_KEY:
-        return GroupKey(_text(data, 2)[0])
-    if kind not in Kind._value2member_map_:
-        return None
-    group, at = _text(data, 2)
-    return ConsumerKey(group, Kind(kind), _text(data, at)[0] if kind in KINDS_WITH_NAME else "")
+        return Change(GroupKey(read_key(record_keys.OwnerKey, key).owner), value)
+    if kind in KINDS_WITH_NAME:
+        member = read_key(record_keys.MemberKey, key)
+        return Change(ConsumerKey(member.group, Kind(kind), member.name), value)
+    if kind in Kind._value2member_map_:
+        return Change(ConsumerKey(read_key(record_keys.OwnerKey, key).owner, Kind(kind)), value)
+    return None
 
 
 def is_as_written(key: bytes) -> bool:
     """Is the key in the form of `encode_key`? Otherwise other bytes may encode the same key."""
     kind, at = key[:2], 2
-    if kind not in _KEYS_WRITTEN:
+    try:
+        for _ in range(_KEYS_WRITTEN[kind]):
+            if key[at] > 0x7F:
+                return False  # a null
+            at += 2 + (key[at] << 8 | key[at + 1])
+    except LookupError:
         return False
-    for _ in range(_KEYS_WRITTEN[kind]):
-        size = int.from_bytes(key[at : at + 2])
-        if size > _STRING_BYTES_MAX:
-            return False  # a null
-        at += 2 + size
     return len(key) == at + (_INT32.size if kind == _OFFSET_KIND else 0)
 
 
-def _text(data: bytes, at: int) -> tuple[str, int]:
-    """A non-flexible string ("" for null), and the position after it."""
-    (size,) = _INT16.unpack_from(data, at)
-    at += _INT16.size
-    if size < 0:
-        return "", at
-    end = at + size
-    if end > len(data):
-        raise IndexError(f"a length of {size} does not fit")
-    return data[at:end].decode(), end
+def _decode_offset(data: bytes) -> CommittedOffset:
+    start, end = _OFFSET_HEAD.size, len(data) - _OFFSET_TAIL.size
+    if start <= end < start + 0x7F and (text := data[start:end]).isascii():
+        version, offset, epoch, size = _OFFSET_HEAD.unpack_from(data)
+        commit_ms, tags, topic_id = _OFFSET_TAIL.unpack_from(data, end)
+        is_usual = version == _OFFSET_WRITTEN and size == len(text) + 1 and tags == _TOPIC_ID_HEAD
+        if is_usual and topic_id != _NO_TOPIC_ID:
+            return _new(CommittedOffset, (offset, epoch, text.decode(), commit_ms, -1, topic_id))
+    value = read_value(schema.OffsetValue, data)
+    topic_id = value.topic_id if value.topic_id and value.topic_id != _NO_TOPIC_ID else b""
+    return CommittedOffset(
+        value.offset, value.leader_epoch, value.metadata, value.commit_ms, value.expire_ms, topic_id
+    )
 
 
 def decode_group(data: bytes) -> GroupValue:
     """The value of a group's record; raises BadRecord."""
-    return read(_decode_group, data)
-
-
-def _decode_offset(data: bytes) -> CommittedOffset:
-    if data[:2] == _OFFSET_VALUE and (found := _decode_as_written(data)) is not None:
-        return found
-    reader, version = value_reader(data, FLEXIBLE)
-    offset = reader.int64()
-    epoch = reader.int32() if version >= 3 else -1
-    metadata = reader.text()
-    commit_ms = reader.int64()
-    expire_ms = reader.int64() if version == 1 else _NO_TIME
-    topic_id = reader.tags().get(_TOPIC_ID_TAG, b"")
-    if len(topic_id) not in (0, _TOPIC_ID_BYTES):
-        raise IndexError(f"a topic id of {len(topic_id)} bytes")
-    if topic_id == _NO_TOPIC_ID:
-        topic_id = b""
-    return CommittedOffset(offset, epoch, metadata, commit_ms, expire_ms, topic_id)
-
-
-def _decode_as_written(data: bytes) -> CommittedOffset | None:
-    """Fast path for offsets in the layout written here, with short metadata: most of all
-    records."""
-    start = _OFFSET_HEAD.size + 1
-    end = start + data[start - 1] - 1
-    tags = end + _INT64.size
-    if not start <= end < start + 0x7F or len(data) != tags + 3 + _TOPIC_ID_BYTES:
-        return None
-    topic_id = data[tags + 3 :]
-    if data[tags : tags + 3] != _TOPIC_ID_HEAD or topic_id == _NO_TOPIC_ID:
-        return None
-    _, offset, epoch = _OFFSET_HEAD.unpack_from(data)
-    (commit_ms,) = _INT64.unpack_from(data, end)
-    text = data[start:end].decode()
-    return CommittedOffset(offset, epoch, text, commit_ms, _NO_TIME, topic_id)
-
-
-def _decode_group(data: bytes) -> GroupValue:
-    reader, version = value_reader(data, FLEXIBLE)
-    protocol_type, generation = reader.text(), reader.int32()
-    protocol, leader = reader.optional_text(), reader.optional_text()
-    since_ms = reader.int64() if version >= 2 else _NO_TIME
-    members = tuple([_decode_member(reader, version) for _ in range(reader.count())])
+    value = read_value(schema.GroupValue, data)
+    members = tuple(map(_member, value.members))
     snapshot = GroupSnapshot(
-        protocol_type=protocol_type,
-        generation=generation,
-        protocol=protocol,
-        leader=leader,
-        members=members,
+        value.protocol_type, value.generation, value.protocol, value.leader, members
     )
-    return GroupValue(snapshot, since_ms)
+    return GroupValue(snapshot, value.since_ms)
 
 
-def _decode_member(reader: RecordReader, version: int) -> MemberSnapshot:
-    member_id = reader.text()
-    instance = reader.optional_text() if version >= 3 else None
-    client_id, client_host = reader.text(), reader.text()
-    rebalance_ms = reader.int32() if version >= 1 else -1
-    session_ms = reader.int32()
-    subscription, assignment = reader.data(), reader.data()
-    reader.tags()
+def _member(value: schema.Member) -> MemberSnapshot:
+    rebalance_ms, session_ms = value.rebalance_timeout_ms, value.session_timeout_ms
     return MemberSnapshot(
-        member_id=member_id,
-        group_instance_id=instance,
-        client_id=client_id,
-        client_host=client_host,
+        member_id=value.member_id,
+        group_instance_id=value.group_instance_id,
+        client_id=value.client_id,
+        client_host=value.client_host,
         rebalance_timeout_ms=session_ms if rebalance_ms < 0 else rebalance_ms,
         session_timeout_ms=session_ms,
-        subscription=subscription,
-        assignment=assignment,
+        subscription=value.subscription,
+        assignment=value.assignment,
     )

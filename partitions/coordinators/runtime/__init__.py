@@ -6,8 +6,8 @@ committed, `leader_confirmation` asks a majority before results are returned, `r
 divides long work. `coordinators` finds the coordinator of a group or a transactional id.
 
 What the state means is not known here. A kind of coordinator has a module that encodes its records
-(`state.Schema`), and gets every change when it is committed. The topics are compacted, so that
-their logs stay short.
+(`state.Schema`, with `record_codec`), and gets every change when it is committed. The topics are
+compacted, so that their logs stay short.
 
 Start reading at `state`, then `appending`.
 """

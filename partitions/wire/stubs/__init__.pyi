@@ -19,6 +19,7 @@ from . import consumer_group_describe as consumer_group_describe
 from . import consumer_group_heartbeat as consumer_group_heartbeat
 from . import consumer_protocol_assignment as consumer_protocol_assignment
 from . import consumer_protocol_subscription as consumer_protocol_subscription
+from . import consumer_records as consumer_records
 from . import control_record_type_schema as control_record_type_schema
 from . import controller_registration as controller_registration
 from . import create_acls as create_acls
@@ -73,10 +74,12 @@ from . import offset_commit as offset_commit
 from . import offset_delete as offset_delete
 from . import offset_fetch as offset_fetch
 from . import offset_for_leader_epoch as offset_for_leader_epoch
+from . import offset_records as offset_records
 from . import produce as produce
 from . import push_telemetry as push_telemetry
 from . import read_share_group_state as read_share_group_state
 from . import read_share_group_state_summary as read_share_group_state_summary
+from . import record_keys as record_keys
 from . import remove_raft_voter as remove_raft_voter
 from . import renew_delegation_token as renew_delegation_token
 from . import sasl_authenticate as sasl_authenticate
@@ -85,11 +88,14 @@ from . import share_acknowledge as share_acknowledge
 from . import share_fetch as share_fetch
 from . import share_group_describe as share_group_describe
 from . import share_group_heartbeat as share_group_heartbeat
+from . import share_state_records as share_state_records
 from . import snapshot_footer_record as snapshot_footer_record
 from . import snapshot_header_record as snapshot_header_record
 from . import streams_group_describe as streams_group_describe
 from . import streams_group_heartbeat as streams_group_heartbeat
+from . import streams_records as streams_records
 from . import sync_group as sync_group
+from . import transaction_records as transaction_records
 from . import txn_offset_commit as txn_offset_commit
 from . import unregister_broker as unregister_broker
 from . import update_features as update_features

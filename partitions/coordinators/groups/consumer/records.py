@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
-from struct import Struct
 from typing import Any, NamedTuple, TypeAlias
 
 from partitions.coordinators.groups.assigned.members import (
@@ -20,16 +19,9 @@ from partitions.coordinators.groups.assigned.members import (
     Subscription,
     by_topic,
 )
-from partitions.coordinators.runtime.record_reader import RecordReader, read, value_reader
-from partitions.coordinators.runtime.record_writer import count, tags, text, texts
-
-_INT32, _INT64 = Struct(">i"), Struct(">q")
-_POSITION_HEAD = Struct(">iib")
-_VERSION = bytes(2)
-_FLEXIBLE = 0
-_TOPICS_HASH_TAG = _CLASSIC_TAG = _EPOCHS_TAG = 0
-_ABSENT, _PRESENT = b"\0", b"\1"
-"""The byte before a struct that may be null."""
+from partitions.coordinators.runtime.record_codec import read_value
+from partitions.wire import consumer_records as schema
+from partitions.wire import encode_data
 
 
 class Kind(IntEnum):
@@ -117,186 +109,123 @@ class Layout(NamedTuple):
     decode_target: Callable[[bytes], Assignment]
 
 
-# --- writing
-
-
 def encode_group_epoch(value: GroupEpoch) -> bytes:
-    return _VERSION + _INT32.pack(value.epoch) + _tagged_hash(value.topics_hash)
-
-
-def _tagged_hash(value: int) -> bytes:
-    return tags({_TOPICS_HASH_TAG: _INT64.pack(value)} if value else {})
-
-
-def encode_target_epoch(epoch: int) -> bytes:
-    return _VERSION + _INT32.pack(epoch) + tags()
-
-
-def encode_subscription(value: Subscription) -> bytes:
-    return b"".join(
-        [
-            _VERSION,
-            text(value.instance_id),
-            text(value.rack_id),
-            text(value.client_id),
-            text(value.client_host),
-            texts(value.topics),
-            text(value.pattern),
-            _INT32.pack(value.rebalance_timeout_ms),
-            text(value.assignor),
-            tags({_CLASSIC_TAG: _classic(value.classic)}),
-        ]
-    )
-
-
-def _classic(value: ClassicProtocols | None) -> bytes:
-    """To Kafka, a missing field means one without protocols."""
-    if value is None:
-        return _ABSENT
-    parts = [_PRESENT, _INT32.pack(value.session_timeout_ms), count(value.protocols)]
-    for name, metadata in value.protocols:
-        parts += [text(name), count(metadata), metadata, tags()]
-    return b"".join([*parts, tags()])
-
-
-def encode_target(value: Assignment) -> bytes:
-    return _VERSION + encode_assignment(value) + tags()
-
-
-def encode_position(value: Position, since: Since) -> bytes:
-    head = _POSITION_HEAD.pack(value.epoch, value.previous_epoch, value.state)
-    places = encode_assignment(value.assigned, since) + encode_assignment(value.revoked, since)
-    return _VERSION + head + places + tags()
-
-
-def encode_matches(value: Matches) -> bytes:
-    times = _INT64.pack(value.image) + _INT64.pack(value.time_ms)
-    return _VERSION + texts(tuple(sorted(value.topics))) + times + tags()
-
-
-def encode_assignment(value: Assignment, since: Since | None = None) -> bytes:
-    topics = by_topic(value)
-    parts = [count(topics)]
-    for topic, partitions in topics.items():
-        epochs = [] if since is None else [since[topic, each] for each in partitions]
-        parts += [topic, count(partitions), *map(_INT32.pack, partitions), tagged_epochs(epochs)]
-    return b"".join(parts)
-
-
-def tagged_epochs(epochs: Sequence[int]) -> bytes:
-    """The tagged fields after an array of partitions."""
-    if not epochs:
-        return tags()
-    return tags({_EPOCHS_TAG: b"".join([count(epochs), *map(_INT32.pack, epochs)])})
-
-
-# --- reading
+    return encode_data(schema.GroupValue(epoch=value.epoch, topics_hash=value.topics_hash), 0)
 
 
 def decode_group_epoch(data: bytes) -> GroupEpoch:
-    def decode(data: bytes) -> GroupEpoch:
-        reader = reader_of(data)
-        epoch, found = reader.int32(), reader.tags().get(_TOPICS_HASH_TAG, bytes(8))
-        return GroupEpoch(epoch, _INT64.unpack(found)[0])
+    value = read_value(schema.GroupValue, data)
+    return GroupEpoch(value.epoch, value.topics_hash)
 
-    return read(decode, data)
+
+def encode_target_epoch(epoch: int) -> bytes:
+    return encode_data(schema.TargetEpochValue(epoch=epoch), 0)
 
 
 def decode_target_epoch(data: bytes) -> int:
-    return read(lambda data: reader_of(data).int32(), data)
+    return read_value(schema.TargetEpochValue, data).epoch
+
+
+def encode_subscription(value: Subscription) -> bytes:
+    record = schema.MemberValue(
+        instance_id=value.instance_id,
+        rack_id=value.rack_id,
+        client_id=value.client_id,
+        client_host=value.client_host,
+        topics=value.topics,
+        pattern=value.pattern,
+        rebalance_timeout_ms=value.rebalance_timeout_ms,
+        assignor=value.assignor,
+    )
+    if value.classic is not None:
+        session_ms, pairs = value.classic
+        protocols = [schema.ClassicProtocol(name=name, metadata=data) for name, data in pairs]
+        record.classic = schema.ClassicMember(session_timeout_ms=session_ms, protocols=protocols)
+    return encode_data(record, 0)
 
 
 def decode_subscription(data: bytes) -> Subscription:
-    def decode(data: bytes) -> Subscription:
-        reader = reader_of(data)
-        return Subscription(
-            instance_id=reader.optional_text(),
-            rack_id=reader.optional_text(),
-            client_id=reader.text(),
-            client_host=reader.text(),
-            topics=tuple([reader.text() for _ in range(reader.count())]),
-            pattern=reader.text(),
-            rebalance_timeout_ms=reader.int32(),
-            assignor=reader.optional_text(),
-            classic=_read_classic(reader.tags().get(_CLASSIC_TAG)),
-        )
+    value, classic = read_value(schema.MemberValue, data), None
+    if value.classic is not None:
+        protocols = tuple([(each.name, each.metadata) for each in value.classic.protocols])
+        classic = ClassicProtocols(value.classic.session_timeout_ms, protocols)
+    return Subscription(
+        instance_id=value.instance_id,
+        rack_id=value.rack_id,
+        client_id=value.client_id,
+        client_host=value.client_host,
+        topics=tuple(value.topics),
+        pattern=value.pattern,
+        rebalance_timeout_ms=value.rebalance_timeout_ms,
+        assignor=value.assignor,
+        classic=classic,
+    )
 
-    return read(decode, data)
 
-
-def _read_classic(data: bytes | None) -> ClassicProtocols | None:
-    if data is None or data[:1] != _PRESENT:
-        return None
-    reader = RecordReader(data, flexible=True)
-    reader.int8()
-    session_ms, protocols = reader.int32(), []
-    for _ in range(reader.count()):
-        protocols.append((reader.text(), reader.data()))
-        reader.tags()
-    return ClassicProtocols(session_ms, tuple(protocols))
+def encode_target(value: Assignment) -> bytes:
+    return encode_data(schema.TargetValue(topics=topics_of(value)), 0)
 
 
 def decode_target(data: bytes) -> Assignment:
-    return read(lambda data: read_assignment(reader_of(data)), data)
+    return assignment_of(read_value(schema.TargetValue, data).topics, {})
+
+
+def encode_position(value: Position, since: Since) -> bytes:
+    record = schema.PositionValue(
+        epoch=value.epoch,
+        previous_epoch=value.previous_epoch,
+        state=value.state,
+        assigned=topics_of(value.assigned, since),
+        revoked=topics_of(value.revoked, since),
+    )
+    return encode_data(record, 0)
 
 
 def decode_position(data: bytes) -> tuple[Position, Since]:
-    """An unknown state is one of a newer release, whose partitions are the same."""
+    value = read_value(schema.PositionValue, data)
+    since: dict[tuple[Any, int], int] = {}
+    held = assignment_of(value.assigned, since), assignment_of(value.revoked, since)
+    return Position(value.epoch, value.previous_epoch, state_of(value.state), *held), since
 
-    def decode(data: bytes) -> tuple[Position, Since]:
-        reader = reader_of(data)
-        epoch, previous, state = reader.int32(), reader.int32(), reader.int8()
-        since: dict[tuple[Any, int], int] = {}
-        assigned, revoked = read_assignment(reader, since), read_assignment(reader, since)
-        known = state in MemberState._value2member_map_
-        position = Position(
-            epoch,
-            previous,
-            MemberState(state) if known else MemberState.UNRELEASED_PARTITIONS,
-            assigned,
-            revoked,
-        )
-        return position, since
 
-    return read(decode, data)
+def encode_matches(value: Matches) -> bytes:
+    topics, image, time_ms = value
+    return encode_data(schema.PatternValue(topics=sorted(topics), image=image, time_ms=time_ms), 0)
 
 
 def decode_matches(data: bytes) -> Matches:
-    def decode(data: bytes) -> Matches:
-        reader = reader_of(data)
-        topics = frozenset([reader.text() for _ in range(reader.count())])
-        return Matches(topics, reader.int64(), reader.int64())
-
-    return read(decode, data)
+    value = read_value(schema.PatternValue, data)
+    return Matches(frozenset(value.topics), value.image, value.time_ms)
 
 
-def reader_of(data: bytes) -> RecordReader:
-    reader, _ = value_reader(data, _FLEXIBLE)
-    return reader
+def state_of(number: int) -> MemberState:
+    """An unknown state is one of a newer release, whose partitions are the same."""
+    known = number in MemberState._value2member_map_
+    return MemberState(number) if known else MemberState.UNRELEASED_PARTITIONS
 
 
-def read_assignment(
-    reader: RecordReader, since: dict[tuple[Any, int], int] | None = None
+def topics_of(value: Assignment, since: Since | None = None) -> list[schema.TopicPartitions]:
+    """An assignment as records have it."""
+    return [
+        schema.TopicPartitions(
+            topic_id=topic,
+            partitions=partitions,
+            epochs=None if since is None else [since[topic, each] for each in partitions],
+        )
+        for topic, partitions in by_topic(value).items()
+    ]
+
+
+def assignment_of(
+    topics: Sequence[schema.TopicPartitions], since: dict[tuple[Any, int], int]
 ) -> Assignment:
-    """`since` gets the epochs of those partitions that have one."""
+    """The reverse. `since` gets the epochs of those partitions that have one."""
     found = []
-    for _ in range(reader.count()):
-        topic = reader.uuid()
-        places = [(topic, reader.int32()) for _ in range(reader.count())]
+    for topic in topics:
+        places = [(topic.topic_id, each) for each in topic.partitions]
         found += places
-        epochs = read_epochs(reader)
-        if since is not None:
-            since.update(zip(places, epochs, strict=False))
+        since.update(zip(places, topic.epochs or (), strict=False))
     return frozenset(found)
-
-
-def read_epochs(reader: RecordReader) -> list[int]:
-    """See `tagged_epochs`."""
-    data = reader.tags().get(_EPOCHS_TAG)
-    if data is None:
-        return []
-    epochs = RecordReader(data, flexible=True)
-    return [epochs.int32() for _ in range(epochs.optional_count())]
 
 
 LAYOUT = Layout(

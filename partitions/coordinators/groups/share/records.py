@@ -3,71 +3,59 @@ groups, with fewer fields."""
 
 from __future__ import annotations
 
-from struct import Struct
-
 from partitions.coordinators.groups.assigned.members import MemberState, Position, Subscription
 from partitions.coordinators.groups.consumer.records import (
     GroupEpoch,
     Kind,
     Layout,
     Since,
+    assignment_of,
     decode_target,
-    encode_assignment,
     encode_target,
-    read_assignment,
-    reader_of,
+    topics_of,
 )
-from partitions.coordinators.runtime.record_reader import read
-from partitions.coordinators.runtime.record_writer import tags, text, texts
-
-_VERSION = bytes(2)
-_GROUP = Struct(">iq")
-_POSITION_HEAD = Struct(">iib")
+from partitions.coordinators.runtime.record_codec import read_value
+from partitions.wire import consumer_records as schema
+from partitions.wire import encode_data
 
 
 def encode_group_epoch(value: GroupEpoch) -> bytes:
-    return _VERSION + _GROUP.pack(value.epoch, value.topics_hash) + tags()
+    return encode_data(schema.ShareGroupValue(epoch=value.epoch, topics_hash=value.topics_hash), 0)
 
 
 def decode_group_epoch(data: bytes) -> GroupEpoch:
-    def decode(data: bytes) -> GroupEpoch:
-        reader = reader_of(data)
-        return GroupEpoch(reader.int32(), reader.int64())
-
-    return read(decode, data)
+    value = read_value(schema.ShareGroupValue, data)
+    return GroupEpoch(value.epoch, value.topics_hash)
 
 
 def encode_subscription(value: Subscription) -> bytes:
-    names = text(value.rack_id) + text(value.client_id) + text(value.client_host)
-    return _VERSION + names + texts(value.topics) + tags()
+    record = schema.ShareMemberValue(
+        rack_id=value.rack_id,
+        client_id=value.client_id,
+        client_host=value.client_host,
+        topics=value.topics,
+    )
+    return encode_data(record, 0)
 
 
 def decode_subscription(data: bytes) -> Subscription:
-    def decode(data: bytes) -> Subscription:
-        reader = reader_of(data)
-        return Subscription(
-            rack_id=reader.optional_text(),
-            client_id=reader.text(),
-            client_host=reader.text(),
-            topics=tuple([reader.text() for _ in range(reader.count())]),
-        )
-
-    return read(decode, data)
+    value = read_value(schema.ShareMemberValue, data)
+    return Subscription(None, value.rack_id, value.client_id, value.client_host, (*value.topics,))
 
 
 def encode_position(value: Position, since: Since) -> bytes:
     """Members of share groups commit no offsets, so `since` does not matter."""
-    head = _POSITION_HEAD.pack(value.epoch, value.previous_epoch, value.state)
-    return _VERSION + head + encode_assignment(value.assigned) + tags()
+    epoch, previous, state, assigned, _ = value
+    record = schema.SharePositionValue(
+        epoch=epoch, previous_epoch=previous, state=state, assigned=topics_of(assigned)
+    )
+    return encode_data(record, 0)
 
 
 def decode_position(data: bytes) -> tuple[Position, Since]:
-    def decode(data: bytes) -> tuple[Position, Since]:
-        reader = reader_of(data)
-        epoch, previous, _ = reader.int32(), reader.int32(), reader.int8()
-        return Position(epoch, previous, MemberState.STABLE, read_assignment(reader)), {}
-
-    return read(decode, data)
+    value = read_value(schema.SharePositionValue, data)
+    assigned = assignment_of(value.assigned, {})
+    return Position(value.epoch, value.previous_epoch, MemberState.STABLE, assigned), {}
 
 
 LAYOUT = Layout(

@@ -42,7 +42,6 @@ from partitions.coordinators.runtime.coordinators import (
     Coordinators,
     Leaders,
 )
-from partitions.coordinators.runtime.record_reader import read
 from partitions.coordinators.runtime.state import BadRecord, Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import SHARE_GROUP_STATE
@@ -79,7 +78,7 @@ class _State:
 
     def unpack(self, raw: object) -> ShareSnapshot:
         try:
-            return read(decode_value, Bytes(STATE_BYTES_MAX).unpack(raw))
+            return decode_value(Bytes(STATE_BYTES_MAX).unpack(raw))
         except BadRecord as error:
             raise SchemaError(str(error)) from error
 

@@ -6,7 +6,6 @@ ShareUpdates, which have only the changes: such a log could not be compacted by 
 
 from __future__ import annotations
 
-from struct import Struct
 from typing import NamedTuple
 
 from partitions.coordinators.groups.share.share_partition import (
@@ -14,19 +13,16 @@ from partitions.coordinators.groups.share.share_partition import (
     RecordState,
     StateBatch,
 )
-from partitions.coordinators.runtime.record_reader import RecordReader, read, value_reader
+from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
 from partitions.coordinators.runtime.state import BadRecord, Change
-from partitions.wire.varints import write_uvarint
+from partitions.wire import encode_data, record_keys
+from partitions.wire import share_state_records as schema
 
 NO_EPOCH = -1
 NO_OFFSET = -1
 _SNAPSHOT = bytes(2)
 """The type of a key. 1 would be a ShareUpdate."""
-_VERSION = 0
-_INT16, _INT32 = Struct(">h"), Struct(">i")
-_HEAD, _BATCH = Struct(">hiiiqqq"), Struct(">qqbhb")
-_DONE = 0
-"""A tag."""
+_BATCH_BYTES = 20
 _DONE_MAX = 2**31 - 1
 """The field has 32 bits, and a gap in the window may be wider."""
 _OVERHEAD_BYTES = 96
@@ -60,39 +56,44 @@ class ShareSnapshot(NamedTuple):
 def size_of(change: Change) -> int:
     """Upper limit of a record's size in a batch."""
     batches = 0 if change.value is None else len(change.value.state.batches)
-    return _OVERHEAD_BYTES + 4 * len(change.key.group_id) + _BATCH.size * batches
+    return _OVERHEAD_BYTES + 4 * len(change.key.group_id) + _BATCH_BYTES * batches
 
 
 def encode_key(key: ShareKey) -> bytes:
     """The record's key."""
-    name = key.group_id.encode()
-    return b"".join(
-        (_SNAPSHOT, _INT16.pack(len(name)), name, key.topic_id, _INT32.pack(key.partition))
-    )
+    group, topic_id, partition = key
+    return encode_data(record_keys.ShareKey(group=group, topic_id=topic_id, partition=partition), 0)
 
 
 def encode_value(value: ShareSnapshot | None) -> bytes | None:
     """The record's value; None: a tombstone."""
     if value is None:
         return None
-    (start, batches), done, state_epoch, leader_epoch, snapshot_epoch, created, written = value
-    epochs = snapshot_epoch, state_epoch, leader_epoch
-    out = bytearray(_HEAD.pack(_VERSION, *epochs, start, created, written))
-    write_uvarint(out, len(batches) + 1)
-    for batch in batches:
-        out += _BATCH.pack(*batch, 0)
-    out += bytes((1, _DONE, _INT32.size)) + _INT32.pack(min(done, _DONE_MAX))
-    return bytes(out)
+    record = schema.SnapshotValue(
+        snapshot_epoch=value.snapshot_epoch,
+        state_epoch=value.state_epoch,
+        leader_epoch=value.leader_epoch,
+        start=value.state.start,
+        created_ms=value.created_ms,
+        written_ms=value.written_ms,
+        batches=[
+            schema.StateBatch(first=first, last=last, state=state, deliveries=deliveries)
+            for first, last, state, deliveries in value.state.batches
+        ],
+        done=min(value.done, _DONE_MAX),
+    )
+    return encode_data(record, 0)
 
 
 def decode(key: bytes | None, value: bytes | None) -> Change | None:
     """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
     if key is None:
         raise BadRecord("a record has no key")
-    found = read(_decode_key, key)
-    if found is None:
+    if key_type(key):
         return None
-    return Change(found, None if value is None else read(decode_value, value))
+    place = read_key(record_keys.ShareKey, key)
+    found = ShareKey(place.group, place.topic_id, place.partition)
+    return Change(found, None if value is None else decode_value(value))
 
 
 def is_as_written(key: bytes) -> bool:
@@ -100,34 +101,21 @@ def is_as_written(key: bytes) -> bool:
     return key[:2] == _SNAPSHOT and len(key) == 24 + int.from_bytes(key[2:4])
 
 
-def _decode_key(data: bytes) -> ShareKey | None:
-    reader = RecordReader(data, flexible=False)
-    if reader.int16() != 0:
-        return None
-    return ShareKey(reader.text(), reader.uuid(), reader.int32())
-
-
 def decode_value(data: bytes) -> ShareSnapshot:
-    """The reverse of `encode_value`; to be called with `read`."""
-    reader, _ = value_reader(data, _VERSION)
-    snapshot_epoch, state_epoch, leader_epoch = reader.int32(), reader.int32(), reader.int32()
-    start, created_ms, written_ms = reader.int64(), reader.int64(), reader.int64()
-    batches = tuple([_decode_batch(reader) for _ in range(reader.count())])
-    done = int.from_bytes(reader.tags().get(_DONE, b""), signed=True)
+    """The reverse of `encode_value`; raises BadRecord."""
+    value = read_value(schema.SnapshotValue, data)
     return ShareSnapshot(
-        DurableState(start, batches),
-        done,
-        state_epoch,
-        leader_epoch,
-        snapshot_epoch,
-        created_ms,
-        written_ms,
+        DurableState(value.start, tuple(map(_batch, value.batches))),
+        value.done or 0,
+        value.state_epoch,
+        value.leader_epoch,
+        value.snapshot_epoch,
+        value.created_ms,
+        value.written_ms,
     )
 
 
-def _decode_batch(reader: RecordReader) -> StateBatch:
-    first, last, state, deliveries = reader.int64(), reader.int64(), reader.int8(), reader.int16()
-    reader.tags()
-    if state not in list(RecordState):
-        raise BadRecord(f"records have state {state}: it was written by a newer release")
-    return StateBatch(first, last, RecordState(state), deliveries)
+def _batch(value: schema.StateBatch) -> StateBatch:
+    if value.state not in RecordState._value2member_map_:
+        raise BadRecord(f"records have state {value.state}: it was written by a newer release")
+    return StateBatch(value.first, value.last, RecordState(value.state), value.deliveries)
