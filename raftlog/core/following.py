@@ -9,6 +9,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from raftlog.core import snapshots
 from raftlog.core.log import check_chain, check_offset
 from raftlog.core.membership import configuration_from_peer
@@ -78,10 +80,12 @@ def on_append(replica: Replica, state: Follower, sender: ReplicaId, request: App
 def resume(replica: Replica, state: Follower) -> None:
     """The host's read has ended: try again what was put off."""
     request, state.paused_append, state.paused = state.paused_append, None, False
-    if state.paused_commit > replica.log.commit and replica.installing is None:
-        replica.learn_commit(state, state.paused_commit)
+    commit = min(state.paused_commit, replica.log.last_index)
+    if commit > replica.log.commit and replica.installing is None:
+        replica.learn_commit(state, commit)
     if request is not None and request.term == replica.term and replica.leader is not None:
-        on_append(replica, state, replica.leader, request)
+        with suppress(PeerFault):  # as if it were lost: there is no connection to close for it
+            on_append(replica, state, replica.leader, request)
 
 
 def ack(replica: Replica, state: Follower) -> None:

@@ -151,6 +151,7 @@ def _installed(replica: Replica, meta: SnapshotMeta) -> None:
     replica.installing = None
     replica.log.restart(meta.position)
     replica.clip_writes(meta.position.index)
+    replica.membership.truncate(meta.position.index + 1)  # entries after it are gone too
     replica.membership.compact(meta.position.index, meta.configuration)
     replica.check_confirmed()
     if type(replica.state) is Follower:
