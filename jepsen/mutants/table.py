@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import wraps
 from typing import Any, Final, NamedTuple, Protocol
+
+from raftlog.core import invariants
 
 
 class Patch(Protocol):
@@ -51,12 +54,23 @@ BUGS: Final = {
 """The bugs that the suite must detect."""
 
 
+def unasserted(bug: Break) -> Break:
+    """The bug in a core that does not check its own invariants: a mutant is to show that a test
+    notices the consequences."""
+
+    def both(patch: Patch) -> None:
+        patch.setattr(invariants, "check", lambda replica: None)
+        bug(patch)
+
+    return wraps(bug)(both)
+
+
 def mutant(fault: int = 0) -> Callable[[Break], Break]:
     """Add a function to the table. Its name describes the bug."""
 
     def enter(patch: Break) -> Break:
         name = patch.__name__.replace("_", "-")
-        MUTANTS[name] = Mutant(name, patch, fault)
+        MUTANTS[name] = Mutant(name, unasserted(patch), fault)
         return patch
 
     return enter

@@ -18,7 +18,8 @@ Where to start: `raftlog.ready` for the host's loop; `node` for the facade; `rol
 table of role changes; then one protocol per file: `election`, `replication` (leader),
 `following` (follower), `heartbeats`, `reads`, `snapshots`, `transfer`, `changes` (of members).
 `replica` is the state they share, `log` the log's view, `progress` a follower as seen by the
-leader, `quorum` the arithmetic, `membership` the configuration in force.
+leader, `quorum` the arithmetic, `membership` the configuration in force. `invariants` says what
+always holds.
 """
 
 from __future__ import annotations

@@ -10,6 +10,7 @@ from raftlog.core import (
     election,
     following,
     heartbeats,
+    invariants,
     reads,
     replication,
     snapshots,
@@ -403,6 +404,7 @@ class Node:
                 reads.begin_round(replica, state)
         elif type(state) is Follower and following.may_answer(replica, state):
             following.answer(replica, state)
+        invariants.check(replica)
         log = replica.log
         self._reported_commit = log.commit
         replica.number += 1

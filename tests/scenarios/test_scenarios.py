@@ -6,6 +6,7 @@ import ast
 
 import pytest
 
+from jepsen.mutants.table import unasserted
 from tests.scenarios.case import LOG, MEMBERS, OTHERS, Case
 from tests.scenarios.page import PAGE, render
 from tests.scenarios.running import ROOT, failure
@@ -22,7 +23,7 @@ PAIRS = [(case, file, name) for case in CASES for file, name in case.tests]
 def test_it_fails_without_the_fix(
     case: Case, file: str, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    case.mutant(monkeypatch)
+    unasserted(case.mutant)(monkeypatch)
     assert failure(file, name) is not None, f"{case.mutant.__name__} goes unnoticed"
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen.mutants.replication import ack_before_sync
+from jepsen.mutants.table import unasserted
 from raftlog.testing.__main__ import main
 from raftlog.testing.simulation.options import Options
 from raftlog.testing.simulation.runner import Failure, run_many, run_seed
@@ -42,7 +43,7 @@ def test_seeds_are_of_mutants_that_exist() -> None:
 def test_a_failure_tells_how_to_see_it_again(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    ack_before_sync(monkeypatch)
+    unasserted(ack_before_sync)(monkeypatch)
     failure = run_seed(Options.draw(1, seconds=2))
     assert isinstance(failure, Failure)
     assert "nothing is acknowledged before it is durable" in failure.report

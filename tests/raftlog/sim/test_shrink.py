@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from jepsen.mutants.replication import ack_before_sync
+from jepsen.mutants.table import unasserted
 from raftlog.core import snapshots
 from raftlog.messages import SnapshotReply
 from raftlog.testing.__main__ import main
@@ -155,7 +156,7 @@ def test_a_failing_run_shows_its_schedule_and_keeps_it(
 ) -> None:
     kept = tmp_path / "kept.txt"
     with monkeypatch.context() as patch:
-        ack_before_sync(patch)
+        unasserted(ack_before_sync)(patch)
         few = ["--seeds", "3", "--seconds", "1", "--processes", "1"]
         assert main([*few, "--save", str(kept)]) == 1
         assert kept.read_text() in capsys.readouterr().out

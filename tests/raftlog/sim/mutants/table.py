@@ -8,6 +8,7 @@ from typing import Any
 
 from pytest import MonkeyPatch
 
+from jepsen.mutants.table import unasserted
 from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation.options import Options
 from tests.raftlog.sim.mutants.seen import SEEN
@@ -117,7 +118,7 @@ def mutant(
 
     def enter(patch: Callable[[MonkeyPatch], None]) -> Callable[[MonkeyPatch], None]:
         name = patch.__name__
-        entry = Mutant(name, patch, frozenset(catches), fault, circumstances or {})
+        entry = Mutant(name, unasserted(patch), frozenset(catches), fault, circumstances or {})
         MUTANTS[name] = entry
         return patch
 
