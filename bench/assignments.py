@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 from bench.cluster import BenchCluster
-from bench.frames import Address, Connection, address, coordinator
+from bench.frames import address, client_of, coordinator
 from bench.table import say
 from partitions import wire
-from partitions.wire import ApiKey
+from partitions.client import Address
+from partitions.client.sockets import run
 
 MEMBERS, PARTITIONS = 100, 1_000
 GROUP = TOPIC = "assignments"
@@ -23,10 +23,10 @@ class Member:
     """Sends heartbeats when it is told to, and gives up partitions at once."""
 
     def __init__(self, to: Address, name: str) -> None:
-        self._connection = Connection(to)
+        self._client, self._to = client_of(to), to
         self._name = name
         self._epoch = 0
-        self._news: list[Any] | None = []
+        self._news: Sequence[wire.consumer_group_heartbeat.TopicPartitions] | None = []
         self.due = 0.0
         self.read = 0
         """Number of its partitions."""
@@ -34,7 +34,7 @@ class Member:
     def beat(self) -> None:
         """Send a heartbeat, and take the partitions that the answer assigns."""
         joins = self._epoch == 0
-        body = wire.messages(ApiKey.CONSUMER_GROUP_HEARTBEAT).ConsumerGroupHeartbeatRequest(
+        body = wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
             group_id=GROUP,
             member_id=self._name,
             member_epoch=self._epoch,
@@ -42,9 +42,7 @@ class Member:
             subscribed_topic_names=[TOPIC] if joins else None,
             topic_partitions=self._news,
         )
-        answer = self._connection.ask(ApiKey.CONSUMER_GROUP_HEARTBEAT, _VERSION, body)
-        if answer.error_code:
-            raise SystemExit(f"{self._name}: {answer.error_message}")
+        answer = run(self._client.request(self._to, body, version=_VERSION))
         self._epoch, self._news = answer.member_epoch, None
         if answer.assignment is not None:
             self._news = answer.assignment.topic_partitions

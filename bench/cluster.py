@@ -25,6 +25,9 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from bench.frames import address
+from partitions.client import Address
+
 START_S = 60.0
 READY_FILE = "ready.json"
 _TICKS = os.sysconf("SC_CLK_TCK")
@@ -37,7 +40,7 @@ class BenchCluster:
     bootstrap: str
     pids: tuple[int, ...]
     directory: Path
-    addresses: Mapping[int, tuple[str, int]]
+    addresses: Mapping[int, Address]
     """Where clients reach each broker, by node id."""
     admin: Mapping[int, str]
     """Where each broker's metrics are, host:port."""
@@ -63,8 +66,7 @@ class BenchCluster:
 
     def connect(self) -> socket.socket:
         """A plain connection to the first broker."""
-        host, _, port = self.bootstrap.partition(",")[0].rpartition(":")
-        return socket.create_connection((host, int(port)), START_S)
+        return socket.create_connection(address(self.bootstrap), START_S)
 
     def configure(self, name: str, value: str) -> None:
         """Change a dynamic setting of all brokers."""
@@ -158,11 +160,6 @@ def _is_free(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) != 0
 
 
-def _address(text: str) -> tuple[str, int]:
-    host, _, port = text.rpartition(":")
-    return host, int(port)
-
-
 @contextmanager
 def running(directory: Path, *flags: str) -> Iterator[BenchCluster]:
     """Start, wait for the ready file, stop at the end."""
@@ -179,7 +176,7 @@ def running(directory: Path, *flags: str) -> Iterator[BenchCluster]:
             time.sleep(0.05)
         facts = _facts(directory)
         pids = tuple(broker["pid"] for broker in facts["brokers"])
-        addresses = {int(each["id"]): _address(each["kafka"]) for each in facts["brokers"]}
+        addresses = {int(each["id"]): address(each["kafka"]) for each in facts["brokers"]}
         admin = {int(each["id"]): str(each["admin"]) for each in facts["brokers"]}
         yield BenchCluster(facts["bootstrap"], pids, directory, addresses, admin)
     finally:

@@ -15,11 +15,9 @@ from bench import reference
 from bench.client import percentiles
 from bench.cluster import BenchCluster
 from bench.frames import (
-    DESCRIBE_VERSION,
-    Address,
     Connection,
-    Coordinator,
     address,
+    client_of,
     commit,
     commit_errors,
     coordinator,
@@ -28,10 +26,12 @@ from bench.frames import (
 )
 from bench.table import say
 from partitions import wire
+from partitions.client import Address
+from partitions.client.routing import Broker
+from partitions.client.sockets import run
 from partitions.coordinators.runtime.coordinators import partition_for
 from partitions.errors import ErrorCode
 from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.wire import ApiKey
 
 MEMBERS, DOOMED = 30, 1
 SESSION_MS, HEARTBEAT_MS = 6_000, 1_000
@@ -76,18 +76,14 @@ class Watch:
     """What the coordinator says of a group."""
 
     def __init__(self, cluster: BenchCluster, group: str) -> None:
-        self._connection = Connection(coordinator(address(cluster.bootstrap), group).address)
-        types = wire.messages(ApiKey.DESCRIBE_GROUPS)
-        self._request = types.DescribeGroupsRequest(
-            groups=[group], include_authorized_operations=False
-        )
+        self._to = coordinator(address(cluster.bootstrap), group).address
+        self._client = client_of(self._to)
+        self._request = wire.describe_groups.DescribeGroupsRequest(groups=[group])
 
     def stable(self, members: int, begin: float) -> float:
         """Seconds from `begin` until it is stable with so many members."""
         while (now := time.monotonic()) < begin + STABLE_S:
-            answer = self._connection.ask(
-                ApiKey.DESCRIBE_GROUPS, DESCRIBE_VERSION, self._request
-            ).groups[0]
+            answer = run(self._client.send(self._to, self._request, version=5)).groups[0]
             if answer.group_state == "Stable" and len(answer.members) == members:
                 return now - begin
             time.sleep(0.02)
@@ -219,7 +215,7 @@ def bench_load(cluster: BenchCluster) -> None:
     say("coordinator killed", until_another_leads_s=led - killed, load_s=answered - led)
 
 
-def _fill(cluster: BenchCluster, groups: list[str]) -> Coordinator:
+def _fill(cluster: BenchCluster, groups: list[str]) -> Broker:
     """Every group commits all partitions, LOAD_ROUNDS times; again where the coordinator moves."""
     begin, moves = time.monotonic(), 0
     for offset in range(1, LOAD_ROUNDS + 1):

@@ -1,35 +1,61 @@
-"""Requests as raw frames, for measurements in which a client library would be the slower part."""
+"""Requests of the benchmarks: through the client, or as raw frames where it would be the slower
+part."""
 
 from __future__ import annotations
 
 import socket
-import time
-from collections.abc import Iterable
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+from typing import TypeVar
 
 from partitions import wire
-from partitions.wire import ApiKey
+from partitions.client import NO_RETRY, Address, Client, Coordinator, Retry, TopicPartition, offsets
+from partitions.client.routing import Broker
+from partitions.client.sockets import Sockets, run
+from raftlog.addresses import split
 
+R = TypeVar("R", bound=wire.Response)
 TIMEOUT_S = 60.0
 READ_BYTES = 1 << 18
-COMMIT_VERSION, FETCH_VERSION, FIND_VERSION, DESCRIBE_VERSION = 8, 7, 3, 5
-
-Address = tuple[str, int]
+COMMIT_VERSION, FETCH_VERSION, METADATA_VERSION = 8, 7, 9
 
 
 def address(text: str) -> Address:
     """`host:port`, the first one of several."""
-    host, _, port = text.partition(",")[0].rpartition(":")
-    return host, int(port)
+    return Address(*split(text.partition(",")[0]))
+
+
+def client_of(to: Address, timeout_s: float = TIMEOUT_S, retry: Retry = NO_RETRY) -> Client:
+    """A new client that starts at one broker."""
+    versions = {wire.ApiKey.METADATA: METADATA_VERSION}
+    return Client(Sockets("bench"), [to], timeout_s=timeout_s, retry=retry, versions=versions)
+
+
+def ask(to: Address, request: wire.Request[R], version: int) -> R:
+    """One request over a new connection. Raises ClientError, also for a code in the response."""
+    with closing(client_of(to)) as client:
+        return run(client.request(to, request, version=version))
+
+
+def metadata(to: Address, topics: Sequence[str] | None = None) -> wire.metadata.MetadataResponse:
+    """These topics, or all, as one broker knows them."""
+    with closing(client_of(to)) as client:
+        return run(client.metadata(topics, to))
+
+
+def coordinator(to: Address, group: str) -> Broker:
+    """As the broker at `to` says, once it knows."""
+    with closing(client_of(to, retry=Retry(TIMEOUT_S, backoff_s=0.05))) as client:
+        return run(client.retrying(lambda: client.look_up(Coordinator(group))))
 
 
 class Connection:
-    """One connection to one broker; several requests may be under way."""
+    """Raw frames to one broker; several requests may be under way."""
 
     def __init__(self, to: Address) -> None:
         self._socket = socket.create_connection(to, TIMEOUT_S)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._client = wire.Client("bench")
+        self._frames = wire.Frames()
 
     def send(self, data: bytes) -> None:
         """Whole frames, as `frame` makes them."""
@@ -42,14 +68,8 @@ class Connection:
             data = self._socket.recv(READ_BYTES)
             if not data:
                 raise ConnectionError("the broker closed the connection")
-            frames = self._client.frames.cut(data)
+            frames = self._frames.cut(data)
         return frames
-
-    def ask(self, key: ApiKey, version: int, body: Any) -> Any:
-        """One request, nothing else being under way; its answer."""
-        self.send(self._client.ask(key, version, body))
-        (answer,) = self.receive()
-        return self._client.answer(answer)[1]
 
     def fileno(self) -> int:
         """For select."""
@@ -60,53 +80,15 @@ class Connection:
         self._socket.close()
 
 
-def frame(key: ApiKey, version: int, body: Any) -> bytes:
+def frame(request: wire.Request[wire.Response], version: int) -> bytes:
     """A request that may be sent again and again."""
-    return wire.Client("bench").ask(key, version, body)
-
-
-class Coordinator(NamedTuple):
-    """Who speaks for a group."""
-
-    node: int
-    address: Address
-
-
-def coordinator(to: Address, group: str, timeout_s: float = TIMEOUT_S) -> Coordinator:
-    """As the broker at `to` says, once it knows."""
-    request = wire.messages(ApiKey.FIND_COORDINATOR).FindCoordinatorRequest(key=group, key_type=0)
-    end = time.monotonic() + timeout_s
-    connection = Connection(to)
-    while True:
-        found = connection.ask(ApiKey.FIND_COORDINATOR, FIND_VERSION, request)
-        if not found.error_code:
-            connection.close()
-            return Coordinator(found.node_id, (found.host, found.port))
-        if time.monotonic() > end:
-            raise SystemExit(f"no coordinator of {group}: error {found.error_code}")
-        time.sleep(0.05)
+    return wire.Client("bench").ask(request.API_KEY, version, request)
 
 
 def commit(group: str, topic: str, partitions: Iterable[int], offset: int) -> bytes:
     """The frame of an OffsetCommit from outside the group."""
-    types = wire.messages(ApiKey.OFFSET_COMMIT)
-    parts = [
-        types.OffsetCommitRequestPartition(
-            partition_index=number,
-            committed_offset=offset,
-            committed_leader_epoch=-1,
-            committed_metadata="",
-        )
-        for number in partitions
-    ]
-    body = types.OffsetCommitRequest(
-        group_id=group,
-        generation_id_or_member_epoch=-1,
-        member_id="",
-        group_instance_id=None,
-        topics=[types.OffsetCommitRequestTopic(name=topic, partitions=parts)],
-    )
-    return frame(ApiKey.OFFSET_COMMIT, COMMIT_VERSION, body)
+    wanted = {TopicPartition(topic, number): offset for number in partitions}
+    return frame(offsets.commit_request(group, wanted), COMMIT_VERSION)
 
 
 def commit_errors(answer: bytes) -> set[int]:
@@ -117,14 +99,13 @@ def commit_errors(answer: bytes) -> set[int]:
 
 def fetch(group: str, topic: str, partition: int) -> bytes:
     """The frame of an OffsetFetch."""
-    types = wire.messages(ApiKey.OFFSET_FETCH)
-    wanted = types.OffsetFetchRequestTopic(name=topic, partition_indexes=[partition])
-    body = types.OffsetFetchRequest(group_id=group, topics=[wanted], require_stable=False)
-    return frame(ApiKey.OFFSET_FETCH, FETCH_VERSION, body)
+    wanted = wire.offset_fetch.OffsetFetchRequestTopic(name=topic, partition_indexes=[partition])
+    request = wire.offset_fetch.OffsetFetchRequest(group_id=group, topics=[wanted])
+    return frame(request, FETCH_VERSION)
 
 
 def fetched(answer: bytes) -> tuple[int, int]:
     """(error code, committed offset or -1) of its answer."""
     _, body = wire.decode_response(wire.offset_fetch.OffsetFetchResponse, FETCH_VERSION, answer)
-    offsets = [part.committed_offset for topic in body.topics for part in topic.partitions]
-    return body.error_code, offsets[0] if offsets else -1
+    found = [part.committed_offset for topic in body.topics for part in topic.partitions]
+    return body.error_code, found[0] if found else -1

@@ -51,7 +51,6 @@ from bench.table import say
 from bench.transactions import bench_transactions
 from bench.workers import bench_workers
 from partitions import wire
-from partitions.wire import ApiKey
 
 SECONDS = 5.0
 IDLE_S = 60.0
@@ -193,7 +192,7 @@ def bench_groups(cluster: BenchCluster) -> None:
 def bench_connections(cluster: BenchCluster) -> None:
     """Connections that do nothing: what each costs the brokers, before and after a question."""
     before = sum(cluster.memory_mib())
-    question = frame(ApiKey.METADATA, 1, wire.messages(ApiKey.METADATA).MetadataRequest(topics=[]))
+    question = frame(wire.metadata.MetadataRequest(topics=[]), 1)
     with contextlib.ExitStack() as stack:
         sockets = [stack.enter_context(cluster.connect()) for _ in range(CONNECTIONS)]
         time.sleep(SETTLE_S)

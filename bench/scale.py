@@ -11,7 +11,6 @@ from typing import Any
 import click
 
 from bench.cluster import BenchCluster, client, running
-from bench.frames import Connection
 from bench.storm import all_led, leaders, until
 
 WRITTEN, IDLE, NEW = 2_500, 1_500, 1_000
@@ -56,7 +55,7 @@ def _create(cluster: BenchCluster) -> None:
 def _led(cluster: BenchCluster) -> list[int]:
     """The number of partitions that each broker leads."""
     address = next(iter(cluster.addresses.values()))
-    nodes = [node for node, _ in leaders(Connection(address)).values()]
+    nodes = [node for node, _ in leaders(address).values()]
     return [nodes.count(node) for node in cluster.addresses]
 
 
@@ -94,7 +93,7 @@ def _write(cluster: BenchCluster) -> None:
 def _kill(cluster: BenchCluster) -> None:
     killed, *_, survivor = cluster.addresses
     address = cluster.addresses[survivor]
-    before = leaders(Connection(address))
+    before = leaders(address)
     lost = sum(node == killed for node, _ in before.values())
     cluster.kill(killed)
     took = until(time.monotonic(), lambda: all_led(address, before, killed))

@@ -12,17 +12,16 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from typing import IO, Any
 
 from bench.cluster import BenchCluster
-from bench.frames import Address, Connection
+from bench.frames import ask, client_of, metadata
 from bench.table import say
-from cli import shared_options
-from cli.kafka import quorum
-from cli.kafka.connection import NoAnswer, Unavailable, attempt
 from partitions import wire
-from partitions.wire import ApiKey
+from partitions.client import Address, ClientError
+from partitions.client.cluster import describe_quorum
+from partitions.client.sockets import run
 
 PARTITIONS, PARTITIONS_A_TOPIC = 2_500, 500
 PER_SECOND = 1_000
@@ -35,7 +34,6 @@ LIFE_S = 230.0
 """Busy loops end by then, whatever becomes of this process."""
 POLL_S = 0.1
 ASK_S = 2.0
-METADATA_VERSION, CREATE_VERSION = 9, 5
 
 _BUSY = """
 import os, sys, time
@@ -68,7 +66,7 @@ def bench_storm(cluster: BenchCluster) -> None:
 
 def _kill(cluster: BenchCluster, writer: Writer, node: int, name: str) -> None:
     survivor = next(to for other, to in cluster.addresses.items() if other != node)
-    led = leaders(Connection(survivor))
+    led = leaders(survivor)
     cluster.kill(node)
     killed = time.monotonic()
     questions: dict[str, Callable[[], Any]] = {
@@ -89,7 +87,7 @@ def until(begin: float, condition: Callable[[], bool]) -> float:
         try:
             if condition():
                 return time.monotonic() - begin
-        except OSError:
+        except (OSError, ClientError):
             pass  # it starts, or is too busy to answer in time
         time.sleep(POLL_S)
     return float("inf")
@@ -116,44 +114,38 @@ def _controller(cluster: BenchCluster) -> int:
 
 def _named_by(to: Address) -> int | None:
     """The controller, as one broker describes the quorum."""
-    try:
-        found = attempt(shared_options.Address(*to), ASK_S, quorum.describe)
-    except Unavailable:
-        return None
-    return None if isinstance(found, NoAnswer) else found["leader"]
+    with closing(client_of(to, ASK_S)) as client:
+        found = run(describe_quorum(client))
+    parts = [part for topic in found.topics for part in topic.partitions if not part.error_code]
+    return next((part.leader_id for part in parts if part.leader_id >= 0), None)
 
 
 def _controller_answers(to: Address) -> bool:
     """Would it create a topic? Only a controller that a majority hears says so."""
-    types = wire.messages(ApiKey.CREATE_TOPICS)
-    topic = types.CreatableTopic(
-        name="another", num_partitions=1, replication_factor=3, assignments=[], configs=[]
+    topic = wire.create_topics.CreatableTopic(
+        name="another", num_partitions=1, replication_factor=3
     )
-    body = types.CreateTopicsRequest(topics=[topic], timeout=1_000, validate_only=True)
-    connection = Connection(to)
-    answer = connection.ask(ApiKey.CREATE_TOPICS, CREATE_VERSION, body)
-    connection.close()
-    return not answer.topics[0].error_code
+    request = wire.create_topics.CreateTopicsRequest(
+        topics=[topic], timeout=1_000, validate_only=True
+    )
+    return not ask(to, request, 5).topics[0].error_code
 
 
 Leaders = dict[tuple[str, int], tuple[int, int]]
 
 
-def leaders(connection: Connection) -> Leaders:
+def leaders(to: Address) -> Leaders:
     """(node, epoch) by partition; node -1: none."""
-    body = wire.messages(ApiKey.METADATA).MetadataRequest(topics=None)
-    answer = connection.ask(ApiKey.METADATA, METADATA_VERSION, body)
-    connection.close()
     return {
-        (topic.name, part.partition_index): (part.leader_id, part.leader_epoch)
-        for topic in answer.topics
+        (topic.name or "", part.partition_index): (part.leader_id, part.leader_epoch)
+        for topic in metadata(to).topics
         for part in topic.partitions
     }
 
 
 def all_led(to: Address, before: Leaders, killed: int) -> bool:
     """Has every partition a leader, and a new one where `killed` led?"""
-    now = leaders(Connection(to))
+    now = leaders(to)
     return all(
         now[partition][0] >= 0 and (led[0] != killed or now[partition][1] > led[1])
         for partition, led in before.items()

@@ -21,6 +21,7 @@ from urllib.request import urlopen
 
 from bench.cluster import START_S, BenchCluster, client, free_port_range
 from bench.table import say
+from partitions.client import Address
 
 WORKERS = (1, 2, 3)
 ROUNDS = 3
@@ -112,7 +113,7 @@ def machine(directory: Path, workers: int) -> Iterator[BenchCluster]:
     try:
         _wait_until_ready(f"http://{HOST}:{base + 200}/readyz", directory / "log")
         pids = (process.pid,) if workers == 1 else _children(process.pid)
-        addresses = {1: (HOST, base)}
+        addresses = {1: Address(HOST, base)}
         yield BenchCluster(f"{HOST}:{base}", pids, directory, addresses, {}, replicas=1)
     finally:
         process.terminate()

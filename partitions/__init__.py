@@ -10,7 +10,7 @@ From the client inwards:
 - `storage`: a partition's log in Kafka's on-disk layout, written by its group.
 - `security`: principals and authorization.
 
-`client_connection` is a small client for commands and tests.
+`client` is the Kafka client of commands and tests, and `testing` simulates whole brokers.
 
 Rules: handlers are synchronous and reach the rest through the `services` of their family; a
 batch is never decoded between the socket and the disk; a pending answer has a deadline; only

@@ -9,18 +9,16 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from threading import Event
 from types import MappingProxyType
-from typing import Any
 
 from bench.cluster import metrics_at, topic_on
-from bench.frames import Connection, address
+from bench.frames import Connection, metadata
 from jepsen.systems.quorate import Quorate
 from partitions import wire
-from partitions.wire import ApiKey
+from partitions.client import ClientError
 from raftlog import free_ports
 
 PATIENCE_S = 120.0
 SCRAPE_S = 2.0
-METADATA_VERSION = 9
 KEPT_FOR_EVER = MappingProxyType({"retention.ms": "-1"})
 _NEEDED = ("node.id", "listeners", "advertised.", "peer.", "unsafe.open.peers", "log.dirs")
 
@@ -44,7 +42,7 @@ class Brokers(Quorate):
 
     def connect(self, node: int) -> closing[Connection]:
         """A connection to one broker."""
-        return closing(Connection(address(self.for_clients(node))))
+        return closing(Connection(self.address(node)))
 
     def wait_for(self, what: str, condition: Callable[[], bool], poll_s: float = 0.02) -> None:
         """Raises TimeoutError, or ChildProcessError if a broker has ended."""
@@ -53,24 +51,16 @@ class Brokers(Quorate):
             try:
                 if condition():
                     return
-            except OSError:  # a broker that starts
+            except (OSError, ClientError):  # a broker that starts
                 pass
             for node, how in self.ended():
                 raise ChildProcessError(f"broker {node} {how}")
             time.sleep(poll_s)
         raise TimeoutError(f"waited {PATIENCE_S:g} s for {what}")
 
-    def ask_metadata(self, node: int, topics: Sequence[str]) -> Any:
-        """One broker's response."""
-        types = wire.messages(ApiKey.METADATA)
-        asked = [types.MetadataRequestTopic(name=topic) for topic in topics]
-        body = types.MetadataRequest(topics=asked, allow_auto_topic_creation=False)
-        with self.connect(node) as connection:
-            return connection.ask(ApiKey.METADATA, METADATA_VERSION, body)
-
-    def partitions(self, node: int, topic: str) -> list[Any]:
+    def partitions(self, node: int, topic: str) -> list[wire.metadata.MetadataResponsePartition]:
         """A topic's partitions, as one broker describes them."""
-        return list(self.ask_metadata(node, [topic]).topics[0].partitions)
+        return list(metadata(self.address(node), [topic]).topics[0].partitions)
 
     def wait_until_led(self, topic: str, poll_s: float = 0.02) -> None:
         """Until every running broker names a running leader for each partition."""
@@ -141,7 +131,9 @@ def running(
         brokers.begin()
         brokers.wait_for(
             "all brokers",
-            lambda: all(len(brokers.ask_metadata(n, []).brokers) == count for n in brokers.nodes),
+            lambda: all(
+                len(metadata(brokers.address(n), []).brokers) == count for n in brokers.nodes
+            ),
         )
         yield brokers
     except Exception as error:

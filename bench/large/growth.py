@@ -22,7 +22,6 @@ from bench.large.report import GB, Report, Sizes, progress
 from bench.large.slow_disk import evict
 from partitions import wire
 from partitions.records import Record, build_batch
-from partitions.wire import ApiKey
 
 TOPIC, PARTITIONS, RECORD_BYTES = "large", 8, 4096
 PRODUCE_VERSION = 9
@@ -132,12 +131,14 @@ def _produce(broker: Brokers, size: float) -> None:
 
 
 def _request() -> bytes:
-    types, now_ms = wire.messages(ApiKey.PRODUCE), time.time_ns() // 1_000_000
+    now_ms = time.time_ns() // 1_000_000
     batch = bytes(build_batch([Record(value=os.urandom(RECORD_BYTES))], base_timestamp=now_ms))
-    parts = [types.PartitionProduceData(index=n, records=batch) for n in range(PARTITIONS)]
-    topic = types.TopicProduceData(name=TOPIC, partition_data=parts)
-    body = types.ProduceRequest(transactional_id=None, acks=-1, timeout=30_000, topic_data=[topic])
-    return frame(ApiKey.PRODUCE, PRODUCE_VERSION, body)
+    parts = [wire.produce.PartitionProduceData(index=n, records=batch) for n in range(PARTITIONS)]
+    topic = wire.produce.TopicProduceData(name=TOPIC, partition_data=parts)
+    body = wire.produce.ProduceRequest(
+        transactional_id=None, acks=-1, timeout=30_000, topic_data=[topic]
+    )
+    return frame(body, PRODUCE_VERSION)
 
 
 def _delete(broker: Brokers) -> float:

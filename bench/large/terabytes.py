@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from bench.frames import ask
 from bench.large import brokers
 from bench.large.brokers import Brokers, heap_mib
 from bench.large.growth import cold_start
@@ -15,7 +16,6 @@ from bench.large.report import GB, Report, Sizes
 from bench.large.sparse_segments import BATCH_BYTES, Probe, generate
 from partitions import wire
 from partitions.records import parse_header
-from partitions.wire import ApiKey
 
 TOPIC, PARTITIONS = "terabytes", 10
 FETCH_VERSION, LIST_VERSION = 11, 5
@@ -57,36 +57,30 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
 
 
 def _by_time(broker: Brokers, probe: Probe) -> int:
-    types = wire.messages(ApiKey.LIST_OFFSETS)
-    part = types.ListOffsetsPartition(
+    part = wire.list_offsets.ListOffsetsPartition(
         partition_index=probe.partition, current_leader_epoch=-1, timestamp=probe.timestamp_ms
     )
-    topic = types.ListOffsetsTopic(name=TOPIC, partitions=[part])
-    body = types.ListOffsetsRequest(replica_id=-1, isolation_level=0, topics=[topic])
-    with broker.connect(1) as connection:
-        (found,) = connection.ask(ApiKey.LIST_OFFSETS, LIST_VERSION, body).topics[0].partitions
-    if found.error_code:
-        raise LookupError(f"{probe}: error {found.error_code}")
+    topic = wire.list_offsets.ListOffsetsTopic(name=TOPIC, partitions=[part])
+    body = wire.list_offsets.ListOffsetsRequest(replica_id=-1, isolation_level=0, topics=[topic])
+    (found,) = ask(broker.address(1), body, LIST_VERSION).topics[0].partitions
     return int(found.offset)
 
 
 def _by_offset(broker: Brokers, probe: Probe) -> int:
-    types = wire.messages(ApiKey.FETCH)
-    part = types.FetchPartition(
+    part = wire.fetch.FetchPartition(
         partition=probe.partition,
         current_leader_epoch=-1,
         fetch_offset=probe.offset,
         partition_max_bytes=FETCH_BYTES,
     )
-    body = types.FetchRequest(
+    body = wire.fetch.FetchRequest(
         max_wait=10_000,
         min_bytes=1,
         max_bytes=FETCH_BYTES,
         isolation_level=0,
-        topics=[types.FetchTopic(topic=TOPIC, partitions=[part])],
+        topics=[wire.fetch.FetchTopic(topic=TOPIC, partitions=[part])],
     )
-    with broker.connect(1) as connection:
-        (found,) = connection.ask(ApiKey.FETCH, FETCH_VERSION, body).responses[0].partitions
-    if found.error_code or not found.records:
-        raise LookupError(f"{probe}: no records, error {found.error_code}")
+    (found,) = ask(broker.address(1), body, FETCH_VERSION).responses[0].partitions
+    if not found.records:
+        raise LookupError(f"{probe}: no records")
     return parse_header(found.records).base_offset

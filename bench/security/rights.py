@@ -16,7 +16,6 @@ from bench.table import say
 from jepsen.systems.quorate import Quorate
 from partitions import wire
 from partitions.records import Record, build_batch
-from partitions.wire import ApiKey
 
 ROUNDS: Final = 7
 REQUESTS: Final = 20_000
@@ -82,15 +81,15 @@ def _cost_us(system: Quorate, request: bytes) -> float:
 
 
 def _produce() -> bytes:
-    types = wire.messages(ApiKey.PRODUCE)
     batch = build_batch([Record(value=bytes(100))], base_timestamp=0)
-    part = types.PartitionProduceData(index=0, records=bytes(batch))
-    topic = types.TopicProduceData(name=TOPIC, partition_data=[part])
-    body = types.ProduceRequest(transactional_id=None, acks=1, timeout=30_000, topic_data=[topic])
-    return frame(ApiKey.PRODUCE, 9, body)
+    part = wire.produce.PartitionProduceData(index=0, records=bytes(batch))
+    topic = wire.produce.TopicProduceData(name=TOPIC, partition_data=[part])
+    body = wire.produce.ProduceRequest(
+        transactional_id=None, acks=1, timeout=30_000, topic_data=[topic]
+    )
+    return frame(body, 9)
 
 
 def _metadata() -> bytes:
-    types = wire.messages(ApiKey.METADATA)
-    body = types.MetadataRequest(topics=[types.MetadataRequestTopic(name=TOPIC)])
-    return frame(ApiKey.METADATA, 9, body)
+    body = wire.metadata.MetadataRequest(topics=[wire.metadata.MetadataRequestTopic(name=TOPIC)])
+    return frame(body, 9)

@@ -32,7 +32,6 @@ from bench.table import say
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from partitions import wire
-from partitions.wire import ApiKey
 from raftlog import free_ports
 
 ROUNDS = 5
@@ -143,7 +142,7 @@ def _connect(cluster: Secured) -> None:
     """Connections one after the other, each with an answered request: new ones, then some that
     resume the session of the first."""
     context = ssl.create_default_context(cafile=str(cluster.secure.trusted))
-    question = frame(ApiKey.METADATA, 1, wire.messages(ApiKey.METADATA).MetadataRequest(topics=[]))
+    question = frame(wire.metadata.MetadataRequest(topics=[]), 1)
     (first, *_), address, session = cluster.pids, (HOST, cluster.secure.ports[1]), None
     for name in ("connections", "connections, resumed"):
         memory, cpu = pss_mib(first), cpu_of(first)

@@ -3,11 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
-from jepsen.clients.client import Failed
-from jepsen.clients.connection import Refused
+from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.members import Group, Identity, Member
+from jepsen.clients.protocol import name_of, outcome
+from partitions.client import ClientError, Failure
+from partitions.errors import ErrorCode
+
+REFUSALS: Final = frozenset(
+    [
+        ErrorCode.UNKNOWN_MEMBER_ID,
+        ErrorCode.ILLEGAL_GENERATION,
+        ErrorCode.REBALANCE_IN_PROGRESS,
+        ErrorCode.FENCED_INSTANCE_ID,
+        ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ]
+)
+"""Errors that reject a commit. After any other error, the commit may still succeed."""
 
 
 def static_name(node: int, nodes: Sequence[int]) -> str | None:
@@ -37,9 +51,13 @@ class GroupClient:
                 return await member.leave()
             if f == "commit":
                 await member.beat()
+        except ClientError as error:
+            is_lost = error.unknown and error.failure is not Failure.ERROR_CODE
+            raise (Unknown if is_lost else Failed)(name_of(error)) from error
+        try:
             await member.commit(dict([value]), self._lives[f == "commit"])
-        except Refused as error:
-            raise Failed(str(error)) from error
+        except ClientError as error:
+            raise outcome(error, REFUSALS) from error
         return value
 
     async def _join(self) -> Any:

@@ -1,87 +1,94 @@
-"""Moves partitions between running brokers."""
+"""Moves partitions between running brokers, and their leaderships, as before a restart."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from random import Random
-from typing import Any, Final
+from typing import Final
 
-from jepsen.clients.blocking import ANSWER_S, request
 from jepsen.clients.kafka import REPLICAS_MAX
+from jepsen.clients.protocol import all_topics
 from partitions import wire
-from partitions.client_connection import Connection, describe_quorum
+from partitions.client import CONTROLLER, Client, TopicPartition, by_topic, configs, topics
+from partitions.client.cluster import describe_quorum
 from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
 
-Place = tuple[str, int]
-"""A topic, and the number of a partition."""
 FEW: Final = (2, 3)
 """The number of replicas during the moves."""
-
-_ASSIGN = wire.messages(ApiKey.ALTER_PARTITION_REASSIGNMENTS)
-_LIST = wire.messages(ApiKey.LIST_PARTITION_REASSIGNMENTS)
-_TOPICS = wire.messages(ApiKey.METADATA)
-
-
-def topics(connection: Connection) -> Any:
-    """All topics in the response to Metadata. Some partitions may have no leader."""
-    question, none = _TOPICS.MetadataRequest(topics=None), {ErrorCode.LEADER_NOT_AVAILABLE}
-    return request(connection, ApiKey.METADATA, 9, question, none).topics
+DRAINS: Final = "broker.drain.enable"
+PREFERRED: Final = 0
+_NO_LEADER: Final = (ErrorCode.LEADER_NOT_AVAILABLE,)
 
 
-def assign(connection: Connection, plan: Mapping[Place, Sequence[int]]) -> None:
-    """Move partitions to these nodes, the preferred leader first. Raises Failed.
-
-    Topics may be deleted in the meantime.
-    """
-    moves: dict[str, list[Any]] = {}
-    for (topic, number), nodes in plan.items():
-        part = _ASSIGN.ReassignablePartition(partition_index=number, replicas=list(nodes))
-        moves.setdefault(topic, []).append(part)
-    question = _ASSIGN.AlterPartitionReassignmentsRequest(
-        timeout=int(ANSWER_S * 1000),
-        topics=[_ASSIGN.ReassignableTopic(name=name, partitions=p) for name, p in moves.items()],
-    )
-    gone = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
-    request(connection, ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, question, gone)
+async def all_partitions(
+    client: Client,
+) -> dict[TopicPartition, wire.metadata.MetadataResponsePartition]:
+    """Some may have no leader."""
+    return {
+        TopicPartition(topic.name or "", part.partition_index): part
+        for topic in await all_topics(client, accept=_NO_LEADER)
+        for part in topic.partitions
+    }
 
 
-def scatter(connection: Connection, nodes: Sequence[int], random: Random) -> None:
+async def _assign(client: Client, plan: Mapping[TopicPartition, Sequence[int]]) -> None:
+    """Topics may be deleted in the meantime."""
+    await topics.reassign(client, plan, accept=[ErrorCode.UNKNOWN_TOPIC_OR_PARTITION])
+
+
+async def scatter(client: Client, nodes: Sequence[int], random: Random) -> None:
     """Move one partition of each topic to a few random nodes."""
     plan = {}
-    for topic in sorted(topics(connection), key=lambda topic: str(topic.name)):
-        if not topic.is_internal and topic.partitions:
+    for topic in sorted(await all_topics(client, accept=_NO_LEADER), key=lambda t: str(t.name)):
+        if topic.name and not topic.is_internal and topic.partitions:
             count = min(random.choice(FEW), len(nodes))
-            place = topic.name, random.randrange(len(topic.partitions))
-            plan[place] = random.sample(nodes, count)
-    assign(connection, plan)
+            partition = TopicPartition(topic.name, random.randrange(len(topic.partitions)))
+            plan[partition] = random.sample(nodes, count)
+    await _assign(client, plan)
 
 
-def spread(connection: Connection, nodes: Sequence[int]) -> None:
+async def spread(client: Client, nodes: Sequence[int]) -> None:
     """Give all partitions replicas on all nodes, which take turns as preferred leaders."""
     plan = {}
-    for topic in topics(connection):
-        for part in topic.partitions:
-            first = part.partition_index % len(nodes)
-            order = [*nodes[first:], *nodes[:first]]
-            plan[topic.name, part.partition_index] = order[:REPLICAS_MAX]
-    assign(connection, plan)
+    for each in await all_partitions(client):
+        first = each.partition % len(nodes)
+        plan[each] = [*nodes[first:], *nodes[:first]][:REPLICAS_MAX]
+    await _assign(client, plan)
 
 
-def is_complete(connection: Connection, nodes: Sequence[int]) -> bool:
+async def is_complete(client: Client, nodes: Sequence[int]) -> bool:
     """True if one of quorate's nodes can be lost: all of them vote, no partition is moving, and
     each one has enough replicas."""
-    question = _LIST.ListPartitionReassignmentsRequest(timeout=int(ANSWER_S * 1000), topics=None)
-    moving = request(connection, ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, question).topics
+    moving = await topics.reassignments(client)
     enough = min(max(FEW), len(nodes))
-    quorum = [part for topic in describe_quorum(connection).topics for part in topic.partitions]
+    quorum = [part for each in (await describe_quorum(client)).topics for part in each.partitions]
     return (
         not moving
-        and all(
-            len(part.replica_nodes) >= enough
-            for topic in topics(connection)
-            for part in topic.partitions
-        )
-        and [(len(part.current_voters), len(part.observers)) for part in quorum]
-        == [(len(nodes), 0)]
+        and all(len(p.replica_nodes) >= enough for p in (await all_partitions(client)).values())
+        and [(len(p.current_voters), len(p.observers)) for p in quorum] == [(len(nodes), 0)]
     )
+
+
+async def drain(client: Client, node: int | None, nodes: Collection[int]) -> None:
+    """Drain one of quorate's `nodes`, and end the draining of the others."""
+    changes = {str(each): {DRAINS: str(each == node).lower()} for each in nodes}
+    await configs.alter(client, configs.ResourceType.BROKER, changes)
+
+
+async def prefer_others(client: Client, node: int) -> None:
+    """Make the node the last choice for its partitions, and elect the preferred leaders (Kafka)."""
+    led = {}
+    for partition, part in (await all_partitions(client)).items():
+        if part.leader_id == node:
+            others = [each for each in part.replica_nodes if each != node]
+            others.sort(key=lambda each: each not in part.isr_nodes)
+            led[partition] = [*others, node]
+    await _assign(client, led)
+    wanted = [
+        wire.elect_leaders.TopicPartitions(topic=name, partitions=numbers)
+        for name, numbers in by_topic(led).items()
+    ]
+    request = wire.elect_leaders.ElectLeadersRequest(
+        election_type=PREFERRED, topic_partitions=wanted, timeout=client.broker_timeout_ms
+    )
+    await client.request(CONTROLLER, request)

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import closing
-from functools import partial
 from typing import Any, Final
 
 from jepsen.checkers.deliveries import REPLACED
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.connection import BROKEN, Address, Connection, Refused, with_any
-from jepsen.clients.members import Group, coordinator
+from jepsen.clients.members import Group
+from jepsen.clients.protocol import name_of, outcome
 from partitions import wire
+from partitions.client import Client, ClientError, Coordinator, Failure, Leader, configs
+from partitions.client.routing import Broker
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
@@ -28,9 +29,6 @@ CONFIGS: Final = {
 }
 HEADERS: Final = "__dlq.errors."
 """The prefix of the headers that say which record has failed."""
-GROUPS: Final = 32
-"""The resource type of groups."""
-ANSWER_S: Final = 3.0
 CHANGE_MS: Final = 2_000
 WAIT_MS: Final = 100
 """How long a poll waits for records."""
@@ -49,10 +47,8 @@ REFUSALS: Final = frozenset(
 """Errors that reject acknowledgements. After any other error, they may be stored."""
 
 _ACKNOWLEDGE = wire.messages(ApiKey.SHARE_ACKNOWLEDGE)
-_ALTER = wire.messages(ApiKey.INCREMENTAL_ALTER_CONFIGS)
 _FETCH = wire.messages(ApiKey.SHARE_FETCH)
 _JOIN = wire.messages(ApiKey.SHARE_GROUP_HEARTBEAT)
-_METADATA = wire.messages(ApiKey.METADATA)
 _PRODUCE = wire.messages(ApiKey.PRODUCE)
 _READ = wire.messages(ApiKey.FETCH)
 
@@ -84,44 +80,29 @@ class ShareClient:
             if f == "send":
                 return await leader.send(value, self._group.network.wall_ms())
             return await (leader.poll(value) if f == "poll" else leader.acknowledge(value))
-        except BROKEN as error:
-            raise Unknown(str(error) or "no response") from error
-        except Refused as error:
+        except ClientError as error:
             if error.code is not ErrorCode.INVALID_RECORD_STATE:  # it may not lead any more
                 self._leaders.pop(key).close()
             reads = f == "letters" or (f == "poll" and not value["done"])
-            is_refused = reads or error.code in REFUSALS
-            raise (Failed if is_refused else Unknown)(str(error)) from error
+            if reads and error.failure is Failure.ERROR_CODE:
+                raise Failed(name_of(error)) from error
+            raise outcome(error, REFUSALS) from error
 
     async def _subscribe(self, keys: list[int]) -> list[int]:
         """Create the group if there is none, so that it begins with the first records."""
-        try:
-            await with_any(self._group.brokers, self._configure)
-            joining = partial(coordinator, self._group)
-            with closing(await with_any(self._group.brokers, joining)) as connection:
-                topics = sorted({self._group.places[key][0] for key in keys})
-                question = _JOIN.ShareGroupHeartbeatRequest(
-                    group_id=self._group.name,
-                    member_id=FIRST_MEMBER,
-                    member_epoch=0,
-                    subscribed_topic_names=topics,
-                )
-                await connection.ask(ApiKey.SHARE_GROUP_HEARTBEAT, 1, question)
-        except (Refused, *BROKEN) as error:
-            raise Failed(str(error) or "no response") from error
-        return keys
-
-    async def _configure(self, broker: Address) -> None:
-        configs = [
-            _ALTER.AlterableConfig(name=name, config_operation=0, value=value)
-            for name, value in CONFIGS.items()
-        ]
-        resource = _ALTER.AlterConfigsResource(
-            resource_type=GROUPS, resource_name=self._group.name, configs=configs
+        request = _JOIN.ShareGroupHeartbeatRequest(
+            group_id=self._group.name,
+            member_id=FIRST_MEMBER,
+            member_epoch=0,
+            subscribed_topic_names=sorted({self._group.places[key][0] for key in keys}),
         )
-        question = _ALTER.IncrementalAlterConfigsRequest(resources=[resource])
-        with closing(await self._group.network.connect(broker, ANSWER_S)) as connection:
-            await connection.ask(ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, question)
+        try:
+            with closing(self._group.client()) as client:
+                await configs.alter(client, configs.ResourceType.GROUP, {self._group.name: CONFIGS})
+                await client.request(Coordinator(self._group.name), request, version=1)
+        except ClientError as error:
+            raise Failed(name_of(error)) from error
+        return keys
 
     async def _read_letters(self, leader: _Leader) -> list[list[int]]:
         """Keys and offsets of the records whose dead letters this client has not read yet."""
@@ -137,30 +118,17 @@ class ShareClient:
     async def _leader(self, key: int) -> _Leader:
         """Connect to a key's leader if necessary. Raises Failed."""
         if key not in self._leaders:
+            client, (name, number) = self._group.client(), self._places[key]
             try:
-                finding = partial(self._find, key)
-                self._leaders[key] = await with_any(self._group.brokers, finding)
-            except Refused as error:
-                raise Failed(str(error)) from error
+                leader = await client.look_up(Leader(name, number))
+                await client.connect(leader.address)
+            except ClientError as error:
+                client.close()
+                raise Failed(name_of(error)) from error
+            names = {"group_id": self._group.name, "member_id": f"{self._member}-{key}"}
+            place = name, client.routes.topic_ids[name], number
+            self._leaders[key] = _Leader(client, leader, names, place, self._compacted)
         return self._leaders[key]
-
-    async def _find(self, key: int, broker: Address) -> _Leader:
-        name, number = self._places[key]
-        question = _METADATA.MetadataRequest(
-            topics=[_METADATA.MetadataRequestTopic(name=name)], allow_auto_topic_creation=False
-        )
-        with closing(await self._group.network.connect(broker, ANSWER_S)) as connection:
-            found = await connection.ask(ApiKey.METADATA, 12, question)
-        (topic,) = found.topics
-        (part,) = [part for part in topic.partitions if part.partition_index == number]
-        leader = next((each for each in found.brokers if each.node_id == part.leader_id), None)
-        if leader is None:
-            raise Refused(ErrorCode.LEADER_NOT_AVAILABLE)
-        connection = await self._group.network.connect((leader.host, leader.port), ANSWER_S)
-        names = {"group_id": self._group.name, "member_id": f"{self._member}-{key}"}
-        return _Leader(
-            connection, leader.node_id, names, (name, topic.topic_id, number), self._compacted
-        )
 
     async def close(self) -> None:
         """The locks end with the connections."""
@@ -170,25 +138,25 @@ class ShareClient:
 
 class _Leader:
     """A connection to a partition's leader, with a share session for this partition. Its member is
-    another one than those of the other partitions. Methods may raise Refused and one of BROKEN."""
+    another one than those of the other partitions. Methods raise ClientError."""
 
     def __init__(
         self,
-        connection: Connection,
-        node: int,
+        client: Client,
+        leader: Broker,
         names: dict[str, str],
         place: tuple[str, bytes, int],
         compacted: bool,
     ) -> None:
         self._compacted = compacted
-        self._connection = connection
-        self._node = node
+        self._client = client
+        self._node, self._address = leader
         self._names = names
         self._topic, self._topic_id, self._partition = place
         self._epoch = -1
 
     def close(self) -> None:
-        self._connection.close()
+        self._client.close()
 
     async def send(self, sends: list[list[Any]], now_ms: int) -> list[list[Any]]:
         """One batch, in one attempt."""
@@ -203,7 +171,7 @@ class _Leader:
         part = _PRODUCE.PartitionProduceData(index=self._partition, records=batch)
         topic = _PRODUCE.TopicProduceData(name=self._topic, partition_data=[part])
         question = _PRODUCE.ProduceRequest(acks=-1, timeout=CHANGE_MS, topic_data=[topic])
-        answer = await self._connection.ask(ApiKey.PRODUCE, 9, question)
+        answer = await self._client.request(self._address, question, version=9)
         first = answer.responses[0].partition_responses[0].base_offset
         return [
             [f, key, [first + n, value]] for n, (f, key, value) in zip(places, sends, strict=True)
@@ -218,7 +186,7 @@ class _Leader:
         question = _READ.FetchRequest(
             max_wait=WAIT_MS, min_bytes=1, max_bytes=POLL_BYTES, topics=[topic]
         )
-        answer = await self._connection.ask(ApiKey.FETCH, 11, question)
+        answer = await self._client.request(self._address, question, version=11)
         data = [part.records for topic in answer.responses for part in topic.partitions]
         batches = split_batches(data[0] or b"") if data else []
         found = [each for _, batch in batches for each in iter_records(batch)]
@@ -228,7 +196,7 @@ class _Leader:
     async def poll(self, value: Any) -> Any:
         """Lock records, after acknowledging others."""
         if self._epoch < 0 and value["done"]:
-            raise Refused(ErrorCode.SHARE_SESSION_NOT_FOUND)
+            raise ClientError.of(ErrorCode.SHARE_SESSION_NOT_FOUND)
         part = _FETCH.FetchPartition(
             partition_index=self._partition, acknowledgement_batches=_batches(_FETCH, value["done"])
         )
@@ -242,9 +210,9 @@ class _Leader:
             share_acquire_mode=value["count"] % 2,  # odd counts are strict, others whole batches
             topics=[_FETCH.FetchTopic(topic_id=self._topic_id, partitions=[part])],
         )
-        answer = await self._connection.exchange(ApiKey.SHARE_FETCH, 2, question)
+        answer = await self._client.send(self._address, question, version=2)
         if answer.error_code:
-            raise Refused(answer.error_code)
+            raise ClientError.of(answer.error_code)
         found = [part for topic in answer.responses for part in topic.partitions]
         refusals = {ErrorCode(part.acknowledge_error_code) for part in found} - {ErrorCode.NONE}
         if refusals - REFUSALS:
@@ -252,7 +220,7 @@ class _Leader:
         if not value["done"]:
             for part in found:
                 if part.error_code:
-                    raise Refused(part.error_code)
+                    raise ClientError.of(part.error_code)
         records = [record for part in found for record in _acquired(part)]
         offsets = sum(e.last_offset + 1 - e.first_offset for p in found for e in p.acquired_records)
         if self._compacted and offsets > len(records):
@@ -262,7 +230,7 @@ class _Leader:
     async def acknowledge(self, value: Any) -> Any:
         """Returns when the acknowledgements are durable."""
         if self._epoch < 0:
-            raise Refused(ErrorCode.SHARE_SESSION_NOT_FOUND)
+            raise ClientError.of(ErrorCode.SHARE_SESSION_NOT_FOUND)
         part = _ACKNOWLEDGE.AcknowledgePartition(
             partition_index=self._partition,
             acknowledgement_batches=_batches(_ACKNOWLEDGE, value["done"]),
@@ -272,7 +240,7 @@ class _Leader:
             is_renew_ack=any(kind == AcknowledgeType.RENEW for _, kind in value["done"]),
             topics=[_ACKNOWLEDGE.AcknowledgeTopic(topic_id=self._topic_id, partitions=[part])],
         )
-        await self._connection.ask(ApiKey.SHARE_ACKNOWLEDGE, 2, question)
+        await self._client.request(self._address, question, version=2)
         return value
 
     def _next(self) -> dict[str, Any]:

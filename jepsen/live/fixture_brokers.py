@@ -35,6 +35,7 @@ from jepsen.live.nemesis import Nemesis
 from jepsen.systems.processes import POLL_S, READY_S
 from jepsen.systems.quorate import Quorate
 from partitions import wire
+from partitions.client import Address, Client
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -42,7 +43,6 @@ E = TypeVar("E", bound=IntEnum)
 CALM_S: Final = (0.0, 1.0)
 LASTS_S: Final = (0.5, 3.0)
 """Short, because tests are short."""
-METADATA_VERSION: Final = 9
 
 
 class Brokers(Quorate):
@@ -91,11 +91,9 @@ class Brokers(Quorate):
             time.sleep(POLL_S)
         raise Unsuitable(f"partition {partition} of {topic} has no leader to inject a fault into")
 
-    def _metadata(self, node: int) -> Any:
+    def _metadata(self, node: int) -> wire.metadata.MetadataResponse | None:
         """The node's metadata of the cluster and of all topics, if it responds."""
-        wanted = wire.messages(ApiKey.METADATA).MetadataRequest(topics=None)
-        address = self.links.listens(node), self.clients[node]
-        return ask(*address, lambda broker: broker.call(ApiKey.METADATA, METADATA_VERSION, wanted))
+        return ask(Address(self.links.listens(node), self.clients[node]), Client.metadata)
 
 
 def _leader(answer: Any, topic: str, partition: int) -> int:

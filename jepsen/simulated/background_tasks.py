@@ -9,11 +9,11 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.histories.operation import INVOKE, OK
-from jepsen.simulated.client import PARTITIONS, TOPIC
+from jepsen.simulated.client import PARTITIONS, TOPIC, raise_refusal
 from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.copy import Copy
 from jepsen.workloads.queue import Queue
-from partitions.testing.client import GaveUp, Refused
+from partitions.client import ClientError
 from partitions.testing.copies import Violation
 from partitions.testing.leader_visibility import HEALED_US, check_healed, check_leaders
 
@@ -50,8 +50,10 @@ async def reassign(context: SimulatedContext, random: Random) -> None:
     while not context.healed:
         await context.pause(random.uniform(0, 0.5))
         nodes = random.sample(sorted(context.cluster.brokers), random.randint(1, 3))
-        with suppress(GaveUp):
+        try:
             await client.reassign(TOPIC, random.randrange(PARTITIONS), nodes)
+        except ClientError as error:
+            raise_refusal(error)
 
 
 async def change_voters(context: SimulatedContext, random: Random) -> None:
@@ -60,7 +62,7 @@ async def change_voters(context: SimulatedContext, random: Random) -> None:
     while not context.healed:
         await context.pause(random.uniform(0, 0.5))
         broker = random.choice(list(context.cluster.brokers.values()))
-        with suppress(GaveUp, Refused):  # for example, the last voter keeps its vote
+        with suppress(ClientError):  # for example, the last voter keeps its vote
             await client.change_voter(broker.replica, vote=random.random() < 0.6)
 
 

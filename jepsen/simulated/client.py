@@ -8,8 +8,9 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
+from partitions.client import ClientError
 from partitions.records import Record, build_batch
-from partitions.testing.client import GaveUp, ProducerIdentity, SimClient
+from partitions.testing.client import ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster
 from partitions.testing.consumer import Consumer
 from partitions.testing.timestamps import Timestamps
@@ -29,6 +30,12 @@ IN_FLIGHT_MAX: Final = 5
 """Batches in flight. Brokers only remember this many for duplicate detection."""
 ONCE_US: Final = 1
 """A timeout that prevents retries, for producers that are not idempotent."""
+
+
+def raise_refusal(error: ClientError) -> None:
+    """A client may give up during faults, but a refusal is an anomaly, and ends the run."""
+    if not error.retriable:
+        raise error
 
 
 class QueueClient:
@@ -75,8 +82,8 @@ class QueueClient:
 
     async def close(self) -> None:
         """Close the client."""
-        self._producer.hang_up()
-        self._reader.hang_up()
+        self._producer.close()
+        self._reader.close()
 
     async def _poll(self) -> Any:
         before = {key: len(self._consumer.values[key]) for key in self._keys}
@@ -98,7 +105,8 @@ class QueueClient:
         for _ in range(FETCHES_MAX):
             try:
                 await self._consumer.poll(key)
-            except GaveUp:
+            except ClientError as error:
+                raise_refusal(error)
                 return  # the next poll returns the records
             if not self._consumer.is_behind(key):
                 return
@@ -107,7 +115,8 @@ class QueueClient:
         if self._idempotent and self._identity.producer_id < 0:
             try:
                 self._identity = await self._producer.init_producer_id()
-            except GaveUp as error:
+            except ClientError as error:
+                raise_refusal(error)
                 raise Failed(str(error)) from error
         offsets: dict[tuple[int, int], int] = {}
         by_key = groupby(sorted(sends, key=itemgetter(1)), key=itemgetter(1))
@@ -143,7 +152,8 @@ class QueueClient:
     async def _send_once(self, key: int, batch: bytes) -> int:
         try:
             return await self._producer.produce(TOPIC, key, batch)
-        except GaveUp:
+        except ClientError as error:
+            raise_refusal(error)
             return -1
 
     def _batch(self, key: int, values: list[int]) -> bytes:

@@ -8,11 +8,11 @@ from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import AsyncClient
 from jepsen.histories.operation import HEAL, INFO, NEMESIS, RUN, Op
-from jepsen.simulated.network import US
 from jepsen.simulated.system import SimSystem
 from jepsen.workers import RunContext
 from jepsen.workloads import share
 from jepsen.workloads.workload import Workload
+from partitions.testing.network import US
 
 
 class ClientPool(NamedTuple):

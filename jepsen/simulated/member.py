@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.connection import Refused
 from jepsen.clients.members import OVER, Group, Member
 from jepsen.simulated.client import PARTITIONS, TOPIC, QueueClient
+from partitions.client import ClientError
 from partitions.testing.consumer import Consumer
 from partitions.testing.tasks import Promise
-
-FAILURES: Final = (Refused, Failed, Unknown)
 
 
 class MemberClient(QueueClient):
@@ -56,7 +54,7 @@ class MemberClient(QueueClient):
 
     async def _commit(self, member: Member, ends: Mapping[int, int]) -> None:
         """Commit the offsets that the member has reached."""
-        with suppress(*FAILURES):  # otherwise the records are read again
+        with suppress(ClientError):  # otherwise the records are read again
             await member.commit(ends)
 
     async def _keep_up(self, member: Member) -> list[Any]:
@@ -64,7 +62,7 @@ class MemberClient(QueueClient):
         if self._joined and await _belongs(member):
             return []
         before, self._keys, self._joined = self._keys, [], False
-        with suppress(*FAILURES):  # the next poll tries again
+        with suppress(ClientError, Failed):  # the next poll tries again
             mine = await member.join(self._subscribed)
             self._seek(await self._committed(member, mine))
             self._joined = True
@@ -97,16 +95,14 @@ async def _belongs(member: Member) -> bool:
     """False if the group says that the member has to rejoin."""
     try:
         await member.beat()
-    except Refused as error:
+    except ClientError as error:
         return error.code not in OVER
-    except (Failed, Unknown):
-        pass
     return True
 
 
 async def _stay(member: Member, left: Promise[None]) -> None:
     """Leave the group in the background, as nobody waits for the response."""
     await left
-    with suppress(*FAILURES):
+    with suppress(ClientError):
         await member.leave()
     member.close()

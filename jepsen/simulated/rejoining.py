@@ -6,28 +6,25 @@ faults it gets all partitions back.
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
-from functools import partial
+from contextlib import suppress
 from random import Random
-from typing import Any, Final
+from typing import Final, TypeAlias
 
-from jepsen.clients.client import Failed
-from jepsen.clients.connection import BROKEN, Refused, with_any
-from jepsen.clients.members import Group, coordinator
-from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC
+from jepsen.clients.protocol import new_client
+from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.network import SimNetwork, addresses
 from partitions import wire
+from partitions.client import Client, ClientError, Coordinator
 from partitions.errors import ErrorCode
 from partitions.testing.copies import Violation
-from partitions.wire import ApiKey
 
-KINDS: Final = {
-    "consumer": (ApiKey.CONSUMER_GROUP_HEARTBEAT, 1),
-    "share": (ApiKey.SHARE_GROUP_HEARTBEAT, 1),
-    "streams": (ApiKey.STREAMS_GROUP_HEARTBEAT, 0),
-}
-"""The heartbeat of each kind of group, and its version."""
+Heartbeat: TypeAlias = """(
+    wire.consumer_group_heartbeat.ConsumerGroupHeartbeatResponse
+    | wire.share_group_heartbeat.ShareGroupHeartbeatResponse
+    | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse
+)"""
+KINDS: Final = {"consumer": 1, "share": 1, "streams": 0}
+"""The kinds of groups, with the versions of their heartbeats."""
 REJOINS: Final = 0.3
 """The probability that a member joins again without being told to."""
 PAUSE_S: Final = 0.1
@@ -45,8 +42,8 @@ async def rejoin(context: SimulatedContext, random: Random) -> None:
 
 async def _stay(context: SimulatedContext, kind: str, random: Random) -> None:
     cluster = context.cluster
-    group = Group(f"rejoining-{kind}", SimNetwork(cluster), addresses(cluster, 1), PLACES)
-    member, guest = _Member(group, kind, "member"), _Member(group, kind, "guest")
+    client = new_client(cluster.network(), cluster.bootstrap)
+    member, guest = _Member(client, kind, "member"), _Member(client, kind, "guest")
     while not context.healed:
         await context.pause(PAUSE_S)
         if random.random() < REJOINS:
@@ -66,53 +63,68 @@ async def _stay(context: SimulatedContext, kind: str, random: Random) -> None:
 class _Member:
     """It gives up its partitions with every heartbeat, and says so."""
 
-    def __init__(self, group: Group, kind: str, name: str) -> None:
+    def __init__(self, client: Client, kind: str, name: str) -> None:
         self.epoch = 0
         self.partitions: set[int] = set()
         """What it was told last."""
-        self._group = group
+        self._client = client
+        self._group = f"rejoining-{kind}"
         self._kind = kind
         self._name = name
 
     async def beat(self, epoch: int | None = None) -> None:
         """One attempt, with its own epoch unless another is given."""
         epoch = self.epoch if epoch is None else epoch
-        with suppress(Failed, Refused, *BROKEN):
-            finding = partial(coordinator, self._group)
-            with closing(await with_any(self._group.brokers, finding)) as connection:
-                answer = await connection.exchange(*KINDS[self._kind], self._request(epoch))
-            self._heard(epoch, answer)
+        with suppress(ClientError):
+            to, request = Coordinator(self._group), self._request(epoch)
+            self._heard(epoch, await self._client.send(to, request, version=KINDS[self._kind]))
 
-    def _heard(self, epoch: int, answer: Any) -> None:
-        if answer.error_code in JOIN_AGAIN:
+    def _heard(self, epoch: int, response: Heartbeat) -> None:
+        if response.error_code in JOIN_AGAIN:
             if epoch == 0:
-                error = ErrorCode(answer.error_code).name
+                error = ErrorCode(response.error_code).name
                 raise Violation(f"a member of a {self._kind} group joins, and gets {error}")
             self.epoch = 0
-        elif not answer.error_code:
-            self.epoch = answer.member_epoch
-            if self._kind == "streams":
-                told = answer.active_tasks
-            else:
-                told = answer.assignment and answer.assignment.topic_partitions
-            if told is not None:
-                self.partitions = {number for each in told for number in each.partitions}
+        elif not response.error_code:
+            self.epoch = response.member_epoch
+            if isinstance(response, wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse):
+                if response.active_tasks is not None:
+                    self.partitions = {n for each in response.active_tasks for n in each.partitions}
+            elif response.assignment is not None:
+                topics = response.assignment.topic_partitions
+                self.partitions = {n for each in topics for n in each.partitions}
 
-    def _request(self, epoch: int) -> Any:
-        m = wire.messages(KINDS[self._kind][0])
-        said = {"group_id": self._group.name, "member_id": self._name, "member_epoch": epoch}
+    def _request(self, epoch: int) -> wire.Request[Heartbeat]:
         if self._kind == "share":
-            return m.ShareGroupHeartbeatRequest(**said, subscribed_topic_names=[TOPIC])
-        said["rebalance_timeout"] = 60_000
-        if self._kind == "consumer":
-            return m.ConsumerGroupHeartbeatRequest(
-                **said, subscribed_topic_names=[TOPIC], topic_partitions=[]
+            return wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
+                group_id=self._group,
+                member_id=self._name,
+                member_epoch=epoch,
+                subscribed_topic_names=[TOPIC],
             )
-        parts = [m.Subtopology(subtopology_id="0", source_topics=[TOPIC])]
-        return m.StreamsGroupHeartbeatRequest(
-            **said,
-            **{name: [] for name in ("active_tasks", "standby_tasks", "warmup_tasks")},
-            **dict.fromkeys(("user_endpoint", "client_tags", "task_offsets", "task_end_offsets")),
+        if self._kind == "consumer":
+            return wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
+                group_id=self._group,
+                member_id=self._name,
+                member_epoch=epoch,
+                rebalance_timeout=60_000,
+                subscribed_topic_names=[TOPIC],
+                topic_partitions=[],
+            )
+        streams = wire.streams_group_heartbeat
+        parts = [streams.Subtopology(subtopology_id="0", source_topics=[TOPIC])]
+        return streams.StreamsGroupHeartbeatRequest(
+            group_id=self._group,
+            member_id=self._name,
+            member_epoch=epoch,
+            rebalance_timeout=60_000,
             process_id=self._name,
-            topology=None if epoch else m.Topology(epoch=0, subtopologies=parts),
+            topology=None if epoch else streams.Topology(epoch=0, subtopologies=parts),
+            active_tasks=[],
+            standby_tasks=[],
+            warmup_tasks=[],
+            user_endpoint=None,
+            client_tags=None,
+            task_offsets=None,
+            task_end_offsets=None,
         )

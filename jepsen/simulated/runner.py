@@ -20,7 +20,6 @@ from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op, named
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
 from jepsen.simulated.faults import new_fault
-from jepsen.simulated.network import US
 from jepsen.simulated.parameters import Parameters
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.schedule import Step
@@ -31,6 +30,7 @@ from jepsen.workloads.queue import Queue
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import check_copies, check_directories, check_loops, settle
 from partitions.testing.logs import quiet_logs
+from partitions.testing.network import US
 from raftlog.testing.network import LinkQuality
 
 REPLICAS: Final = 3

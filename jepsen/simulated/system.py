@@ -16,12 +16,12 @@ from jepsen.clients.topics import TopicsClient
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
 from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC, QueueClient
 from jepsen.simulated.member import MemberClient
-from jepsen.simulated.network import US, SimNetwork, addresses
 from jepsen.simulated.transactions import TransactionClient
 from jepsen.systems.process_tree import State
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.testing.broker import SETTINGS, SimBroker
 from partitions.testing.cluster import SimCluster
+from partitions.testing.network import US, address_of
 from partitions.testing.tasks import Promise
 from raftlog.errors import DiskFailed
 
@@ -104,15 +104,15 @@ class SimSystem:
         """Create the client with this number, which replaces the previous one."""
         if kind == "queue":
             return self._queue(number, QueueClient)
-        network = SimNetwork(self.cluster)
+        network = self.cluster.network()
         self.links.add(network.address)
         nodes = [*self.cluster.brokers]
         node = nodes[number % len(nodes)]
-        brokers = addresses(self.cluster, node)
+        brokers = [address_of(each) for each in sorted(nodes, key=lambda each: each != node)]
         if kind == "admin":
             return TopicsClient(network, brokers[0], len(nodes))
         if kind == "table":
-            return TableClient(network, brokers, len(nodes))
+            return TableClient(network, brokers[0], len(nodes))
         group = Group(f"jepsen-{kind}", network, brokers, PLACES)
         if kind == "share":
             return ShareClient(group, f"member-{network.address}", compacted=self.compacted)

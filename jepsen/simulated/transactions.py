@@ -9,12 +9,11 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.connection import Refused as NotServed
 from jepsen.clients.members import Group, Member
-from jepsen.simulated.client import PARTITIONS, PLACES, SEND_US
+from jepsen.simulated.client import PARTITIONS, PLACES, SEND_US, raise_refusal
 from jepsen.simulated.member import MemberClient
+from partitions.client import ClientError
 from partitions.errors import ErrorCode
-from partitions.testing.client import GaveUp, Refused
 from partitions.testing.tasks import within
 from partitions.testing.transactions import Committer, TransactionalProducer
 
@@ -120,10 +119,8 @@ class TransactionClient(MemberClient):
         if self._stale or producer.is_unsure:
             try:
                 await producer.start()
-            except GaveUp as error:
-                raise Failed(str(error)) from error
-            except Refused as error:
-                raise self._excluded(error) from error
+            except ClientError as error:
+                raise (Failed(str(error)) if error.retriable else self._lost(error)) from error
             self._stale = False
         if producer.identity != self._identity:
             self._identity = producer.identity
@@ -146,10 +143,8 @@ class TransactionClient(MemberClient):
     async def _send(self, sends: list[list[Any]]) -> Any:
         try:
             await self._producer.add({PLACES[key] for _, key, _ in sends})
-        except GaveUp as error:
-            raise Unknown(str(error)) from error
-        except Refused as error:
-            raise self._excluded(error) from error
+        except ClientError as error:
+            raise self._lost(error) from error
         return await super()._send(sends)
 
     async def _send_to(self, key: int, values: list[int]) -> list[int]:
@@ -157,8 +152,8 @@ class TransactionClient(MemberClient):
         try:
             for at in range(0, len(values), RECORDS_MAX):
                 offsets += await super()._send_to(key, values[at : at + RECORDS_MAX])
-        except Refused as error:
-            self._excluded(error)
+        except ClientError as error:
+            self._lost(error)
             return [-1] * len(values)
         return offsets
 
@@ -171,7 +166,7 @@ class TransactionClient(MemberClient):
         for _ in range(STABLE_TIMES_MAX):
             try:
                 return await member.fetch(keys, stable=True)
-            except NotServed as error:
+            except ClientError as error:
                 if error.code is not ErrorCode.UNSTABLE_OFFSET_COMMIT:
                     raise
             await self._cluster.sleep(STABLE_US)
@@ -187,19 +182,15 @@ class TransactionClient(MemberClient):
             if problem is None and self._offsets is not None:
                 await self._producer.commit_offsets(*self._offsets)
                 problem = await self._stumble()
-        except GaveUp as error:
-            problem = Unknown(str(error))
-        except Refused as error:
-            problem = self._excluded(error)
+        except ClientError as error:
+            problem = self._lost(error)
         if problem is KILLED:
             return problem
         try:
             await self._producer.end(commits=problem is None)
-        except GaveUp as error:
-            return Unknown(str(error))
-        except Refused as error:
+        except ClientError as error:
             if problem is None or error.code is not ErrorCode.INVALID_TXN_STATE:
-                return self._excluded(error)
+                return self._lost(error)
         if problem is None:
             return COMMITTED
         self._stale = problem is not ON_PURPOSE
@@ -214,10 +205,10 @@ class TransactionClient(MemberClient):
             await self._cluster.sleep(self._fate.randrange(PAUSED_US_MAX))
         return ON_PURPOSE if PAUSED_AT < draw < ABORTED_AT else None
 
-    def _excluded(self, error: Refused) -> Unknown:
-        """The client has to be replaced. Any other error is an anomaly."""
+    def _lost(self, error: ClientError) -> Unknown:
+        """The client has given up, or has to be replaced. Any other error is an anomaly."""
         is_late = self._cluster.reactor.now_us() > self._began_us + 1000 * TIMEOUT_MS
         may_be_over = is_late or self._replaced
         if error.code not in EXCLUDED and not (may_be_over and error.code is TIMED_OUT):
-            raise error
+            raise_refusal(error)
         return Unknown(str(error))

@@ -7,10 +7,10 @@ import socket
 from collections.abc import Callable, Collection, Hashable, Mapping
 from functools import cached_property, partial
 from random import Random
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from jepsen.clients import kafka, reassignments
-from jepsen.clients.blocking import Blocking, Sockets, ask_any
+from jepsen.clients.blocking import Blocking, ask_any, sockets
 from jepsen.clients.client import Client
 from jepsen.clients.groups import GroupClient, static_name
 from jepsen.clients.members import Group
@@ -21,6 +21,8 @@ from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
 from jepsen.links.relay import PassThrough, Relay
 from jepsen.systems.processes import READY_S, Processes
 from jepsen.workloads.queue import KEYS
+from partitions import wire
+from partitions.client import Address, TopicPartition
 
 
 class Brokers(Processes):
@@ -55,7 +57,7 @@ class Brokers(Processes):
     def listens(self, node: int) -> bool:
         """True if clients can connect to the node."""
         try:
-            socket.create_connection((self.links.address(node), self.clients[node]), 1).close()
+            socket.create_connection(self.address(node), 1).close()
         except OSError:
             return False
         return True
@@ -64,9 +66,12 @@ class Brokers(Processes):
         """The addresses of all brokers, in the format of Kafka's clients."""
         return ",".join(f"{host}:{port}" for host, port in self.addresses(first))
 
-    def addresses(self, first: int) -> list[tuple[str, int]]:
-        nodes = sorted(self.nodes, key=lambda node: node != first)
-        return [(self.links.address(node), self.clients[node]) for node in nodes]
+    def addresses(self, first: int) -> list[Address]:
+        return [self.address(node) for node in sorted(self.nodes, key=lambda node: node != first)]
+
+    def address(self, node: int) -> Address:
+        """Where clients reach the node."""
+        return Address(self.links.address(node), self.clients[node])
 
     def current_leaders(self) -> Mapping[Hashable, int | None]:
         parts = self._partitions().items()
@@ -75,10 +80,8 @@ class Brokers(Processes):
     def current_replicas(self) -> Mapping[Hashable, Collection[int]]:
         return {place: part.replica_nodes for place, part in self._partitions().items()}
 
-    def _partitions(self) -> dict[Hashable, Any]:
-        running = [(self.links.address(node), self.clients[node]) for node in self.running()]
-        topics = ask_any(running, reassignments.topics)
-        return {(it.name, part.partition_index): part for it in topics for part in it.partitions}
+    def _partitions(self) -> dict[TopicPartition, wire.metadata.MetadataResponsePartition]:
+        return ask_any(map(self.address, self.running()), reassignments.all_partitions)
 
     def reassign(self, random: Random) -> None:
         self._scattered = True
@@ -98,12 +101,12 @@ class Brokers(Processes):
     def client(self, kind: str, node: int) -> Client:
         if kind in ("offsets", "share"):
             places = {key: kafka.place(key) for key in KEYS}
-            group = Group(f"jepsen-{kind}", Sockets(), self.addresses(node), places)
+            group = Group(f"jepsen-{kind}", sockets(), self.addresses(node), places)
             if kind == "share":
                 return Blocking(ShareClient(group, secrets.token_hex(8)))
             return Blocking(GroupClient(group, static_name(node, self.nodes)))
         if kind == "admin":
-            return Blocking(TopicsClient(Sockets(), self.addresses(node)[0], len(self.nodes)))
+            return Blocking(TopicsClient(sockets(), self.addresses(node)[0], len(self.nodes)))
         if kind == "txn":
             client = SubprocessClient(
                 "jepsen.clients.transactions:TransactionClient", self.bootstrap(node)

@@ -10,7 +10,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Final
 
-from jepsen.clients import leadership_transfer
+from jepsen.clients import reassignments
 from jepsen.clients.blocking import ask_any
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.kafka import KafkaClient
@@ -133,7 +133,7 @@ class Kafka(Brokers):
     def hand_over(self, node: int | None) -> None:
         if node is not None:
             others = [each for each in self.addresses(node) if each[1] != self.clients[node]]
-            ask_any(others, partial(leadership_transfer.prefer_others, node=node))
+            ask_any(others, partial(reassignments.prefer_others, node=node))
 
 
 class KafkaAcksOne(Kafka):

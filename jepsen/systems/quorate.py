@@ -12,8 +12,8 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from jepsen.clients import leadership_transfer, reassignments
-from jepsen.clients.blocking import Blocking, Sockets, ask, ask_any
+from jepsen.clients import reassignments
+from jepsen.clients.blocking import Blocking, ask, ask_any, sockets
 from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.clients.tables import TableClient
 from jepsen.links.links import Links
@@ -21,7 +21,7 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.processes import READY_S
 from jepsen.systems.quorate_nodes import QUORATE, QuorateNodes
 from jepsen.workloads import share
-from partitions.client_connection import describe_quorum
+from partitions.client.cluster import describe_quorum
 
 JOINS_S: Final = 15.0
 """How long a fault waits for a new node to join: the session of the former one has to end."""
@@ -76,10 +76,7 @@ class Quorate(QuorateNodes, Brokers):
 
     def leader(self) -> int | None:
         """The controller."""
-        seen = (
-            ask(self.links.address(node), port, describe_quorum)
-            for node, port in self.clients.items()
-        )
+        seen = (ask(self.address(node), describe_quorum) for node in self.clients)
         parts = (
             part
             for each in filter(None, seen)
@@ -90,13 +87,13 @@ class Quorate(QuorateNodes, Brokers):
 
     def client(self, kind: str, node: int) -> Client:
         if kind == "table":
-            return Blocking(TableClient(Sockets(), self.addresses(node), len(self.nodes)))
+            return Blocking(TableClient(sockets(), self.address(node), len(self.nodes)))
         return super().client(kind, node)
 
     def hand_over(self, node: int | None) -> None:
         ask_any(
             self.addresses(self.nodes[0]),
-            partial(leadership_transfer.drain, node=node, nodes=self.nodes),
+            partial(reassignments.drain, node=node, nodes=self.nodes),
         )
 
     def change_members(self, node: int) -> None:
@@ -113,8 +110,7 @@ class Quorate(QuorateNodes, Brokers):
         """Replicate the partitions of a new node again. Raises Failed and Unknown."""
         if self._empty is not None:
             # Once it serves clients, its new directory is registered.
-            new = self.links.address(self._empty), self.clients[self._empty]
-            ask_any([new], partial(reassignments.spread, nodes=self.nodes))
+            ask_any([self.address(self._empty)], partial(reassignments.spread, nodes=self.nodes))
             self._empty = None
 
     def is_complete(self) -> bool:

@@ -225,14 +225,20 @@ class Client:
 
     async def connect(self, to: Destination) -> Connection:
         """The open connection to a broker. One attempt, after `locate`."""
-        return await self._connect(await self.locate(to), self.timeout_s)
+        try:
+            return await self._connect(await self.locate(to), self.timeout_s)
+        except ClientError:
+            self.forget(to)
+            raise
 
     async def _connect(self, address: Address, timeout_s: float) -> Connection:
         connection = self._connections.get(address)
-        if connection is None or connection.is_closed:
-            if connection is not None:
-                self._offered.pop(connection, None)
-            connection = self._connections[address] = self.network.connection(address)
+        if connection is not None and connection.is_closed:
+            self._offered.pop(connection, None)
+            self._connections.pop(address, None)
+            connection = None
+        if connection is None:  # another thread may be making one too
+            connection = self._connections.setdefault(address, self.network.connection(address))
         try:
             await connection.open(timeout_s)
         except _BROKEN as cause:

@@ -18,14 +18,15 @@ Rules:
 - An exception in a broker ends the simulation.
 
 Start reading at `cluster`, then `broker` (the life cycle of a process), `mesh` and `serving` (which
-replace the host), and `client`. `copies` and `reach` check invariants after the last fault.
+replace the host), and `client` with its `network`. `copies` and `leader_visibility` check
+invariants after the last fault.
 `jepsen.simulated` has workloads, faults and verdicts for it.
 """
 
 from __future__ import annotations
 
 from partitions.testing.broker import SimBroker
-from partitions.testing.client import Fetched, GaveUp, ProducerIdentity, Refused, SimClient
+from partitions.testing.client import Fetched, ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster, Stuck
 from partitions.testing.consumer import Consumer, WatermarkWentBack
 from partitions.testing.copies import Violation
@@ -35,10 +36,8 @@ from partitions.testing.world import World
 __all__ = [
     "Consumer",
     "Fetched",
-    "GaveUp",
     "ProducerIdentity",
     "Promise",
-    "Refused",
     "SimBroker",
     "SimClient",
     "SimCluster",

@@ -62,20 +62,14 @@ class SimCluster:
 
     def client(self) -> SimClient:
         """A new client with its own address."""
-        return SimClient(self.world, self.new_address(), list(self.brokers))
+        return SimClient(self.network(), list(self.brokers))
 
     def transactional_producer(
         self, transactional_id: str, version: int = 2, timeout_ms: int = 60_000
     ) -> TransactionalProducer:
         """See `TransactionalProducer`."""
-        return TransactionalProducer(
-            self.world,
-            self.new_address(),
-            list(self.brokers),
-            transactional_id=transactional_id,
-            version=version,
-            timeout_ms=timeout_ms,
-        )
+        nodes = list(self.brokers)
+        return TransactionalProducer(self.network(), nodes, transactional_id, version, timeout_ms)
 
     def new_address(self) -> int:
         """A new network address for a client."""

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from partitions.client import ClientError
+from partitions.client.offsets import EARLIEST
 from partitions.errors import ErrorCode
 from partitions.records import Record, iter_records, with_visibility
-from partitions.testing.client import (
-    EARLIEST,
-    Fetched,
-    Refused,
-    SimClient,
-)
+from partitions.testing.client import Fetched, SimClient
 
 
 class WatermarkWentBack(AssertionError):
@@ -46,7 +43,7 @@ class Consumer:
         values = self.values[partition]
         try:
             fetched = await self._client.fetch(self._topic, partition, len(values))
-        except Refused as error:
+        except ClientError as error:
             if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
                 raise
             await self._skip_deleted(partition)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from partitions.client import NO_RETRY, Client, ClientError
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation
+from partitions.testing.network import address_of
+from partitions.testing.world import node_of
 
 HEALED_US = 5_000_000
 """Time limit of the recovery after a network partition of any length."""
@@ -14,8 +17,9 @@ async def check_leaders(cluster: SimCluster, topic: str, partitions: int) -> Non
     """Check that every running broker returns the actual leaders, with an address. Raises
     Violation."""
     client = cluster.client()
+    client.retry = NO_RETRY
     for broker in cluster.running():
-        told = await client.leaders(broker.node, topic)
+        told = await _leaders(client, broker.node, topic)
         for partition in range(partitions):
             leader = cluster.leader(topic, partition)
             if leader is None or told.get(partition) != leader.node:
@@ -24,6 +28,17 @@ async def check_leaders(cluster: SimCluster, topic: str, partitions: int) -> Non
                     f"{topic}-{partition}: broker {broker.node} names {told.get(partition)}, "
                     f"and {wanted} serves"
                 )
+
+
+async def _leaders(client: Client, node: int, topic: str) -> dict[int, int]:
+    """The brokers at the addresses that `node` gives for the leaders, by partition."""
+    try:
+        metadata = await client.metadata([topic], address_of(node))
+    except ClientError:
+        return {}
+    nodes = {broker.node_id: node_of(broker.host) for broker in metadata.brokers}
+    parts = [part for found in metadata.topics for part in found.partitions]
+    return {part.partition_index: nodes[part.leader_id] for part in parts if not part.error_code}
 
 
 async def check_healed(cluster: SimCluster, topic: str, partitions: int) -> None:

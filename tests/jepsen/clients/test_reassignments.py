@@ -2,14 +2,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from random import Random
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
-from jepsen.clients.client import Failed
 from jepsen.clients.reassignments import is_complete, scatter, spread
 from partitions import wire
-from partitions.client_connection import Connection
+from partitions.client import NO_RETRY, Address, Client, ClientError
+from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -17,7 +17,7 @@ NODES = (1, 2, 3)
 
 
 class Cluster:
-    """A connection to a broker of a cluster in which moves are complete at once."""
+    """The network and the connection of a cluster in which moves are complete at once."""
 
     def __init__(self) -> None:
         self.replicas = {
@@ -29,14 +29,25 @@ class Cluster:
         self.error = ErrorCode.NONE
         self.observers: Sequence[int] = ()
 
-    def call(self, key: ApiKey, version: int, question: Any) -> Any:
+    is_closed = False
+
+    def now_s(self) -> float:
+        return 0
+
+    def connection(self, address: Address) -> Cluster:
+        return self
+
+    async def open(self, timeout_s: float) -> None:
+        pass
+
+    async def request(self, question: Any, version: int, timeout_s: float) -> Any:
         answers = {
             ApiKey.METADATA: self._topics,
             ApiKey.ALTER_PARTITION_REASSIGNMENTS: lambda: self._assign(question),
             ApiKey.LIST_PARTITION_REASSIGNMENTS: self._moving,
             ApiKey.DESCRIBE_QUORUM: self._quorum,
         }
-        return answers[key]()
+        return answers[question.API_KEY]()
 
     def _topics(self) -> Any:
         m = wire.messages(ApiKey.METADATA)
@@ -95,8 +106,10 @@ class Cluster:
         return m.DescribeQuorumResponse(error_code=0, topics=[topic])
 
 
-def connection(cluster: Cluster) -> Connection:
-    return cast(Connection, cluster)
+def do(work: Any, cluster: Any, *arguments: Any) -> Any:
+    versions = {key: wire.version_range(key)[1] for key in ApiKey}
+    client = Client(cluster, [Address("broker", 1)], retry=NO_RETRY, versions=versions)
+    return run(work(client, NODES, *arguments))
 
 
 def test_one_partition_of_each_topic_of_clients_moves() -> None:
@@ -104,7 +117,7 @@ def test_one_partition_of_each_topic_of_clients_moves() -> None:
     for seed in range(20):
         cluster = Cluster()
         before = {name: list(partitions) for name, partitions in cluster.replicas.items()}
-        scatter(connection(cluster), NODES, Random(seed))
+        do(scatter, cluster, Random(seed))
         orders, returns = cluster.replicas["orders"], cluster.replicas["returns"]
         moved = [now is not then for now, then in zip(orders, before["orders"], strict=True)]
         assert sorted(moved) == [False, True]
@@ -116,30 +129,28 @@ def test_one_partition_of_each_topic_of_clients_moves() -> None:
 
 def test_a_cluster_is_complete_when_everything_is_on_enough_nodes_again() -> None:
     cluster = Cluster()
-    assert is_complete(connection(cluster), NODES)
+    assert do(is_complete, cluster)
     cluster.replicas["orders"][1] = [1, 2]
-    assert not is_complete(connection(cluster), NODES)
-    spread(connection(cluster), NODES)
+    assert not do(is_complete, cluster)
+    do(spread, cluster)
     assert cluster.replicas["orders"] == [[1, 2, 3], [2, 3, 1]]
-    assert is_complete(connection(cluster), NODES)
+    assert do(is_complete, cluster)
 
 
 def test_a_cluster_is_not_complete_while_a_partition_moves_or_a_vote_is_missing() -> None:
     moving, learning = Cluster(), Cluster()
-    moving.moving = [
-        wire.messages(ApiKey.LIST_PARTITION_REASSIGNMENTS).OngoingTopicReassignment(
-            name="orders", partitions=[]
-        )
-    ]
+    m = wire.list_partition_reassignments
+    part = m.OngoingPartitionReassignment(partition_index=0)
+    moving.moving = [m.OngoingTopicReassignment(name="orders", partitions=[part])]
     learning.observers = [3]
-    assert not is_complete(connection(moving), NODES)
-    assert not is_complete(connection(learning), NODES)
+    assert not do(is_complete, moving)
+    assert not do(is_complete, learning)
 
 
 def test_only_deleted_topics_may_be_missing() -> None:
     cluster = Cluster()
     cluster.error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    spread(connection(cluster), NODES)
+    do(spread, cluster)
     cluster.error = ErrorCode.REQUEST_TIMED_OUT
-    with pytest.raises(Failed, match="REQUEST_TIMED_OUT"):
-        spread(connection(cluster), NODES)
+    with pytest.raises(ClientError, match="REQUEST_TIMED_OUT"):
+        do(spread, cluster)

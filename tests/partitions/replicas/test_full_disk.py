@@ -8,10 +8,11 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
+from partitions.client import ClientError
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.full_disk import CHECK_BYTES, CHECK_US, DiskGuard
 from partitions.testing import SimCluster
-from partitions.testing.client import GaveUp, SimClient
+from partitions.testing.client import SimClient
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.kit import batch_of
@@ -123,7 +124,7 @@ async def fill(client: SimClient, limit: int) -> int:
     for written in range(limit):
         try:
             await client.produce("t", 0, BATCH)
-        except GaveUp as error:
+        except ClientError as error:
             if "KAFKA_STORAGE_ERROR" not in str(error):
                 raise
             return written

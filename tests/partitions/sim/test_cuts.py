@@ -7,9 +7,11 @@ from itertools import combinations
 import pytest
 
 from partitions import wire
+from partitions.client import ClientError
+from partitions.client.offsets import LATEST
 from partitions.testing import SimClient, SimCluster
-from partitions.testing.client import LATEST
 from partitions.testing.leader_visibility import check_healed, check_leaders
+from partitions.testing.network import address_of
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_observers import caught_up
 from tests.soak import first
@@ -59,8 +61,7 @@ def test_a_voter_that_the_controller_does_not_reach_follows_another(
         lost = next(node for node in cluster.brokers if node != controller.node)
         cluster.cut_link(controller.node, lost)
         await cluster.sleep(10 * SECOND_US)
-        client = cluster.client()
-        client._bootstrap = [lost]
+        client = SimClient(cluster.network(), [lost])
         await client.create_topic(TOPIC, PARTITIONS, 3)
         await caught_up(cluster)
         await check_leaders(cluster, TOPIC, PARTITIONS)
@@ -74,8 +75,10 @@ async def shown(client: SimClient, node: int) -> int:
     part = m.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=LATEST)
     topics = [m.ListOffsetsTopic(name=TOPIC, partitions=[part])]
     body = m.ListOffsetsRequest(replica_id=-1, topics=topics)
-    answer = await client._ask(node, wire.ApiKey.LIST_OFFSETS, body)
-    return -1 if answer is None else answer.topics[0].partitions[0].offset
+    try:
+        return (await client.send(address_of(node), body)).topics[0].partitions[0].offset
+    except ClientError:
+        return -1
 
 
 @pytest.mark.parametrize("seed", first(1, range(5)))

@@ -7,9 +7,10 @@ import pytest
 from metadata.cluster.feature_levels import FORMER_FEATURES, LARGE_DATA, LEVEL_FEATURE
 from metadata.quorum import client as registering
 from metadata.quorum import controller
+from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
-from partitions.testing.client import Refused, SimClient
+from partitions.testing.client import SimClient
 from tests.partitions.sim.test_compaction import write
 from tests.partitions.sim.test_reassignment import settled
 
@@ -32,15 +33,15 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> SimCluster:
     return created
 
 
-def refusal(cluster: SimCluster, client: SimClient, level: int, feature: str) -> Refused:
-    with pytest.raises(Refused) as caught:
+def refusal(cluster: SimCluster, client: SimClient, level: int, feature: str) -> ClientError:
+    with pytest.raises(ClientError, check=lambda error: not error.retriable) as caught:
         cluster.run(client.update_features(feature, level))
     return caught.value
 
 
 def test_the_level_rises_when_all_brokers_have_confirmed_it(cluster: SimCluster) -> None:
     client = cluster.client()
-    with pytest.raises(Refused, match="UNSUPPORTED_VERSION"):
+    with pytest.raises(ClientError, match="UNSUPPORTED_VERSION"):
         cluster.run(client.reassign(TOPIC, 0, [2, 3]))
     cluster.brokers[3].kill()
     missing = refusal(cluster, client, 2, LEVEL_FEATURE)

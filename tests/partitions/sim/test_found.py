@@ -6,8 +6,9 @@ from random import Random
 
 import pytest
 
+from partitions.client import ClientError
 from partitions.storage import LogConfig, PartitionLog
-from partitions.testing import GaveUp, SimCluster
+from partitions.testing import SimCluster
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import (
     ZERO_POSITION,
@@ -75,5 +76,5 @@ def test_a_fetch_that_fails_keeps_no_view_of_its_request() -> None:
     cluster.run(client.produce("held", 0, batch_of(b"x")))
     cluster.run(client.delete_topic("held"))
     client.patience_us = 500_000
-    with pytest.raises(GaveUp, match="UNKNOWN_TOPIC"):  # a view kept is a BufferError
+    with pytest.raises(ClientError, match="UNKNOWN_TOPIC"):  # a view kept is a BufferError
         cluster.run(client.fetch("held", 0, 0))

@@ -8,25 +8,27 @@ from typing import Any
 import pytest
 
 from metadata.quorum import position
+from partitions.client import NO_RETRY, TopicPartition, offsets
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.errors import ErrorCode, KafkaError
+from partitions.errors import KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.testing import SimBroker, SimCluster
+from partitions.testing import SimBroker, SimClient, SimCluster
 from partitions.testing.copies import settle
-from partitions.testing.groups import GroupClient
 
 SHORT_US = 20_000
 ONE_PARTITION = {"offsets.topic.num.partitions": "1"}
 
 
-async def begun(cluster: SimCluster) -> tuple[GroupClient, SimBroker]:
+async def commit(client: SimClient, topic: str, offset: int) -> None:
+    await offsets.commit(client, "g", {TopicPartition(topic, 0): offset})
+
+
+async def begun(cluster: SimCluster) -> tuple[SimClient, SimBroker]:
     """A client that has committed offset 10, and the broker that coordinates."""
-    place = cluster.world, cluster.new_address(), list(cluster.brokers)
-    client = GroupClient(*place, group="g", topic="t")
+    client = cluster.client()
     await client.create_topic("t", 1, 3)
-    while await client.commit({0: 10}) is not ErrorCode.NONE:
-        await cluster.sleep(SHORT_US)
+    await commit(client, "t", 10)
     await settle(cluster, CONSUMER_OFFSETS, 1)
     leader = cluster.leader(CONSUMER_OFFSETS, 0)
     assert leader is not None
@@ -101,9 +103,7 @@ def behind_the_former_coordinator() -> None:
         apply, metadata.committed = metadata.committed, lambda index, offset: None
         await client.create_topic("new", 1, 3)
         assert behind.broker.metadata.image.topic("new") is None
-        client._topic = "new"
-        while await client.commit({0: 5}) is not ErrorCode.NONE:
-            await cluster.sleep(SHORT_US)
+        await commit(client, "new", 5)
         replica = cluster.replicas(CONSUMER_OFFSETS, 0)[former.node]
         replica.group_handle.node.transfer(behind.replica)
         replica.group_handle.mark_dirty()
@@ -139,8 +139,9 @@ def test_the_log_is_compacted_and_the_next_coordinator_knows_everything() -> Non
 
     async def work() -> None:
         client, former = await begun(cluster)
+        client.retry = NO_RETRY
         for offset in range(11, 300):
-            assert await client.commit({0: offset}) is ErrorCode.NONE
+            await commit(client, "t", offset)
         replicas = cluster.replicas(CONSUMER_OFFSETS, 0).values()
         while max(replica.log.size_bytes for replica in replicas) > 10_000:  # 30 kB were written
             await cluster.sleep(SHORT_US)

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
+from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.records import parse_header
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate
 from partitions.testing import SimBroker, SimClient, SimCluster
-from partitions.testing.client import GaveUp
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId, Role
 from tests.partitions.kit import batch_of
@@ -40,7 +40,7 @@ def test_a_batch_sent_again_waits_for_as_many_replicas() -> None:
         me = await client.init_producer_id()
         facts = {"producer_id": me.producer_id, "producer_epoch": me.epoch}
         batch = batch_of(b"x", base_sequence=0, **facts)
-        with pytest.raises(GaveUp):
+        with pytest.raises(ClientError, check=lambda error: error.retriable):
             await client.produce(TOPIC, 0, batch)
         make_room(cluster)
         assert await client.produce(TOPIC, 0, batch) == 1
@@ -75,7 +75,7 @@ def test_waiting_for_a_replica_that_does_not_come_costs_little() -> None:
     async def story() -> None:
         await one_full(cluster, client)
         at_rest = await events()
-        with pytest.raises(GaveUp):
+        with pytest.raises(ClientError, check=lambda error: error.retriable):
             await client.produce(TOPIC, 0, batch_of(b"x"))
         assert await events() < 2 * at_rest
 

@@ -9,6 +9,7 @@ from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.testing import SimClient, SimCluster
 from partitions.testing.leader_visibility import check_healed
+from partitions.testing.network import address_of
 from tests.partitions.kit import batch_of
 
 TOPIC = "words"
@@ -33,7 +34,7 @@ async def cut(cluster: SimCluster, three: list[int], two: list[int]) -> None:
 
 
 def client_of(cluster: SimCluster, node: int) -> SimClient:
-    client = SimClient(cluster.world, cluster.new_address(), [node])
+    client = SimClient(cluster.network(), [node])
     client.patience_us = 8 * SECOND_US
     return client
 
@@ -96,10 +97,8 @@ def test_a_broker_that_starts_without_a_controller_leaves_the_lead_to_one_that_s
 
 
 async def coordinator(client: SimClient, node: int, group: str) -> int:
-    key = wire.ApiKey.FIND_COORDINATOR
-    client.versions = {**client.versions, key: 3}
-    body = wire.messages(key).FindCoordinatorRequest(key=group, key_type=0)
-    return (await client._ask(node, key, body)).node_id
+    request = wire.find_coordinator.FindCoordinatorRequest(key=group, key_type=0)
+    return (await client.send(address_of(node), request, version=3)).node_id
 
 
 def test_a_coordinator_among_the_two_is_found_and_listed() -> None:
@@ -120,7 +119,7 @@ def test_a_coordinator_among_the_two_is_found_and_listed() -> None:
             named.add(await coordinator(client, three[0], group))
             await cluster.sleep(SECOND_US)
         assert named == set(two)
-        listed = (await client._metadata(three[0], "unknown")).brokers
+        listed = (await client.metadata(["unknown"], address_of(three[0]))).brokers
         assert {broker.node_id for broker in listed} == set(cluster.brokers)
 
     cluster.run(story())
@@ -135,7 +134,7 @@ def test_brokers_whose_processes_have_ended_are_not_named() -> None:
         for node in two:
             cluster.brokers[node].kill()
         await cluster.sleep(10 * SECOND_US)
-        answer = await cluster.client()._metadata(three[0], TOPIC)
+        answer = await cluster.client().metadata([TOPIC], address_of(three[0]))
         assert answer.topics[0].partitions[0].error_code == ErrorCode.LEADER_NOT_AVAILABLE
         assert [broker.node_id for broker in answer.brokers] == three
 

@@ -13,6 +13,7 @@ from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from partitions.testing.consumer import Consumer
+from partitions.testing.network import address_of
 from raftlog.disk.segments import Segment as MetadataSegment
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP
@@ -77,12 +78,9 @@ async def everything(cluster: SimCluster, count: int = BATCHES) -> None:
         assert [int(value[:6]) for value in values if value is not None] == list(range(count))
 
 
-async def ask(cluster: SimCluster, node: int, key: wire.ApiKey, version: int, body: Any) -> Any:
+async def ask(cluster: SimCluster, node: int, version: int, body: Any) -> Any:
     """What one broker answers, whoever leads."""
-    client = cluster.client()
-    connection = await client._connect(node)
-    assert connection is not None
-    return await connection.request(key, version, body)
+    return await cluster.client().send(address_of(node), body, version=version)
 
 
 async def described(cluster: SimCluster, node: int) -> Any:
@@ -90,7 +88,7 @@ async def described(cluster: SimCluster, node: int) -> Any:
     m = wire.messages(wire.ApiKey.METADATA)
     wanted = m.MetadataRequestTopic(topic_id=bytes(16), name=TOPIC)
     body = m.MetadataRequest(topics=[wanted], allow_auto_topic_creation=False)
-    answer = await ask(cluster, node, wire.ApiKey.METADATA, 12, body)
+    answer = await ask(cluster, node, 12, body)
     return next(part for part in answer.topics[0].partitions if part.partition_index == 0)
 
 
@@ -100,7 +98,7 @@ async def errors(cluster: SimCluster, node: int) -> list[ErrorCode]:
     part = m.PartitionProduceData(index=0, records=numbered(0))
     topic = m.TopicProduceData(name=TOPIC, partition_data=[part])
     body = m.ProduceRequest(acks=-1, timeout=1000, topic_data=[topic])
-    produced = await ask(cluster, node, wire.ApiKey.PRODUCE, 9, body)
+    produced = await ask(cluster, node, 9, body)
     m = wire.messages(wire.ApiKey.FETCH)
     part = m.FetchPartition(
         partition=0,
@@ -111,13 +109,13 @@ async def errors(cluster: SimCluster, node: int) -> list[ErrorCode]:
     )
     wanted = m.FetchTopic(topic=TOPIC, partitions=[part])
     body = m.FetchRequest(max_wait=0, min_bytes=1, max_bytes=1000, topics=[wanted])
-    fetched = await ask(cluster, node, wire.ApiKey.FETCH, 12, body)
+    fetched = await ask(cluster, node, 12, body)
     m = wire.messages(wire.ApiKey.LIST_OFFSETS)
     part = m.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
     body = m.ListOffsetsRequest(
         replica_id=-1, topics=[m.ListOffsetsTopic(name=TOPIC, partitions=[part])]
     )
-    listed = await ask(cluster, node, wire.ApiKey.LIST_OFFSETS, 7, body)
+    listed = await ask(cluster, node, 7, body)
     return [
         ErrorCode(produced.responses[0].partition_responses[0].error_code),
         ErrorCode(fetched.responses[0].partitions[0].error_code),

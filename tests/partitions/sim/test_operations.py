@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from partitions import wire
 from partitions.broker.operations import facts_of, sources_of
-from partitions.errors import ErrorCode
+from partitions.client import Coordinator, TopicPartition, offsets
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.ops import groups
 from partitions.ops import sources as looking
@@ -16,7 +17,6 @@ from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
-from partitions.testing.groups import GroupClient
 from tests.partitions.ops.strict import Family, parse
 from tests.partitions.sim.test_offline import BATCHES, SECOND_US, TOPIC, leader_of, started
 
@@ -117,19 +117,20 @@ def test_groups_are_told_by_their_coordinator_with_members_offsets_and_lag(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     cluster, _ = started(5, **{"offsets.topic.num.partitions": "1"})
-    client = GroupClient(
-        cluster.world,
-        cluster.new_address(),
-        list(cluster.brokers),
-        group="g",
-        topic=TOPIC,
+    client = cluster.client()
+    join = wire.join_group.JoinGroupRequest(
+        group_id="g",
+        session_timeout=2_000,
+        rebalance_timeout=2_000,
+        protocol_type="consumer",
+        protocols=[wire.join_group.JoinGroupRequestProtocol(name="range", metadata=b"")],
     )
 
     async def work() -> None:
-        while await client.commit({0: 10, 1: BATCHES}) is not ErrorCode.NONE:
-            await cluster.sleep(SECOND_US // 50)
-        answer = await client.join("")
-        await client.join(answer.member_id)
+        ends = {TopicPartition(TOPIC, 0): 10, TopicPartition(TOPIC, 1): BATCHES}
+        await offsets.commit(client, "g", ends)
+        join.member_id = (await client.send(Coordinator("g"), join)).member_id
+        await client.request(Coordinator("g"), join, wait_s=4)
         await settle(cluster, CONSUMER_OFFSETS, 1)
 
     cluster.run(work())

@@ -15,6 +15,7 @@ from partitions.broker.broker import Broker
 from partitions.replicas.manager import ReplicaManager
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
+from partitions.testing.network import address_of
 from raftlog.core import members_of
 from raftlog.engine import snapshot_transfer
 from raftlog.types import ReplicaId
@@ -254,7 +255,7 @@ def test_a_small_request_does_not_close_connections_between_brokers(
         await cluster.sleep(SECOND_US)
         monkeypatch.setattr(Broker, "peer_disconnected", lambda _, replica: lost.append(replica))
         for broker in cluster.running():
-            await client._ask(broker.node, key, body, 5 * SECOND_US)
+            await client.send(address_of(broker.node), body, timeout_s=5)
         assert lost == []
 
     cluster.run(story())

@@ -6,12 +6,13 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.records.header import ATTRIBUTES_AT
 from partitions.records.validation import write_crc
 from partitions.testing import Consumer, SimCluster
-from partitions.testing.client import ProducerIdentity, Refused
+from partitions.testing.client import ProducerIdentity
 from partitions.testing.transactions import TransactionalProducer
 from tests.partitions.sim.test_transactions import TOPIC, batch
 
@@ -21,7 +22,7 @@ Story = Callable[[SimCluster, TransactionalProducer], Awaitable[None]]
 
 async def refusal(work: Awaitable[object]) -> ErrorCode:
     """The error of a request that is refused."""
-    with pytest.raises(Refused) as caught:
+    with pytest.raises(ClientError, check=lambda error: not error.retriable) as caught:
         await work
     return caught.value.code
 

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
-from functools import partial
+from contextlib import suppress
 from typing import Any
 
 import pytest
 
 from jepsen.clients.client import AsyncClient, Failed
-from jepsen.clients.connection import with_any
-from jepsen.clients.members import Group, coordinator
+from jepsen.clients.members import Group
 from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC
-from jepsen.simulated.network import SimNetwork, addresses
 from jepsen.simulated.system import SimSystem
 from metadata.quorum import position
 from partitions import wire
+from partitions.client import ClientError, Coordinator
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
@@ -30,17 +28,17 @@ async def insist(cluster: SimCluster, client: AsyncClient, f: str, value: Any) -
 
 
 def group_in(cluster: SimCluster) -> Group:
-    return Group("other", SimNetwork(cluster), addresses(cluster, 1), PLACES)
+    return Group("other", cluster.network(), cluster.bootstrap, PLACES)
 
 
-async def ask(cluster: SimCluster, key: wire.ApiKey, body: Any) -> Any:
+async def ask(cluster: SimCluster, body: Any) -> Any:
     """The first answer of the coordinator of group `other`."""
-    group = group_in(cluster)
+    client = group_in(cluster).client()
     while True:
-        with suppress(Failed):
-            with closing(await with_any(group.brokers, partial(coordinator, group))) as connection:
-                await cluster.sleep(500_000)  # it loads
-                return await connection.exchange(key, 0, body)
+        with suppress(ClientError):
+            address = await client.locate(Coordinator("other"))
+            await cluster.sleep(500_000)  # it loads
+            return await client.send(address, body, version=0)
         await cluster.sleep(50_000)
 
 
@@ -50,7 +48,7 @@ async def set_offset(cluster: SimCluster) -> int:
     part = m.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=0)
     topic = m.AlterShareGroupOffsetsRequestTopic(topic_name=TOPIC, partitions=[part])
     body = m.AlterShareGroupOffsetsRequest(group_id="other", topics=[topic])
-    answer = await ask(cluster, wire.ApiKey.ALTER_SHARE_GROUP_OFFSETS, body)
+    answer = await ask(cluster, body)
     return int(answer.responses[0].partitions[0].error_code)
 
 

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Coroutine
-from contextlib import suppress
 from typing import Any
 
 import pytest
 
+from partitions.client import ClientError
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.records import Record, build_batch
-from partitions.testing import Consumer, GaveUp, Refused, SimCluster
+from partitions.testing import Consumer, SimCluster
 from partitions.testing.transactions import Committer, TransactionalProducer
 from raftlog.testing.network import PERFECT
 
@@ -112,8 +112,11 @@ def test_a_late_commit_commits_what_the_client_aborts(version: int, seen: set[by
         late_us = await world.late(world.producer.end(commits=True), TRANSACTION_STATE)
         await world.write(0, b"2")
         await world.until_after(late_us)
-        with suppress(Refused):
+        try:
             await world.producer.end(commits=False)
+        except ClientError as error:
+            if error.retriable:
+                raise
         return await world.committed()
 
     assert world.cluster.run(story()) == seen
@@ -144,7 +147,7 @@ def test_a_late_write_is_not_added_to_the_next_transaction(version: int) -> None
 
     async def give_up() -> None:
         patience_us, world.producer.patience_us = world.producer.patience_us, 1
-        with pytest.raises(GaveUp):
+        with pytest.raises(ClientError, check=lambda error: error.retriable):
             await world.write(0, b"1")
         world.producer.patience_us = patience_us
 

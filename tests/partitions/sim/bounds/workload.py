@@ -7,13 +7,14 @@ from random import Random
 from typing import Any
 
 from partitions import wire
+from partitions.client import ANY, ClientError, Coordinator, Destination, Leader
+from partitions.client.offsets import EARLIEST
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
-from partitions.testing import GaveUp, ProducerIdentity, Refused, SimCluster
-from partitions.testing.client import EARLIEST
+from partitions.testing import ProducerIdentity, SimCluster
+from partitions.testing.client import RETRY
 from partitions.testing.copies import check_copies, settle
-from partitions.testing.transactions import GROUP, Committer, TransactionalProducer
-from partitions.testing.versions import TRANSACTIONS_2
+from partitions.testing.transactions import VERSIONS_2, Committer, TransactionalProducer
 from partitions.wire import ApiKey
 from tests.partitions.api.streams_groups.kit import heartbeat_request
 from tests.partitions.sim.bounds.cases import Settings
@@ -23,7 +24,7 @@ KEYS = 4
 SECOND_US = 1_000_000
 EVENTS_MAX = 1_500_000
 """More mean a busy loop."""
-VERSIONS = TRANSACTIONS_2 | {
+VERSIONS = VERSIONS_2 | {
     ApiKey.ALTER_CLIENT_QUOTAS: 1,
     ApiKey.CONSUMER_GROUP_HEARTBEAT: 1,
     ApiKey.INCREMENTAL_ALTER_CONFIGS: 1,
@@ -73,10 +74,9 @@ class Workload:
         async def noted(step: Callable[[], Coroutine[Any, Any, None]]) -> None:
             try:
                 await step()
-            except Refused as error:
-                self.failed[step.__name__] = error.code.name
-            except GaveUp:
-                self.failed[step.__name__] = "never"
+            except ClientError as error:
+                gave_up = error.code in RETRY.codes
+                self.failed[step.__name__] = "never" if gave_up else error.code.name
 
         self._run(*[noted(step) for step in steps if step.__name__ not in self.failed])
 
@@ -87,7 +87,6 @@ class Workload:
                 assert reactor.step() and reactor.events < EVENTS_MAX, "a busy loop"
 
     def _client(self, name: str | None = None) -> TransactionalProducer:
-        """This kind of client can also find coordinators."""
         timeout_ms = int(self._settings.brokers.get("transaction.max.timeout.ms", 60_000))
         client: Any = self.cluster.transactional_producer(name or "", timeout_ms=timeout_ms)
         client.transactional_id, client.versions = name, VERSIONS
@@ -96,20 +95,28 @@ class Workload:
 
     async def _ask(
         self,
-        where: tuple[str, int] | None,
-        key: ApiKey,
+        to: Destination,
         body: Any,
         code: Callable[[Any], int] = lambda answer: answer.error_code,
         client: TransactionalProducer | None = None,
     ) -> Any:
-        client = client or self._client()
-        return await client._insist(key.name, where, key, body, lambda a: (code(a), None, a))
+        """`body` may be a function that makes it for each attempt."""
+        asking = client or self._client()
+
+        async def attempt() -> Any:
+            answer = await asking.send(to, body() if callable(body) else body)
+            if error := code(answer):
+                asking.forget(to)
+                raise ClientError.of(error)
+            return answer
+
+        return await asking.retrying(attempt)
 
     async def _until(self, holds: Callable[[], object]) -> None:
         end_us = self.cluster.reactor.now_us() + self._patience_us
         while not holds():
             if self.cluster.reactor.now_us() > end_us:
-                raise GaveUp
+                raise ClientError.of(_NOT_YET)
             await self.cluster.sleep(100_000)
 
     # --- topics
@@ -133,7 +140,7 @@ class Workload:
             ops=[m.OpData(key=rate, value=1e6) for rate in rates],
         )
         body = m.AlterClientQuotasRequest(entries=[entry])
-        await self._ask(None, ApiKey.ALTER_CLIENT_QUOTAS, body, lambda a: a.entries[0].error_code)
+        await self._ask(ANY, body, lambda a: a.entries[0].error_code)
         key, own = ApiKey.INCREMENTAL_ALTER_CONFIGS, self._settings.groups
         m = wire.messages(key)
         for group in ("consumer", "share", "streams"):
@@ -143,7 +150,7 @@ class Workload:
                 resource_type=32, resource_name=group, configs=configs
             )
             body = m.IncrementalAlterConfigsRequest(resources=[resource])
-            await self._ask(None, key, body, lambda a: a.responses[0].error_code)
+            await self._ask(ANY, body, lambda a: a.responses[0].error_code)
 
     def _batch(self, record: Record, who: ProducerIdentity, sequence: int, **more: Any) -> bytes:
         producer = {"producer_id": who.producer_id, "producer_epoch": who.epoch}
@@ -236,11 +243,11 @@ class Workload:
         body = wire.messages(ApiKey.OFFSET_FETCH).OffsetFetchRequest(
             group_id="offsets", topics=None
         )
-        answer = await self._ask(("offsets", GROUP), ApiKey.OFFSET_FETCH, body)
+        answer = await self._ask(Coordinator("offsets"), body)
         assert [p.committed_offset for each in answer.topics for p in each.partitions] == [1]
 
     async def classic(self) -> None:
-        client, where = self._client(), ("classic", GROUP)
+        client, where = self._client(), Coordinator("classic")
         m = wire.messages(ApiKey.JOIN_GROUP)
         own = self._settings.brokers
         session_ms = own.get("group.max.session.timeout.ms", own["group.min.session.timeout.ms"])
@@ -252,7 +259,7 @@ class Workload:
             protocol_type="consumer",
             protocols=[m.JoinGroupRequestProtocol(name="range", metadata=b"")],
         )
-        joined = await self._ask(where, ApiKey.JOIN_GROUP, body, client=client)
+        joined = await self._ask(where, body, client=client)
         body = wire.messages(ApiKey.SYNC_GROUP).SyncGroupRequest(
             group_id="classic",
             generation_id=joined.generation_id,
@@ -260,9 +267,9 @@ class Workload:
             protocol_type="consumer",
             protocol_name="range",
         )
-        await self._ask(where, ApiKey.SYNC_GROUP, body, client=client)
+        await self._ask(where, body, client=client)
 
-    async def _assigned(self, group: str, key: ApiKey, request: Callable[[int], Any]) -> Any:
+    async def _assigned(self, group: str, request: Callable[[int], Any]) -> Any:
         """Send heartbeats until one is answered with an assignment."""
         epoch = 0
 
@@ -274,25 +281,24 @@ class Workload:
             has_some = answer.assignment and answer.assignment.topic_partitions
             return answer.error_code or (0 if has_some else _NOT_YET)
 
-        return await self._ask((group, GROUP), key, lambda: request(epoch), code)
+        return await self._ask(Coordinator(group), lambda: request(epoch), code)
 
     async def consumer(self) -> None:
         key = ApiKey.CONSUMER_GROUP_HEARTBEAT
         fields = {"group_id": "consumer", "member_id": "m", "rebalance_timeout": 60_000}
         fields |= {"subscribed_topic_names": [QUEUE], "topic_partitions": []}
         made = wire.messages(key).ConsumerGroupHeartbeatRequest
-        await self._assigned("consumer", key, lambda epoch: made(member_epoch=epoch, **fields))
+        await self._assigned("consumer", lambda epoch: made(member_epoch=epoch, **fields))
 
     async def streams(self) -> None:
-        key = ApiKey.STREAMS_GROUP_HEARTBEAT
-        await self._assigned("streams", key, lambda epoch: heartbeat_request("streams", "m", epoch))
+        await self._assigned("streams", lambda epoch: heartbeat_request("streams", "m", epoch))
 
     async def share(self) -> None:
         """Acquire the records that are new, and accept them."""
         key, member = ApiKey.SHARE_GROUP_HEARTBEAT, {"group_id": "share", "member_id": "m"}
         made = wire.messages(key).ShareGroupHeartbeatRequest
         joined = await self._assigned(
-            "share", key, lambda n: made(member_epoch=n, subscribed_topic_names=[QUEUE], **member)
+            "share", lambda n: made(member_epoch=n, subscribed_topic_names=[QUEUE], **member)
         )
         topic_id = joined.assignment.topic_partitions[0].topic_id
         client, m = self._client(), wire.messages(ApiKey.SHARE_FETCH)
@@ -313,9 +319,9 @@ class Workload:
         def accepts(answer: Any) -> int:
             return answer.error_code or parts(answer)[0].acknowledge_error_code
 
-        answer = await self._ask((QUEUE, 0), ApiKey.SHARE_FETCH, fetch(0), acquires, client)
+        answer = await self._ask(Leader(QUEUE, 0), fetch(0), acquires, client)
         got = parts(answer)[0].acquired_records[0]
         accepted = m.AcknowledgementBatch(
             first_offset=got.first_offset, last_offset=got.last_offset, acknowledge_types=[1]
         )
-        await self._ask((QUEUE, 0), ApiKey.SHARE_FETCH, fetch(1, accepted), accepts, client)
+        await self._ask(Leader(QUEUE, 0), fetch(1, accepted), accepts, client)

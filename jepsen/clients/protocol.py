@@ -1,0 +1,72 @@
+"""How the suite uses `partitions.client`: without retries, so that every response is known.
+
+Client libraries retry by themselves, and hide the brokers' responses. These clients are coroutines,
+so they run over sockets and in simulations.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from typing import Final
+
+from jepsen.clients.client import Failed, Unknown
+from partitions import wire
+from partitions.client import (
+    ANY,
+    NO_RETRY,
+    Address,
+    Client,
+    ClientError,
+    Destination,
+    Failure,
+    Network,
+)
+from partitions.wire import ApiKey
+
+TIMEOUT_S: Final = 3.0
+VERSIONS: Final = {
+    ApiKey.PRODUCE: 9,
+    ApiKey.FETCH: 11,
+    ApiKey.METADATA: 12,
+    ApiKey.FIND_COORDINATOR: 2,
+    ApiKey.OFFSET_COMMIT: 7,
+    ApiKey.OFFSET_FETCH: 7,
+    ApiKey.CREATE_TOPICS: 5,
+    ApiKey.DELETE_TOPICS: 5,
+    ApiKey.CREATE_PARTITIONS: 2,
+    ApiKey.DESCRIBE_CONFIGS: 4,
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: 1,
+}
+"""Fixed, so that a seed gives the same run when brokers get newer versions."""
+
+
+def new_client(
+    network: Network, brokers: Sequence[Address], timeout_s: float = TIMEOUT_S
+) -> Client:
+    """A client that never repeats a request."""
+    return Client(network, brokers, timeout_s=timeout_s, retry=NO_RETRY, versions=VERSIONS)
+
+
+def name_of(error: ClientError) -> str:
+    """An error as a history shows it."""
+    return error.code.name if error.failure is Failure.ERROR_CODE else error.reason
+
+
+def outcome(error: ClientError, refusals: Container[int] = ()) -> Failed | Unknown:
+    """A write has only failed if it was not sent, or got one of `refusals`. The suite does not
+    trust any other code to mean that nothing has happened."""
+    is_unknown = (
+        error.code not in refusals if error.failure is Failure.ERROR_CODE else error.unknown
+    )
+    return (Unknown if is_unknown else Failed)(name_of(error))
+
+
+async def all_topics(
+    client: Client, to: Destination = ANY, accept: Container[int] = ()
+) -> Sequence[wire.metadata.MetadataResponseTopic]:
+    """The topics that a broker knows. Raises the first error of one that is not in `accept`."""
+    metadata = await client.metadata(to=to)
+    for code in wire.error_finder(ApiKey.METADATA)(metadata):
+        if code not in accept:
+            raise ClientError.of(code)
+    return metadata.topics
