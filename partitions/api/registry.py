@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from types import MethodType
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from partitions import wire
 from partitions.api.admin import (
     alter_configs,
     describe_configs,
@@ -45,7 +46,7 @@ from partitions.api.discovery import (
 )
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.byte_budget import ByteBudget
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.security import acls, credentials, logins, quotas
 from partitions.api.security.services import SecurityServices
 from partitions.api.share_groups import acknowledge, heartbeat
@@ -68,8 +69,9 @@ from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 
 S = TypeVar("S")
-Handler = Callable[[RequestContext, Any], Answer]
-Refuse = Callable[[RequestContext, Any, KafkaError], Body]
+Q = TypeVar("Q", bound=wire.Request[wire.Response])
+Handler = Callable[[RequestContext, Any], Answer[Any]]
+"""A handler with its services. Its API's key decides the types of request and response."""
 
 
 class Api(NamedTuple, Generic[S]):
@@ -78,8 +80,8 @@ class Api(NamedTuple, Generic[S]):
     key: ApiKey
     first: int
     last: int
-    handle: Callable[[S, RequestContext, Any], Answer]
-    refuse: Refuse
+    handle: Callable[[S, RequestContext, Any], Answer[Any]]
+    refuse: Callable[[RequestContext, Any, KafkaError], Any]
     """Makes the response with one error for everything in the request."""
     advertised_first: int | None = None
     """The advertised lower bound, if it is not `first`."""
@@ -94,29 +96,42 @@ class Api(NamedTuple, Generic[S]):
         return api_versions.VersionRange(int(self.key), first, self.last)
 
 
+def _api(
+    key: ApiKey,
+    first: int,
+    last: int,
+    handle: Callable[[S, RequestContext, Q], Answer[R]],
+    refuse: Callable[[RequestContext, Q, KafkaError], R],
+    advertised_first: int | None = None,
+    overlaps: bool = False,
+) -> Api[S]:
+    """Has the type checker compare the request and the response of the two functions."""
+    return Api(key, first, last, handle, refuse, advertised_first, overlaps)
+
+
 DATA: list[Api[DataServices]] = [
     # 0-2 have message formats from before 2017 and are refused, but clients that compress check for
     # version 0 in the list (KAFKA-18659).
-    Api(ApiKey.PRODUCE, 3, 13, produce.handle, produce.refuse, advertised_first=0, overlaps=True),
-    Api(ApiKey.FETCH, 4, 18, fetch.handle, fetch.refuse),
-    Api(ApiKey.LIST_OFFSETS, 1, 11, list_offsets.list_offsets, list_offsets.refuse_list_offsets),
-    Api(
+    _api(ApiKey.PRODUCE, 3, 13, produce.handle, produce.refuse, advertised_first=0, overlaps=True),
+    _api(ApiKey.FETCH, 4, 18, fetch.handle, fetch.refuse),
+    _api(ApiKey.LIST_OFFSETS, 1, 11, list_offsets.list_offsets, list_offsets.refuse_list_offsets),
+    _api(
         ApiKey.DELETE_RECORDS, 0, 2, list_offsets.delete_records, list_offsets.refuse_delete_records
     ),
-    Api(
+    _api(
         ApiKey.OFFSET_FOR_LEADER_EPOCH,
         2,
         4,
         list_offsets.offset_for_epoch,
         list_offsets.refuse_offset_for_epoch,
     ),
-    Api(ApiKey.DESCRIBE_PRODUCERS, 0, 0, describe_producers.handle, describe_producers.refuse),
+    _api(ApiKey.DESCRIBE_PRODUCERS, 0, 0, describe_producers.handle, describe_producers.refuse),
 ]
 DISCOVERY: list[Api[DiscoveryServices]] = [
-    Api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
-    Api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
-    Api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle, describe_cluster.refuse),
-    Api(
+    _api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
+    _api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
+    _api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle, describe_cluster.refuse),
+    _api(
         ApiKey.DESCRIBE_TOPIC_PARTITIONS,
         0,
         0,
@@ -126,7 +141,7 @@ DISCOVERY: list[Api[DiscoveryServices]] = [
 ]
 CONSUMER_GROUPS: list[Api[GroupServices]] = [
     # Kafka 4 has retired version 1, but Sarama 1.38 commits with it, whatever the list says.
-    Api(
+    _api(
         ApiKey.OFFSET_COMMIT,
         1,
         10,
@@ -135,30 +150,30 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
         advertised_first=2,
         overlaps=True,
     ),
-    Api(ApiKey.OFFSET_FETCH, 1, 10, offsets.fetch, offsets.refuse_fetch),
-    Api(ApiKey.JOIN_GROUP, 0, 9, membership.join, membership.refuse_join),
-    Api(ApiKey.HEARTBEAT, 0, 4, membership.heartbeat, membership.refuse_heartbeat),
-    Api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave, membership.refuse_leave),
-    Api(ApiKey.SYNC_GROUP, 0, 5, membership.sync, membership.refuse_sync),
-    Api(ApiKey.DESCRIBE_GROUPS, 0, 6, administration.describe, administration.refuse_describe),
-    Api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups, administration.refuse_list),
-    Api(ApiKey.DELETE_GROUPS, 0, 3, administration.delete, administration.refuse_delete),
-    Api(
+    _api(ApiKey.OFFSET_FETCH, 1, 10, offsets.fetch, offsets.refuse_fetch),
+    _api(ApiKey.JOIN_GROUP, 0, 9, membership.join, membership.refuse_join),
+    _api(ApiKey.HEARTBEAT, 0, 4, membership.heartbeat, membership.refuse_heartbeat),
+    _api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave, membership.refuse_leave),
+    _api(ApiKey.SYNC_GROUP, 0, 5, membership.sync, membership.refuse_sync),
+    _api(ApiKey.DESCRIBE_GROUPS, 0, 6, administration.describe, administration.refuse_describe),
+    _api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups, administration.refuse_list),
+    _api(ApiKey.DELETE_GROUPS, 0, 3, administration.delete, administration.refuse_delete),
+    _api(
         ApiKey.CONSUMER_GROUP_HEARTBEAT,
         0,
         1,
         consumer_group_heartbeat.handle,
         consumer_group_heartbeat.refuse,
     ),
-    Api(
+    _api(
         ApiKey.CONSUMER_GROUP_DESCRIBE,
         0,
         1,
         consumer_group_describe.handle,
         consumer_group_describe.refuse,
     ),
-    Api(ApiKey.OFFSET_DELETE, 0, 0, offsets.delete, offsets.refuse_delete),
-    Api(
+    _api(ApiKey.OFFSET_DELETE, 0, 0, offsets.delete, offsets.refuse_delete),
+    _api(
         ApiKey.TXN_OFFSET_COMMIT,
         0,
         5,
@@ -167,33 +182,35 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
     ),
 ]
 SHARE_GROUPS: list[Api[ShareServices]] = [
-    Api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, heartbeat.handle, heartbeat.refuse),
-    Api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share_describe.handle, share_describe.refuse),
-    Api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
-    Api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
-    Api(
+    _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, heartbeat.handle, heartbeat.refuse),
+    _api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share_describe.handle, share_describe.refuse),
+    _api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
+    _api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
+    _api(
         ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
         0,
         1,
         share_offsets.describe,
         share_offsets.refuse_describe,
     ),
-    Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter, share_offsets.refuse_alter),
-    Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete, share_offsets.refuse_delete),
+    _api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter, share_offsets.refuse_alter),
+    _api(
+        ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete, share_offsets.refuse_delete
+    ),
 ]
 STREAMS_GROUPS: list[Api[StreamsServices]] = [
     # Version 1 is for plugins that store descriptions of topologies.
-    Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, streams_heartbeat.handle, streams_heartbeat.refuse),
-    Api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, streams_describe.handle, streams_describe.refuse),
+    _api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, streams_heartbeat.handle, streams_heartbeat.refuse),
+    _api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, streams_describe.handle, streams_describe.refuse),
 ]
 TRANSACTIONS: list[Api[TransactionServices]] = [
-    Api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
+    _api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
     # Later versions are for brokers of Kafka, which send several transactions at once.
-    Api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3, partitions.add, partitions.refuse_add),
-    Api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets, partitions.refuse_add_offsets),
-    Api(ApiKey.END_TXN, 0, 5, end_txn.handle, end_txn.refuse),
-    Api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
-    Api(
+    _api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3, partitions.add, partitions.refuse_add),
+    _api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets, partitions.refuse_add_offsets),
+    _api(ApiKey.END_TXN, 0, 5, end_txn.handle, end_txn.refuse),
+    _api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
+    _api(
         ApiKey.DESCRIBE_TRANSACTIONS,
         0,
         0,
@@ -201,37 +218,37 @@ TRANSACTIONS: list[Api[TransactionServices]] = [
         transactions.refuse_describe,
     ),
     # Version 2 has a pattern, which could take the broker any time to match.
-    Api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions, transactions.refuse_list),
+    _api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions, transactions.refuse_list),
 ]
 ADMIN: list[Api[AdminServices]] = [
-    Api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
-    Api(ApiKey.DELETE_TOPICS, 1, 6, topics.delete, topics.refuse_delete),
-    Api(ApiKey.DESCRIBE_CONFIGS, 1, 4, describe_configs.handle, describe_configs.refuse),
-    Api(ApiKey.ALTER_CONFIGS, 0, 2, alter_configs.replace, alter_configs.refuse_replace),
-    Api(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, describe_log_dirs.handle, describe_log_dirs.refuse),
-    Api(ApiKey.CREATE_PARTITIONS, 0, 3, topics.create_partitions, topics.refuse_create_partitions),
-    Api(ApiKey.ELECT_LEADERS, 0, 2, elect_leaders.handle, elect_leaders.refuse),
-    Api(
+    _api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
+    _api(ApiKey.DELETE_TOPICS, 1, 6, topics.delete, topics.refuse_delete),
+    _api(ApiKey.DESCRIBE_CONFIGS, 1, 4, describe_configs.handle, describe_configs.refuse),
+    _api(ApiKey.ALTER_CONFIGS, 0, 2, alter_configs.replace, alter_configs.refuse_replace),
+    _api(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, describe_log_dirs.handle, describe_log_dirs.refuse),
+    _api(ApiKey.CREATE_PARTITIONS, 0, 3, topics.grow, topics.refuse_grow),
+    _api(ApiKey.ELECT_LEADERS, 0, 2, elect_leaders.handle, elect_leaders.refuse),
+    _api(
         ApiKey.INCREMENTAL_ALTER_CONFIGS,
         0,
         1,
         alter_configs.incremental,
         alter_configs.refuse_incremental,
     ),
-    Api(
+    _api(
         ApiKey.ALTER_PARTITION_REASSIGNMENTS,
         0,
         1,
         reassignments.alter,
         reassignments.refuse_alter,
     ),
-    Api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, reassignments.show, reassignments.refuse_show),
-    Api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
-    Api(ApiKey.ADD_RAFT_VOTER, 0, 1, raft_voters.add, raft_voters.refuse_add),
-    Api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, raft_voters.remove, raft_voters.refuse_remove),
-    Api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle, update_features.refuse),
-    Api(ApiKey.UNREGISTER_BROKER, 0, 0, unregister_broker.handle, unregister_broker.refuse),
-    Api(
+    _api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, reassignments.show, reassignments.refuse_show),
+    _api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
+    _api(ApiKey.ADD_RAFT_VOTER, 0, 1, raft_voters.add, raft_voters.refuse_add),
+    _api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, raft_voters.remove, raft_voters.refuse_remove),
+    _api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle, update_features.refuse),
+    _api(ApiKey.UNREGISTER_BROKER, 0, 0, unregister_broker.handle, unregister_broker.refuse),
+    _api(
         ApiKey.LIST_CONFIG_RESOURCES,
         0,
         1,
@@ -240,21 +257,21 @@ ADMIN: list[Api[AdminServices]] = [
     ),
 ]
 SECURITY: list[Api[SecurityServices]] = [
-    Api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe, acls.refuse_describe),
-    Api(ApiKey.CREATE_ACLS, 1, 3, acls.create, acls.refuse_create),
-    Api(ApiKey.DELETE_ACLS, 1, 3, acls.delete, acls.refuse_delete),
-    Api(ApiKey.DESCRIBE_CLIENT_QUOTAS, 0, 1, quotas.describe, quotas.refuse_describe),
-    Api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, quotas.alter, quotas.refuse_alter),
-    Api(
+    _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe, acls.refuse_describe),
+    _api(ApiKey.CREATE_ACLS, 1, 3, acls.create, acls.refuse_create),
+    _api(ApiKey.DELETE_ACLS, 1, 3, acls.delete, acls.refuse_delete),
+    _api(ApiKey.DESCRIBE_CLIENT_QUOTAS, 0, 1, quotas.describe, quotas.refuse_describe),
+    _api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, quotas.alter, quotas.refuse_alter),
+    _api(
         ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
         0,
         0,
         credentials.describe,
         credentials.refuse_describe,
     ),
-    Api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
-    Api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake, logins.refuse_handshake),
-    Api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
+    _api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
+    _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake, logins.refuse_handshake),
+    _api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
 ]
 _OTHERS: list[Api[Any]] = [
     *DATA,
@@ -269,7 +286,7 @@ _OTHERS: list[Api[Any]] = [
 _OWN = api_versions.VersionRange(int(ApiKey.API_VERSIONS), 0, 5)
 VERSIONS = api_versions.VersionsHandler(sorted([_OWN, *(api.advertised for api in _OTHERS)]))
 DISCOVERY.append(
-    Api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handle, api_versions.refuse)
+    _api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handle, api_versions.refuse)
 )
 
 APIS: tuple[Api[Any], ...] = (*_OTHERS, DISCOVERY[-1])

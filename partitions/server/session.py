@@ -419,7 +419,7 @@ class Session:
         version: int,
         correlation_id: int,
         client_id: str | None,
-        body: Any,
+        body: wire.Message | BareToken,
         size: int,
     ) -> None:
         context = RequestContext(
@@ -446,7 +446,9 @@ class Session:
         elif slot.limits is not None:
             self._throttle(slot, None)
 
-    def _answer(self, api: Api[Any], context: RequestContext, body: Any) -> Any:
+    def _answer(
+        self, api: Api[Any], context: RequestContext, body: wire.Message | BareToken
+    ) -> Any:
         """The handler's answer, or an error response if it failed."""
         try:
             try:

@@ -8,20 +8,20 @@ request are independent of each other.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import TypeVar
 
 from metadata.cluster.decisions import ConfigOperation
 from metadata.quorum.controller_operations import ALTER_CONFIGS
-from partitions import wire
 from partitions.api.admin.list_config_resources import ResourceKind
-from partitions.api.admin.loggers import alter_loggers, check_this_broker
+from partitions.api.admin.loggers import Config, alter_loggers, check_this_broker
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.framework.controller_calls import Items
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource, topic_resource
+from partitions.wire import alter_configs, incremental_alter_configs
 
 _OPERATIONS = {
     0: ConfigOperation.SET,
@@ -31,38 +31,48 @@ _OPERATIONS = {
 }
 """AlterConfigOp.OpType's numbers."""
 
-_A = wire.messages(wire.ApiKey.ALTER_CONFIGS)
-_I = wire.messages(wire.ApiKey.INCREMENTAL_ALTER_CONFIGS)
+_Request = (
+    alter_configs.AlterConfigsRequest | incremental_alter_configs.IncrementalAlterConfigsRequest
+)
+_Resource = alter_configs.AlterConfigsResource | incremental_alter_configs.AlterConfigsResource
+_Replaced = alter_configs.AlterConfigsResourceResponse
+_Incremental = incremental_alter_configs.AlterConfigsResourceResponse
+_A = TypeVar("_A", _Replaced, _Incremental)
 
 
-def incremental(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def incremental(
+    services: AdminServices,
+    context: RequestContext,
+    request: incremental_alter_configs.IncrementalAlterConfigsRequest,
+) -> Answer[incremental_alter_configs.IncrementalAlterConfigsResponse]:
     """Change only the named settings."""
-    items = _items(services, context, request, _I, _operation, replace=False)
-    body = _I.IncrementalAlterConfigsResponse(responses=items.answers)
+    items = _items(services, context, request, _Incremental, replace=False)
+    body = incremental_alter_configs.IncrementalAlterConfigsResponse(responses=items.answers)
     return _forward(services, context, request, items, body)
 
 
-def replace(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def replace(
+    services: AdminServices, context: RequestContext, request: alter_configs.AlterConfigsRequest
+) -> Answer[alter_configs.AlterConfigsResponse]:
     """Replace all settings of a resource by these, as AlterConfigs is defined."""
-    items = _items(services, context, request, _A, lambda _: ConfigOperation.SET, replace=True)
-    body = _A.AlterConfigsResponse(responses=items.answers)
+    items = _items(services, context, request, _Replaced, replace=True)
+    body = alter_configs.AlterConfigsResponse(responses=items.answers)
     return _forward(services, context, request, items, body)
 
 
 def _items(
     services: AdminServices,
     context: RequestContext,
-    request: Any,
-    messages: Any,
-    operation: Callable[[Any], ConfigOperation],
+    request: _Request,
+    result: type[_A],
     *,
     replace: bool,
-) -> Items:
+) -> Items[_A]:
     """One answer per resource, and the controller's items for the valid ones."""
     times = Counter((r.resource_type, r.resource_name) for r in request.resources)
-    items = Items()
+    items = Items[_A]()
     for resource in request.resources:
-        answer = _result(messages, resource, ErrorCode.NONE, None)
+        answer = _result(result, resource, ErrorCode.NONE, None)
         kind, name = resource.resource_type, resource.resource_name
         try:
             if times[kind, name] > 1:
@@ -74,13 +84,13 @@ def _items(
             subject = _subject(kind, name, resource.configs)
             if kind == ResourceKind.BROKER_LOGGER:
                 check_this_broker(services, name)
-                levels = [(operation(c), c) for c in resource.configs]
+                levels = [(_operation(c), c) for c in resource.configs]
                 alter_loggers(services.configs.loggers, levels, validate_only=request.validate_only)
                 if not request.validate_only:
                     services.access.audit.changed(context, [(subject, ErrorCode.NONE.name)])
                 items.answers.append(answer)
                 continue
-            changes = [[operation(c).value, c.name, c.value] for c in resource.configs]
+            changes = [[_operation(c).value, c.name, c.value] for c in resource.configs]
             item = {"type": kind, "name": name, "changes": changes, "replace": replace}
             items.ask(answer, item, subject)
         except KafkaError as error:
@@ -88,7 +98,7 @@ def _items(
     return items
 
 
-def _subject(kind: int, name: str, configs: Sequence[Any]) -> str:
+def _subject(kind: int, name: str, configs: Sequence[Config]) -> str:
     """What is changed, for the audit log: without values, which may be secret."""
     keys = " ".join(config.name for config in configs)
     return f"{ResourceKind(kind).name.lower()}:{name} {keys}"
@@ -116,7 +126,9 @@ _MISSING: Mapping[int, str] = {
 }
 
 
-def _operation(config: Any) -> ConfigOperation:
+def _operation(config: Config) -> ConfigOperation:
+    if isinstance(config, alter_configs.AlterableConfig):
+        return ConfigOperation.SET
     operation = _OPERATIONS.get(config.config_operation)
     if operation is None:
         raise KafkaError(
@@ -128,14 +140,14 @@ def _operation(config: Any) -> ConfigOperation:
 
 
 def _forward(
-    services: AdminServices, context: RequestContext, request: Any, items: Items, body: Body
-) -> Answer:
+    services: AdminServices, context: RequestContext, request: _Request, items: Items[_A], body: R
+) -> Answer[R]:
     extra = {"validate_only": request.validate_only}
     return services.calls.forward(context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX)
 
 
-def _result(messages: Any, resource: Any, code: ErrorCode, message: str | None) -> Any:
-    return messages.AlterConfigsResourceResponse(
+def _result(result: type[_A], resource: _Resource, code: ErrorCode, message: str | None) -> _A:
+    return result(
         error_code=code.value,
         error_message=message,
         resource_type=resource.resource_type,
@@ -143,15 +155,21 @@ def _result(messages: Any, resource: Any, code: ErrorCode, message: str | None) 
     )
 
 
-def refuse_incremental(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_incremental(
+    context: RequestContext,
+    request: incremental_alter_configs.IncrementalAlterConfigsRequest,
+    error: KafkaError,
+) -> incremental_alter_configs.IncrementalAlterConfigsResponse:
     """The error for every resource."""
-    return _I.IncrementalAlterConfigsResponse(
-        responses=[_result(_I, r, error.code, error.message) for r in request.resources]
+    return incremental_alter_configs.IncrementalAlterConfigsResponse(
+        responses=[_result(_Incremental, r, error.code, error.message) for r in request.resources]
     )
 
 
-def refuse_replace(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_replace(
+    context: RequestContext, request: alter_configs.AlterConfigsRequest, error: KafkaError
+) -> alter_configs.AlterConfigsResponse:
     """The error for every resource."""
-    return _A.AlterConfigsResponse(
-        responses=[_result(_A, r, error.code, error.message) for r in request.resources]
+    return alter_configs.AlterConfigsResponse(
+        responses=[_result(_Replaced, r, error.code, error.message) for r in request.resources]
     )

@@ -10,31 +10,31 @@ settings yet.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_entries
 from metadata.settings.definition import Scope
-from partitions import wire
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import check_this_broker, logger_entries
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, Resource, group_resource, topic_resource
+from partitions.wire import describe_configs as schema
 
 ENTRIES_MAX = 50_000
 """Settings in one response. Defaults of topics are shared objects and count a quarter. The limit is
 some 4,000 topics, or 30 MB of objects and bytes for a moment."""
-_M = wire.messages(wire.ApiKey.DESCRIBE_CONFIGS)
 
 
-def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: AdminServices, context: RequestContext, request: schema.DescribeConfigsRequest
+) -> Answer[schema.DescribeConfigsResponse]:
     """One result per resource, with all its settings or the requested ones that exist (an empty
     list means all, as in Kafka)."""
-    results: list[Any] = []
+    results = []
     seen: set[tuple[int, str]] = set()
     shown = _Shown(request.include_synonyms, request.include_documentation)
     room = 4 * ENTRIES_MAX
@@ -53,10 +53,10 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
         except KafkaError as error:
             result.error_code = error.code.value
             result.error_message = error.message
-    return _M.DescribeConfigsResponse(results=results)
+    return schema.DescribeConfigsResponse(results=results)
 
 
-class _Shown(dict[ConfigEntry, Any]):
+class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
     """Response objects by entry; entries shared by many topics share one object."""
 
     def __init__(self, synonyms: bool, documentation: bool) -> None:
@@ -64,10 +64,10 @@ class _Shown(dict[ConfigEntry, Any]):
         self._synonyms = synonyms
         self._documentation = documentation
 
-    def __missing__(self, entry: ConfigEntry) -> Any:
+    def __missing__(self, entry: ConfigEntry) -> schema.DescribeConfigsResourceResult:
         secret = entry.definition.type is ConfigType.PASSWORD
         shows_default = entry.definition.scope is not Scope.TOPIC
-        self[entry] = made = _M.DescribeConfigsResourceResult(
+        self[entry] = made = schema.DescribeConfigsResourceResult(
             name=entry.name,
             value=None if secret else entry.text,
             read_only=entry.read_only,
@@ -76,7 +76,7 @@ class _Shown(dict[ConfigEntry, Any]):
             config_type=int(entry.definition.type),
             documentation=entry.definition.documentation if self._documentation else None,
             synonyms=[
-                _M.DescribeConfigsSynonym(
+                schema.DescribeConfigsSynonym(
                     name=s.name, value=None if secret else s.text, source=int(s.source)
                 )
                 for s in (entry.synonyms if self._synonyms else ())
@@ -86,21 +86,21 @@ class _Shown(dict[ConfigEntry, Any]):
         return made
 
 
-def _once(seen: set[tuple[int, str]], resource: Any) -> None:
+def _once(seen: set[tuple[int, str]], resource: schema.DescribeConfigsResource) -> None:
     asked = (resource.resource_type, resource.resource_name)
     if asked in seen:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "the resource is duplicated")
     seen.add(asked)
 
 
-def _wanted(entries: Mapping[str, ConfigEntry], names: Any) -> list[ConfigEntry]:
+def _wanted(entries: Mapping[str, ConfigEntry], names: Iterable[str] | None) -> list[ConfigEntry]:
     """The entries with these names; all if there are no names."""
     wanted = set(names or ())
     return [entry for name, entry in entries.items() if not wanted or name in wanted]
 
 
 def _entries(
-    services: AdminServices, context: RequestContext, resource: Any
+    services: AdminServices, context: RequestContext, resource: schema.DescribeConfigsResource
 ) -> Mapping[str, ConfigEntry]:
     kind, name = resource.resource_type, resource.resource_name
     _allow(services, context, kind, name)
@@ -140,8 +140,10 @@ _OWNERS: Mapping[int, Callable[[str], Resource]] = {
 """The protected resource to which a configuration resource belongs."""
 
 
-def _result(resource: Any, code: ErrorCode, message: str | None) -> Any:
-    return _M.DescribeConfigsResult(
+def _result(
+    resource: schema.DescribeConfigsResource, code: ErrorCode, message: str | None
+) -> schema.DescribeConfigsResult:
+    return schema.DescribeConfigsResult(
         error_code=code.value,
         error_message=message,
         resource_type=resource.resource_type,
@@ -150,8 +152,10 @@ def _result(resource: Any, code: ErrorCode, message: str | None) -> Any:
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.DescribeConfigsRequest, error: KafkaError
+) -> schema.DescribeConfigsResponse:
     """The error for every resource."""
-    return _M.DescribeConfigsResponse(
+    return schema.DescribeConfigsResponse(
         results=[_result(r, error.code, error.message) for r in request.resources]
     )

@@ -8,20 +8,20 @@ with the size of its files, and the offset lag -1 for unknown.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
-from partitions import wire
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import ReplicaOnDisk
 from partitions.security import CLUSTER, Operation
+from partitions.wire import describe_log_dirs as schema
 
 UNKNOWN_BYTES = -1
-_M = wire.messages(wire.ApiKey.DESCRIBE_LOG_DIRS)
 
 
-def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: AdminServices, context: RequestContext, request: schema.DescribeLogDirsRequest
+) -> Answer[schema.DescribeLogDirsResponse]:
     """All replicas here, or the requested ones."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     try:
@@ -40,7 +40,9 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
     )
 
 
-def _wanted(replicas: Iterable[ReplicaOnDisk], topics: Any) -> list[ReplicaOnDisk]:
+def _wanted(
+    replicas: Iterable[ReplicaOnDisk], topics: Iterable[schema.DescribableLogDirTopic] | None
+) -> list[ReplicaOnDisk]:
     """The requested ones of `replicas`, by name and number; null means all."""
     found = sorted(replicas)
     if topics is None:
@@ -49,28 +51,28 @@ def _wanted(replicas: Iterable[ReplicaOnDisk], topics: Any) -> list[ReplicaOnDis
     return [each for each in found if (each.topic, each.partition) in wanted]
 
 
-def _topics(replicas: Iterable[ReplicaOnDisk]) -> list[Any]:
-    by_name: dict[str, list[Any]] = {}
+def _topics(replicas: Iterable[ReplicaOnDisk]) -> list[schema.DescribeLogDirsTopic]:
+    by_name: dict[str, list[schema.DescribeLogDirsPartition]] = {}
     for each in replicas:
         by_name.setdefault(each.topic, []).append(
-            _M.DescribeLogDirsPartition(
+            schema.DescribeLogDirsPartition(
                 partition_index=each.partition,
                 partition_size=each.size_bytes,
                 offset_lag=each.offset_lag,
                 is_future_key=False,
             )
         )
-    return [_M.DescribeLogDirsTopic(name=n, partitions=parts) for n, parts in by_name.items()]
+    return [schema.DescribeLogDirsTopic(name=n, partitions=parts) for n, parts in by_name.items()]
 
 
 def _result(
     code: ErrorCode,
     directory: str,
-    topics: list[Any] | None = None,
+    topics: list[schema.DescribeLogDirsTopic] | None = None,
     total_bytes: int = UNKNOWN_BYTES,
     usable_bytes: int = UNKNOWN_BYTES,
-) -> Any:
-    return _M.DescribeLogDirsResult(
+) -> schema.DescribeLogDirsResult:
+    return schema.DescribeLogDirsResult(
         error_code=code.value,
         log_dir=directory,
         topics=topics or [],
@@ -80,13 +82,15 @@ def _result(
     )
 
 
-def _answer(result: Any) -> Body:
-    return _M.DescribeLogDirsResponse(error_code=0, results=[result])
+def _answer(result: schema.DescribeLogDirsResult) -> schema.DescribeLogDirsResponse:
+    return schema.DescribeLogDirsResponse(error_code=0, results=[result])
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.DescribeLogDirsRequest, error: KafkaError
+) -> schema.DescribeLogDirsResponse:
     """No results, except up to version 2, where only a result can hold the error."""
     code = error.code.value
     first_with_code = 3
     results = [] if context.api_version >= first_with_code else [_result(error.code, "")]
-    return _M.DescribeLogDirsResponse(error_code=code, results=results)
+    return schema.DescribeLogDirsResponse(error_code=code, results=results)

@@ -7,31 +7,28 @@ the index of the last entry.
 
 from __future__ import annotations
 
-from typing import Any
-
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.description import QuorumMember, QuorumView
-from partitions import wire
 from partitions.api.admin import store_quorum
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.api.framework.services import QuorumReply
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import describe_quorum as schema
 
 TOPIC, PARTITION = "__cluster_metadata", 0
 PEER_LISTENER = "PEER"
 """The listener name shown for the address between voters, which has none in the settings."""
 NO_NODE = NO_EPOCH = NO_OFFSET = -1
-_M = wire.messages(wire.ApiKey.DESCRIBE_QUORUM)
 
 
-class _Description(CancellablePending):
+class _Description(CancellablePending[schema.DescribeQuorumResponse]):
     """Waits for the leader's description."""
 
     __slots__ = ("_request", "_services")
 
-    def __init__(self, services: AdminServices, request: Any) -> None:
+    def __init__(self, services: AdminServices, request: schema.DescribeQuorumRequest) -> None:
         super().__init__()
         self._services = services
         self._request = [_asked(topic) for topic in request.topics]
@@ -45,7 +42,7 @@ class _Description(CancellablePending):
         if not self.done:
             self.resolve_with(lambda: self._body(reply))
 
-    def _body(self, reply: QuorumReply) -> Body:
+    def _body(self, reply: QuorumReply) -> schema.DescribeQuorumResponse:
         if reply.view is None:
             return _failed(reply.error, reply.message, self._request)
         told = False
@@ -55,14 +52,16 @@ class _Description(CancellablePending):
             for number in numbers:
                 partitions.append(_partition(name, number, None if told else reply.view))
                 told = told or (name, number) == (TOPIC, PARTITION)
-            topics.append(_M.ResponseTopicData(topic_name=name, partitions=partitions))
+            topics.append(schema.ResponseTopicData(topic_name=name, partitions=partitions))
         nodes = _nodes(self._services.image(), reply.view) if told else []
-        return _M.DescribeQuorumResponse(
+        return schema.DescribeQuorumResponse(
             error_code=0, error_message=None, topics=topics, nodes=nodes
         )
 
 
-def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: AdminServices, context: RequestContext, request: schema.DescribeQuorumRequest
+) -> Answer[schema.DescribeQuorumResponse]:
     """Forward the request to the leader."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     asked = [_asked(topic) for topic in request.topics]
@@ -76,18 +75,18 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
     return description
 
 
-def _asked(topic: Any) -> tuple[str, list[int]]:
+def _asked(topic: schema.RequestTopicData) -> tuple[str, list[int]]:
     return topic.topic_name, [partition.partition_index for partition in topic.partitions]
 
 
-def _partition(name: str, number: int, view: QuorumView | None) -> Any:
+def _partition(name: str, number: int, view: QuorumView | None) -> schema.ResponsePartitionData:
     """The answer to one item; `view` is None if an earlier item has it already."""
     if (name, number) != (TOPIC, PARTITION):
         text = f"only {TOPIC}-{PARTITION} is the metadata quorum's log"
         return _no_partition(number, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text)
     if view is None:
         return _no_partition(number, ErrorCode.INVALID_REQUEST, "the partition is duplicated")
-    return _M.ResponsePartitionData(
+    return schema.ResponsePartitionData(
         partition_index=number,
         error_code=0,
         error_message=None,
@@ -99,8 +98,8 @@ def _partition(name: str, number: int, view: QuorumView | None) -> Any:
     )
 
 
-def _state(member: QuorumMember) -> Any:
-    return _M.ReplicaState(
+def _state(member: QuorumMember) -> schema.ReplicaState:
+    return schema.ReplicaState(
         replica_id=member.node,
         replica_directory_id=member.directory,
         log_end_offset=member.end,
@@ -109,20 +108,22 @@ def _state(member: QuorumMember) -> Any:
     )
 
 
-def _nodes(image: MetadataImage, view: QuorumView) -> list[Any]:
+def _nodes(image: MetadataImage, view: QuorumView) -> list[schema.Node]:
     """The addresses of the voters that have ever registered."""
     found = []
     for voter in view.voters:
         broker = image.brokers.get(voter.node)
         if broker is not None:
             mine = broker.registration
-            address = _M.Listener(name=PEER_LISTENER, host=mine.peer_host, port=mine.peer_port)
-            found.append(_M.Node(node_id=voter.node, listeners=[address]))
+            address = schema.Listener(name=PEER_LISTENER, host=mine.peer_host, port=mine.peer_port)
+            found.append(schema.Node(node_id=voter.node, listeners=[address]))
     return found
 
 
-def _no_partition(number: int, code: ErrorCode, message: str | None) -> Any:
-    return _M.ResponsePartitionData(
+def _no_partition(
+    number: int, code: ErrorCode, message: str | None
+) -> schema.ResponsePartitionData:
+    return schema.ResponsePartitionData(
         partition_index=number,
         error_code=code.value,
         error_message=message,
@@ -134,12 +135,14 @@ def _no_partition(number: int, code: ErrorCode, message: str | None) -> Any:
     )
 
 
-def _failed(code: ErrorCode, message: str | None, asked: list[tuple[str, list[int]]]) -> Body:
-    return _M.DescribeQuorumResponse(
+def _failed(
+    code: ErrorCode, message: str | None, asked: list[tuple[str, list[int]]]
+) -> schema.DescribeQuorumResponse:
+    return schema.DescribeQuorumResponse(
         error_code=code.value,
         error_message=message,
         topics=[
-            _M.ResponseTopicData(
+            schema.ResponseTopicData(
                 topic_name=name,
                 partitions=[_no_partition(number, code, message) for number in numbers],
             )
@@ -149,6 +152,8 @@ def _failed(code: ErrorCode, message: str | None, asked: list[tuple[str, list[in
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.DescribeQuorumRequest, error: KafkaError
+) -> schema.DescribeQuorumResponse:
     """The error for the request and for every requested partition."""
     return _failed(error.code, error.message, [_asked(topic) for topic in request.topics])

@@ -9,42 +9,40 @@ replica lead: only an operator may decide that, on a stopped broker.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from metadata.cluster.image import Partition, Topic
-from partitions import wire
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.gather import Gather
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.controller_calls import fail
+from partitions.api.framework.gather import TIMEOUT_MS_MAX, Gather
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.leadership_transfers import MOVES_PER_CALL_MAX, Begun, Transfer
 from partitions.security import CLUSTER, Operation
+from partitions.wire import elect_leaders as schema
 
 PREFERRED, UNCLEAN = 0, 1
-TIMEOUT_MS_MAX = 120_000
-"""Upper limit of a client's time-out."""
 TRANSFER_US = 5_000_000
 """A transfer that takes longer than this has failed."""
 UNCLEAN_REFUSED = (
     "the partition has no leader, and cannot elect one without a majority of its replicas: start "
     "their brokers, or, if they are lost for good, see `quorate cluster recover`"
 )
-_M = wire.messages(wire.ApiKey.ELECT_LEADERS)
 
 
 class _Election(NamedTuple):
     """A leadership to transfer, and the answer for its result."""
 
-    answer: Any
+    answer: schema.PartitionResult
     group: int
     before: int
     """The current leader's node."""
     preferred: int
 
 
-class _Transfers(Gather):
+class _Transfers(Gather[schema.ElectLeadersResponse]):
     """Sends transfers to leaders and watches the leader table for their results."""
 
     __slots__ = ("_begun", "_leaders", "_services")
@@ -97,18 +95,20 @@ class _Transfers(Gather):
         self._leaders.stop()
         super().cancel()
 
-    def finish(self, body: Body) -> Body:
+    def finish(self, body: schema.ElectLeadersResponse) -> schema.ElectLeadersResponse:
         """All transfers have ended, or the time is up."""
         self._leaders.stop()
         return body
 
     def _settle(self, election: _Election, code: ErrorCode, message: str | None) -> None:
         if not self.done:
-            _say(election.answer, code, message)
+            fail(election.answer, code, message)
             self.arrived()
 
 
-def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: AdminServices, context: RequestContext, request: schema.ElectLeadersRequest
+) -> Answer[schema.ElectLeadersResponse]:
     """Elect leaders for the named partitions; null means all that need it."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     kind = request.election_type
@@ -122,7 +122,7 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
     results = work.all() if named is None else [work.topic(t.topic, t.partitions) for t in named]
     asked = ["all"] if named is None else [topic.topic for topic in named]
     services.access.audit.changed(context, [(f"leaders:{topic}", "STARTED") for topic in asked])
-    body = _M.ElectLeadersResponse(error_code=0, replica_election_results=results)
+    body = schema.ElectLeadersResponse(error_code=0, replica_election_results=results)
     return work.start(body, context.received_us + _timeout_us(request.timeout))
 
 
@@ -141,13 +141,13 @@ class _ElectionRequest:
         self._open: list[_Election] = []
         self._seen: set[int] = set()
 
-    def all(self) -> list[Any]:
+    def all(self) -> list[schema.ReplicaElectionResult]:
         """All partitions whose leader is not the preferred one."""
         names = sorted(self._image.topic_ids)
         results = [self.topic(name, None) for name in names]
         return [result for result in results if result.partition_result]
 
-    def topic(self, name: str, numbers: Any) -> Any:
+    def topic(self, name: str, numbers: Iterable[int] | None) -> schema.ReplicaElectionResult:
         """The result of one topic; `numbers` None means all partitions that need an election."""
         topic = self._image.topic(name)
         if numbers is None:
@@ -157,9 +157,9 @@ class _ElectionRequest:
             answers = [answer for answer in answers if answer.error_code != needless]
         else:
             answers = [self._answer(topic, number) for number in numbers]
-        return _M.ReplicaElectionResult(topic=name, partition_result=answers)
+        return schema.ReplicaElectionResult(topic=name, partition_result=answers)
 
-    def _answer(self, topic: Topic | None, number: int) -> Any:
+    def _answer(self, topic: Topic | None, number: int) -> schema.PartitionResult:
         answer = _result(
             number, ErrorCode.REQUEST_TIMED_OUT, "the leadership has not moved in time"
         )
@@ -170,10 +170,10 @@ class _ElectionRequest:
                 )
             self._open.append(self._election(answer, topic.partitions[number]))
         except KafkaError as error:
-            _say(answer, error.code, error.message)
+            fail(answer, error.code, error.message)
         return answer
 
-    def _election(self, answer: Any, partition: Partition) -> _Election:
+    def _election(self, answer: schema.PartitionResult, partition: Partition) -> _Election:
         """The partition's election; raises KafkaError if it is not needed or not possible."""
         if partition.group in self._seen:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
@@ -195,7 +195,9 @@ class _ElectionRequest:
             raise KafkaError(ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, text)
         return _Election(answer, partition.group, leader.node, preferred)
 
-    def start(self, body: Body, due_us: int) -> Answer:
+    def start(
+        self, body: schema.ElectLeadersResponse, due_us: int
+    ) -> Answer[schema.ElectLeadersResponse]:
         """Send the transfers to their leaders, in batches of limited size."""
         transfers = _Transfers(self._services)
         by_leader: dict[int, list[_Election]] = {}
@@ -214,20 +216,18 @@ def _parts(elections: list[_Election]) -> Iterator[list[_Election]]:
         yield elections[first : first + MOVES_PER_CALL_MAX]
 
 
-def _result(number: int, code: ErrorCode, message: str | None) -> Any:
-    return _M.PartitionResult(partition_id=number, error_code=code.value, error_message=message)
+def _result(number: int, code: ErrorCode, message: str | None) -> schema.PartitionResult:
+    return schema.PartitionResult(partition_id=number, error_code=code.value, error_message=message)
 
 
-def _say(answer: Any, code: ErrorCode, message: str | None) -> None:
-    answer.error_code, answer.error_message = code.value, message
-
-
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.ElectLeadersRequest, error: KafkaError
+) -> schema.ElectLeadersResponse:
     """The error for the request (not in version 0) and for every named partition."""
-    return _M.ElectLeadersResponse(
+    return schema.ElectLeadersResponse(
         error_code=error.code.value,
         replica_election_results=[
-            _M.ReplicaElectionResult(
+            schema.ReplicaElectionResult(
                 topic=topic.topic,
                 partition_result=[_result(n, error.code, error.message) for n in topic.partitions],
             )

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import IntEnum
-from typing import Any
 
 from metadata.cluster.records import ResourceType
-from partitions import wire
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import list_config_resources as schema
 
 
 class ResourceKind(IntEnum):
@@ -27,10 +26,9 @@ class ResourceKind(IntEnum):
     GROUP = 32
 
 
-_M = wire.messages(wire.ApiKey.LIST_CONFIG_RESOURCES)
-
-
-def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: AdminServices, context: RequestContext, request: schema.ListConfigResourcesRequest
+) -> Answer[schema.ListConfigResourcesResponse]:
     """The resources of the requested types; of all types if none is named."""
     services.access.require(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     kinds = set(request.resource_types) if context.api_version else {ResourceKind.CLIENT_METRICS}
@@ -39,12 +37,12 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
         text = f"resource_types: {min(unknown)} is unknown"
         return refuse(context, request, KafkaError(ErrorCode.UNSUPPORTED_VERSION, text))
     found = [
-        _M.ConfigResource(resource_name=name, resource_type=int(kind))
+        schema.ConfigResource(resource_name=name, resource_type=int(kind))
         for kind in ResourceKind
         if not kinds or kind in kinds
         for name in _names(services, kind)
     ]
-    return _M.ListConfigResourcesResponse(config_resources=found)
+    return schema.ListConfigResourcesResponse(config_resources=found)
 
 
 def _names(services: AdminServices, kind: ResourceKind) -> Iterable[str]:
@@ -60,6 +58,8 @@ def _names(services: AdminServices, kind: ResourceKind) -> Iterable[str]:
     return ()
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.ListConfigResourcesRequest, error: KafkaError
+) -> schema.ListConfigResourcesResponse:
     """The error, without resources."""
-    return _M.ListConfigResourcesResponse(error_code=error.code.value, config_resources=[])
+    return schema.ListConfigResourcesResponse(error_code=error.code.value, config_resources=[])

@@ -6,7 +6,6 @@ They belong to this broker's process and are not sent to the controller.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from metadata.cluster.decisions import ConfigOperation
 from metadata.settings import ConfigDef, ConfigEntry, ConfigSource, ConfigType, Scope
@@ -15,6 +14,9 @@ from metadata.settings.table import suggestion
 from partitions.api.admin.services import AdminServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.loggers import LEVELS, NAMES, ROOT, Loggers
+from partitions.wire import alter_configs, incremental_alter_configs
+
+Config = alter_configs.AlterableConfig | incremental_alter_configs.AlterableConfig
 
 
 def check_this_broker(services: AdminServices, name: str) -> None:
@@ -41,7 +43,7 @@ def _entry(name: str, level: str) -> ConfigEntry:
 
 
 def alter_loggers(
-    loggers: Loggers, changes: Sequence[tuple[ConfigOperation, Any]], *, validate_only: bool
+    loggers: Loggers, changes: Sequence[tuple[ConfigOperation, Config]], *, validate_only: bool
 ) -> None:
     """Make all changes, or none and raise INVALID_CONFIG or INVALID_REQUEST."""
     names = [config.name for _, config in changes]
@@ -53,7 +55,7 @@ def alter_loggers(
             loggers.set(name, level)
 
 
-def _level(operation: ConfigOperation, config: Any) -> str | None:
+def _level(operation: ConfigOperation, config: Config) -> str | None:
     """The new level of a logger; None removes it."""
     if config.name not in NAMES:
         near = suggestion(config.name, NAMES) or f" There are {', '.join(NAMES)}."

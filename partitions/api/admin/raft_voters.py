@@ -2,55 +2,79 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from metadata.quorum.controller_operations import ADD_VOTER, REMOVE_VOTER
-from partitions import wire
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
-from partitions.api.framework.controller_calls import Items, fail
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.controller_calls import A, Items, fail
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import add_raft_voter, remove_raft_voter
 
 REMOVE_TIMEOUT_MS = 30_000
-_Added = wire.messages(wire.ApiKey.ADD_RAFT_VOTER).AddRaftVoterResponse
-_Removed = wire.messages(wire.ApiKey.REMOVE_RAFT_VOTER).RemoveRaftVoterResponse
 
 
-def add(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def add(
+    services: AdminServices, context: RequestContext, request: add_raft_voter.AddRaftVoterRequest
+) -> Answer[add_raft_voter.AddRaftVoterResponse]:
     """Answered when the broker votes. Its listeners are those that it has registered with."""
-    return _forward(services, context, request, ADD_VOTER, _Added(), request.timeout)
+    return _forward(
+        services,
+        context,
+        request,
+        ADD_VOTER,
+        add_raft_voter.AddRaftVoterResponse(),
+        request.timeout,
+    )
 
 
-def remove(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def remove(
+    services: AdminServices,
+    context: RequestContext,
+    request: remove_raft_voter.RemoveRaftVoterRequest,
+) -> Answer[remove_raft_voter.RemoveRaftVoterResponse]:
     """Answered when the broker does not vote any more."""
-    return _forward(services, context, request, REMOVE_VOTER, _Removed(), REMOVE_TIMEOUT_MS)
+    return _forward(
+        services,
+        context,
+        request,
+        REMOVE_VOTER,
+        remove_raft_voter.RemoveRaftVoterResponse(),
+        REMOVE_TIMEOUT_MS,
+    )
 
 
 def _forward(
     services: AdminServices,
     context: RequestContext,
-    request: Any,
+    request: add_raft_voter.AddRaftVoterRequest | remove_raft_voter.RemoveRaftVoterRequest,
     operation: str,
-    body: Body,
+    body: A,
     timeout_ms: int,
-) -> Answer:
+) -> Answer[A]:
     services.access.require(context, Operation.ALTER, CLUSTER)
     if request.cluster_id not in (None, services.cluster_id):
         text = f"this is cluster {services.cluster_id}, not {request.cluster_id}"
         fail(body, ErrorCode.INCONSISTENT_CLUSTER_ID, text)
         return body
-    items = Items()
+    items = Items[A]()
     item = {"node": request.voter_id, "directory": request.voter_directory_id}
     items.ask(body, item, f"voter:{request.voter_id}")
     return services.calls.forward(context, operation, {}, items, body, timeout_ms)
 
 
-def refuse_add(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_add(
+    context: RequestContext, request: add_raft_voter.AddRaftVoterRequest, error: KafkaError
+) -> add_raft_voter.AddRaftVoterResponse:
     """The error for the whole request."""
-    return _Added(error_code=error.code.value, error_message=error.message)
+    return add_raft_voter.AddRaftVoterResponse(
+        error_code=error.code.value, error_message=error.message
+    )
 
 
-def refuse_remove(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_remove(
+    context: RequestContext, request: remove_raft_voter.RemoveRaftVoterRequest, error: KafkaError
+) -> remove_raft_voter.RemoveRaftVoterResponse:
     """The error for the whole request."""
-    return _Removed(error_code=error.code.value, error_message=error.message)
+    return remove_raft_voter.RemoveRaftVoterResponse(
+        error_code=error.code.value, error_message=error.message
+    )

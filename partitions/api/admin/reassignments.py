@@ -12,18 +12,20 @@ from typing import Any
 
 from metadata.cluster.image import Partition, Topic
 from metadata.quorum.controller_operations import ITEMS_MAX, REASSIGN
-from partitions import wire
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import alter_partition_reassignments as altering
+from partitions.wire import list_partition_reassignments as listing
 
-_A = wire.messages(wire.ApiKey.ALTER_PARTITION_REASSIGNMENTS)
-_L = wire.messages(wire.ApiKey.LIST_PARTITION_REASSIGNMENTS)
 
-
-def alter(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def alter(
+    services: AdminServices,
+    context: RequestContext,
+    request: altering.AlterPartitionReassignmentsRequest,
+) -> Answer[altering.AlterPartitionReassignmentsResponse]:
     """Give partitions new replicas, or cancel their reassignments."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     times = Counter(
@@ -31,7 +33,7 @@ def alter(services: AdminServices, context: RequestContext, request: Any) -> Ans
     )
     if times.total() > ITEMS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {ITEMS_MAX} partitions at once")
-    items, topics = Items(), []
+    items, topics = Items[altering.ReassignablePartitionResponse](), []
     for topic in request.topics:
         answers = []
         for part in topic.partitions:
@@ -44,15 +46,19 @@ def alter(services: AdminServices, context: RequestContext, request: Any) -> Ans
                 items.ask(answer, item, subject)
             except KafkaError as error:
                 items.refuse(answer, error.code, error.message)
-        topics.append(_A.ReassignableTopicResponse(name=topic.name, partitions=answers))
-    body = _A.AlterPartitionReassignmentsResponse(
+        topics.append(altering.ReassignableTopicResponse(name=topic.name, partitions=answers))
+    body = altering.AlterPartitionReassignmentsResponse(
         allow_replication_factor_change=request.allow_replication_factor_change, responses=topics
     )
     return services.calls.forward(context, REASSIGN, {}, items, body, request.timeout)
 
 
 def _check(
-    services: AdminServices, request: Any, name: str, part: Any, times: Counter[tuple[str, int]]
+    services: AdminServices,
+    request: altering.AlterPartitionReassignmentsRequest,
+    name: str,
+    part: altering.ReassignablePartition,
+    times: Counter[tuple[str, int]],
 ) -> None:
     if times[name, part.partition_index] > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
@@ -69,25 +75,33 @@ def _check(
             )
 
 
-def _item(topic: str, part: Any) -> dict[str, Any]:
+def _item(topic: str, part: altering.ReassignablePartition) -> dict[str, Any]:
     nodes = None if part.replicas is None else list(part.replicas)
     return {"name": topic, "partition": part.partition_index, "nodes": nodes}
 
 
-def _answer(part: Any, code: ErrorCode, message: str | None) -> Any:
-    return _A.ReassignablePartitionResponse(
+def _answer(
+    part: altering.ReassignablePartition, code: ErrorCode, message: str | None
+) -> altering.ReassignablePartitionResponse:
+    return altering.ReassignablePartitionResponse(
         partition_index=part.partition_index, error_code=code.value, error_message=message
     )
 
 
-def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_alter(
+    context: RequestContext, request: altering.AlterPartitionReassignmentsRequest, error: KafkaError
+) -> altering.AlterPartitionReassignmentsResponse:
     """The error for the whole request."""
-    return _A.AlterPartitionReassignmentsResponse(
+    return altering.AlterPartitionReassignmentsResponse(
         error_code=error.code.value, error_message=error.message, responses=[]
     )
 
 
-def show(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def show(
+    services: AdminServices,
+    context: RequestContext,
+    request: listing.ListPartitionReassignmentsRequest,
+) -> Answer[listing.ListPartitionReassignmentsResponse]:
     """The partitions that are being reassigned: all, or some of those that the client names."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     topics = []
@@ -98,11 +112,13 @@ def show(services: AdminServices, context: RequestContext, request: Any) -> Answ
             if number < len(topic.partitions) and topic.partitions[number].former
         ]
         if found:
-            topics.append(_L.OngoingTopicReassignment(name=topic.name, partitions=found))
-    return _L.ListPartitionReassignmentsResponse(topics=topics)
+            topics.append(listing.OngoingTopicReassignment(name=topic.name, partitions=found))
+    return listing.ListPartitionReassignmentsResponse(topics=topics)
 
 
-def _wanted(services: AdminServices, request: Any) -> Iterator[tuple[Topic, set[int]]]:
+def _wanted(
+    services: AdminServices, request: listing.ListPartitionReassignmentsRequest
+) -> Iterator[tuple[Topic, set[int]]]:
     image = services.image()
     if request.topics is None:
         for topic in image.topics.values():
@@ -117,8 +133,8 @@ def _wanted(services: AdminServices, request: Any) -> Iterator[tuple[Topic, set[
             yield found, numbers
 
 
-def _moving(number: int, partition: Partition) -> Any:
-    return _L.OngoingPartitionReassignment(
+def _moving(number: int, partition: Partition) -> listing.OngoingPartitionReassignment:
+    return listing.OngoingPartitionReassignment(
         partition_index=number,
         replicas=[each.node for each in partition.replicas + partition.removing],
         adding_replicas=[each.node for each in partition.adding],
@@ -126,8 +142,10 @@ def _moving(number: int, partition: Partition) -> Any:
     )
 
 
-def refuse_show(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_show(
+    context: RequestContext, request: listing.ListPartitionReassignmentsRequest, error: KafkaError
+) -> listing.ListPartitionReassignmentsResponse:
     """The error for the whole request."""
-    return _L.ListPartitionReassignmentsResponse(
+    return listing.ListPartitionReassignmentsResponse(
         error_code=error.code.value, error_message=error.message, topics=[]
     )

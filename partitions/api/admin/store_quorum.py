@@ -6,15 +6,14 @@ copy is damaged, has no `last_fetch_timestamp`. A broker without a member does n
 
 from __future__ import annotations
 
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from partitions import wire
 from partitions.errors import ErrorCode
+from partitions.wire import describe_quorum as schema
 from raftlog.types import ReplicaId
 
 TOPIC: Final = "__store"
 UNKNOWN: Final = -1
-_M = wire.messages(wire.ApiKey.DESCRIBE_QUORUM)
 
 
 class StoreView(NamedTuple):
@@ -31,11 +30,11 @@ class StoreView(NamedTuple):
     """Why this broker's copy is out of service."""
 
 
-def response(view: StoreView, now_ms: int) -> Any:
+def response(view: StoreView, now_ms: int) -> schema.DescribeQuorumResponse:
     """The whole response."""
 
-    def state(member: ReplicaId) -> Any:
-        return _M.ReplicaState(
+    def state(member: ReplicaId) -> schema.ReplicaState:
+        return schema.ReplicaState(
             replica_id=member.node,
             replica_directory_id=member.directory,
             log_end_offset=UNKNOWN,
@@ -43,7 +42,7 @@ def response(view: StoreView, now_ms: int) -> Any:
             last_caught_up_timestamp=UNKNOWN,
         )
 
-    partition = _M.ResponsePartitionData(
+    partition = schema.ResponsePartitionData(
         partition_index=0,
         error_code=ErrorCode.KAFKA_STORAGE_ERROR.value if view.damage else 0,
         error_message=view.damage or None,
@@ -53,5 +52,5 @@ def response(view: StoreView, now_ms: int) -> Any:
         current_voters=[*map(state, view.voters)],
         observers=[*map(state, view.learners)],
     )
-    topic = _M.ResponseTopicData(topic_name=TOPIC, partitions=[partition])
-    return _M.DescribeQuorumResponse(error_code=0, error_message=None, topics=[topic], nodes=[])
+    topic = schema.ResponseTopicData(topic_name=TOPIC, partitions=[partition])
+    return schema.DescribeQuorumResponse(error_code=0, error_message=None, topics=[topic], nodes=[])

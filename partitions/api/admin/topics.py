@@ -8,7 +8,7 @@ not allowed) are answered here; only the others are forwarded.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
@@ -16,9 +16,8 @@ from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
-from partitions import wire
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import (
     Items,
     Mutations,
@@ -26,27 +25,28 @@ from partitions.api.framework.controller_calls import (
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.security import CLUSTER, Operation, topic_resource
+from partitions.wire import create_partitions, create_topics, delete_topics
 
 NO_ID = bytes(16)
 BY_DEFAULT = -1
 
-_C = wire.messages(wire.ApiKey.CREATE_TOPICS)
-_D = wire.messages(wire.ApiKey.DELETE_TOPICS)
-_P = wire.messages(wire.ApiKey.CREATE_PARTITIONS)
 
-
-def create(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def create(
+    services: AdminServices, context: RequestContext, request: create_topics.CreateTopicsRequest
+) -> Answer[create_topics.CreateTopicsResponse]:
     """Create topics, or with `validate_only` only check the request."""
     times = Counter(topic.name for topic in request.topics)
-    items = Items()
-    for topic in _each_once(request.topics):
-        answer = _C.CreatableTopicResult(name=topic.name, error_code=0, error_message=None)
+    items = Items[create_topics.CreatableTopicResult]()
+    for topic in {each.name: each for each in request.topics}.values():
+        answer = create_topics.CreatableTopicResult(
+            name=topic.name, error_code=0, error_message=None
+        )
         try:
             _check_create(services, context, topic, times[topic.name])
             items.ask(answer, _creation(topic), f"topic:{topic.name}")
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
-    body = _C.CreateTopicsResponse(topics=items.answers)
+    body = create_topics.CreateTopicsResponse(topics=items.answers)
     given = {item["name"]: item["configs"] for item in items.asked}
     return services.calls.forward(
         context,
@@ -60,11 +60,12 @@ def create(services: AdminServices, context: RequestContext, request: Any) -> An
     )
 
 
-def _each_once(topics: Iterable[Any]) -> Iterable[Any]:
-    return {topic.name: topic for topic in topics}.values()
-
-
-def _check_create(services: AdminServices, context: RequestContext, topic: Any, times: int) -> None:
+def _check_create(
+    services: AdminServices,
+    context: RequestContext,
+    topic: create_topics.CreatableTopic,
+    times: int,
+) -> None:
     if times > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"topics: {topic.name} is listed {times} times")
     check_not_internal(topic.name)
@@ -78,7 +79,7 @@ def _check_create(services: AdminServices, context: RequestContext, topic: Any, 
         )
 
 
-def _creation(topic: Any) -> dict[str, Any]:
+def _creation(topic: create_topics.CreatableTopic) -> dict[str, Any]:
     """One topic to create, as an item for the controller."""
     configs: dict[str, str] = {}
     for config in topic.configs:
@@ -94,7 +95,7 @@ def _creation(topic: Any) -> dict[str, Any]:
     }
 
 
-def _assignments(topic: Any) -> list[list[int]]:
+def _assignments(topic: create_topics.CreatableTopic) -> list[list[int]]:
     """Node ids per partition; the request may list the partitions in any order."""
     by_index = {a.partition_index: list(a.broker_ids) for a in topic.assignments}
     count = len(topic.assignments)
@@ -109,7 +110,7 @@ def _assignments(topic: Any) -> list[list[int]]:
 def _show_created(
     services: AdminServices,
     context: RequestContext,
-    answer: Any,
+    answer: create_topics.CreatableTopicResult,
     values: Mapping[str, Any],
     given: Mapping[str, str],
 ) -> None:
@@ -122,7 +123,7 @@ def _show_created(
     answer.num_partitions = values.get("partitions", -1)
     answer.replication_factor = values.get("replication_factor", -1)
     answer.configs = [
-        _C.CreatableTopicConfigs(
+        create_topics.CreatableTopicConfigs(
             name=name,
             value=entry.definition.shown(given[name]) if name in given else entry.text,
             read_only=entry.read_only,
@@ -133,18 +134,20 @@ def _show_created(
     ]
 
 
-def delete(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def delete(
+    services: AdminServices, context: RequestContext, request: delete_topics.DeleteTopicsRequest
+) -> Answer[delete_topics.DeleteTopicsResponse]:
     """Delete topics by name, or from version 6 by name or id."""
     if not services.settings.delete_topics:
         text = "delete.topic.enable is false: no topic is deleted"
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, text)
     times = Counter(_deletions(request))
-    image, items = services.image(), Items()
+    image, items = services.image(), Items[delete_topics.DeletableTopicResult]()
     for name, topic_id in times:
         named = image.topics.get(topic_id) if name is None else None
         if named is not None and times[named.name, NO_ID] == times[name, topic_id] == 1:
             continue  # it is refused under its name
-        answer = _D.DeletableTopicResult(name=name, topic_id=topic_id, error_code=0)
+        answer = delete_topics.DeletableTopicResult(name=name, topic_id=topic_id, error_code=0)
         try:
             if times[name, topic_id] > 1:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "the topic is duplicated")
@@ -155,7 +158,7 @@ def delete(services: AdminServices, context: RequestContext, request: Any) -> An
             items.ask(answer, {"topic_id": topic.topic_id}, f"topic:{topic.name}")
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
-    body = _D.DeleteTopicsResponse(responses=items.answers)
+    body = delete_topics.DeleteTopicsResponse(responses=items.answers)
     return services.calls.forward(
         context,
         DELETE_TOPICS,
@@ -167,7 +170,7 @@ def delete(services: AdminServices, context: RequestContext, request: Any) -> An
     )
 
 
-def _deletions(request: Any) -> list[tuple[str | None, bytes]]:
+def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | None, bytes]]:
     """(name or None, topic id or zero) of each item, from the field that this version uses."""
     by_name: list[tuple[str | None, bytes]] = [(name, NO_ID) for name in request.topic_names]
     return by_name + [(topic.name, topic.topic_id) for topic in request.topics]
@@ -195,18 +198,22 @@ def _found(
     return topic
 
 
-def create_partitions(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def grow(
+    services: AdminServices,
+    context: RequestContext,
+    request: create_partitions.CreatePartitionsRequest,
+) -> Answer[create_partitions.CreatePartitionsResponse]:
     """Increase the number of partitions of topics."""
     times = Counter(topic.name for topic in request.topics)
-    items = Items()
-    for topic in _each_once(request.topics):
-        answer = _P.CreatePartitionsTopicResult(name=topic.name, error_code=0)
+    items = Items[create_partitions.CreatePartitionsTopicResult]()
+    for topic in {each.name: each for each in request.topics}.values():
+        answer = create_partitions.CreatePartitionsTopicResult(name=topic.name, error_code=0)
         try:
             _check_growth(services, context, topic.name, times[topic.name])
             items.ask(answer, _growth(topic), f"topic:{topic.name} partitions={topic.count}")
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
-    body = _P.CreatePartitionsResponse(results=items.answers)
+    body = create_partitions.CreatePartitionsResponse(results=items.answers)
     extra = {"validate_only": request.validate_only}
     return services.calls.forward(
         context,
@@ -219,7 +226,7 @@ def create_partitions(services: AdminServices, context: RequestContext, request:
     )
 
 
-def _growth(topic: Any) -> dict[str, Any]:
+def _growth(topic: create_partitions.CreatePartitionsTopic) -> dict[str, Any]:
     assignments = topic.assignments
     return {
         "name": topic.name,
@@ -262,11 +269,13 @@ def _possible(count: int) -> int:
     return max(0, min(count, PARTITIONS_PER_REQUEST_MAX))
 
 
-def refuse_create(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_create(
+    context: RequestContext, request: create_topics.CreateTopicsRequest, error: KafkaError
+) -> create_topics.CreateTopicsResponse:
     """The error for every topic."""
-    return _C.CreateTopicsResponse(
+    return create_topics.CreateTopicsResponse(
         topics=[
-            _C.CreatableTopicResult(
+            create_topics.CreatableTopicResult(
                 name=topic.name, error_code=error.code.value, error_message=error.message
             )
             for topic in request.topics
@@ -274,11 +283,13 @@ def refuse_create(context: RequestContext, request: Any, error: KafkaError) -> B
     )
 
 
-def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_delete(
+    context: RequestContext, request: delete_topics.DeleteTopicsRequest, error: KafkaError
+) -> delete_topics.DeleteTopicsResponse:
     """The error for every topic."""
-    return _D.DeleteTopicsResponse(
+    return delete_topics.DeleteTopicsResponse(
         responses=[
-            _D.DeletableTopicResult(
+            delete_topics.DeletableTopicResult(
                 name=name,
                 topic_id=topic_id,
                 error_code=error.code.value,
@@ -289,11 +300,13 @@ def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> B
     )
 
 
-def refuse_create_partitions(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_grow(
+    context: RequestContext, request: create_partitions.CreatePartitionsRequest, error: KafkaError
+) -> create_partitions.CreatePartitionsResponse:
     """The error for every topic."""
-    return _P.CreatePartitionsResponse(
+    return create_partitions.CreatePartitionsResponse(
         results=[
-            _P.CreatePartitionsTopicResult(
+            create_partitions.CreatePartitionsTopicResult(
                 name=topic.name, error_code=error.code.value, error_message=error.message
             )
             for topic in request.topics

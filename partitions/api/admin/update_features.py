@@ -7,26 +7,26 @@ only be "changed" to the level that they have.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.quorum.controller_operations import UPDATE_FEATURES
-from partitions import wire
 from partitions.api.admin.services import AdminServices
 from partitions.api.discovery.api_versions import kafka_features
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import update_features as schema
 
-_M = wire.messages(wire.ApiKey.UPDATE_FEATURES)
 FEATURES_MAX = 100
 _CHANGEABLE = f"The only feature that can be changed is {LEVEL_FEATURE}"
 _UPGRADE_TYPES = (1, 2, 3)
 """Upgrade, safe downgrade and unsafe downgrade."""
 
 
-def handle(services: AdminServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: AdminServices, context: RequestContext, request: schema.UpdateFeaturesRequest
+) -> Answer[schema.UpdateFeaturesResponse]:
     """The controller decides, after it has asked the brokers."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     updates = request.feature_updates
@@ -34,9 +34,9 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {FEATURES_MAX} features are allowed")
     if len({each.feature for each in updates}) < len(updates):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a feature is given twice")
-    items = Items()
-    body = _M.UpdateFeaturesResponse(
-        results=[_M.UpdatableFeatureResult(feature=each.feature) for each in updates]
+    items = Items[schema.UpdateFeaturesResponse]()
+    body = schema.UpdateFeaturesResponse(
+        results=[schema.UpdatableFeatureResult(feature=each.feature) for each in updates]
     )
     for each in updates:
         if each.feature == LEVEL_FEATURE:
@@ -48,7 +48,7 @@ def handle(services: AdminServices, context: RequestContext, request: Any) -> An
     return services.calls.forward(context, UPDATE_FEATURES, extra, items, body, request.timeout)
 
 
-def _check_fixed(update: Any, levels: Mapping[str, int]) -> None:
+def _check_fixed(update: schema.FeatureUpdateKey, levels: Mapping[str, int]) -> None:
     name, level = update.feature, update.max_version_level
     if update.upgrade_type not in _UPGRADE_TYPES:
         text = f"upgrade_type {update.upgrade_type} is unknown"
@@ -63,8 +63,10 @@ def _check_fixed(update: Any, levels: Mapping[str, int]) -> None:
         )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.UpdateFeaturesRequest, error: KafkaError
+) -> schema.UpdateFeaturesResponse:
     """The error for the whole request."""
-    return _M.UpdateFeaturesResponse(
+    return schema.UpdateFeaturesResponse(
         error_code=error.code.value, error_message=error.message, results=[]
     )

@@ -1,6 +1,6 @@
 """The context of a request, and the possible answers of a handler.
 
-A handler is a function `(services, context, body) -> Answer`. The answer is a response body,
+A handler is a function `(services, context, request) -> Answer[R]`. The answer is a response `R`,
 an `EncodedBody`, a Pending of one of these, or None when the client expects no response
 (Produce with acks=0). To refuse the whole request it raises KafkaError; to end the
 connection, CloseConnection.
@@ -9,11 +9,19 @@ connection, CloseConnection.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
 
 from partitions.pending import Pending
 from partitions.security import Principal
 from raftlog.types import Buffer
+
+if TYPE_CHECKING:
+    import typing_extensions
+
+    R = typing_extensions.TypeVar("R", default=Any)
+else:
+    R = TypeVar("R")
+"""The type of a response."""
 
 
 class RequestContext(NamedTuple):
@@ -57,13 +65,14 @@ class Failed(NamedTuple):
     error: Exception
 
 
-class CancellablePending(Pending[Any]):
+class CancellablePending(Pending[R | Failed]):
     """A Pending with resources (timers, watches) to release when the client has left."""
 
     __slots__ = ()
 
-    def resolve_with(self, make: Callable[[], Body]) -> None:
+    def resolve_with(self, make: Callable[[], R]) -> None:
         """Resolve with `make()`, or with Failed if it raises: the caller gets no exception."""
+        body: R | Failed
         try:
             body = make()
         except Exception as error:
@@ -82,4 +91,4 @@ class CloseConnection(Exception):
 Body = Any
 """A response struct of `wire.messages(api_key)`; these classes are made at run time."""
 
-Answer = Body | EncodedBody | Pending[Any] | None
+Answer: TypeAlias = R | EncodedBody | Pending[R] | CancellablePending[R] | None

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.framework.services import Configs, Controller, ControllerReply
 from partitions.errors import ErrorCode
@@ -24,22 +24,31 @@ QUOTA_MESSAGE = (
     "after throttle_time_ms"
 )
 
-Show = Callable[[Any, Mapping[str, Any]], None]
+
+class Result(Protocol):
+    """A response, or its part for one item, with the usual two fields of an error."""
+
+    error_code: int
+    error_message: str | None
+
+
+A = TypeVar("A", bound=Result)
+Show = Callable[[A, Mapping[str, Any]], None]
 """Writes the values of a successful outcome into its answer."""
 
 
-class Items:
+class Items(Generic[A]):
     """The answers of a request, in order, and the items among them for the controller."""
 
     __slots__ = ("answers", "asked", "open", "subjects")
 
     def __init__(self) -> None:
-        self.answers: list[Any] = []
-        self.open: list[Any] = []
+        self.answers: list[A] = []
+        self.open: list[A] = []
         self.asked: list[dict[str, Any]] = []
         self.subjects: list[str] = []
 
-    def ask(self, answer: Any, item: dict[str, Any], subject: str) -> None:
+    def ask(self, answer: A, item: dict[str, Any], subject: str) -> None:
         """Add an item for the controller. `subject` says in the audit log what it changes: it must
         not contain secrets."""
         self.answers.append(answer)
@@ -47,7 +56,7 @@ class Items:
         self.open.append(answer)
         self.asked.append(item)
 
-    def refuse(self, answer: Any, code: ErrorCode, message: str | None) -> None:
+    def refuse(self, answer: A, code: ErrorCode, message: str | None) -> None:
         """Refuse the item without asking the controller."""
         fail(answer, code, message)
         self.answers.append(answer)
@@ -60,8 +69,8 @@ class Items:
             del some[allowed:]
 
 
-def fail(answer: Any, code: ErrorCode, message: str | None) -> None:
-    """Write an error into an answer with the usual two fields."""
+def fail(answer: Result, code: ErrorCode, message: str | None) -> None:
+    """Write an error into an answer."""
     answer.error_code = code.value
     answer.error_message = message
 
@@ -75,16 +84,16 @@ class Mutations(NamedTuple):
     """The first version whose clients know THROTTLING_QUOTA_EXCEEDED. Others only have to wait."""
 
 
-class ControllerCall(CancellablePending):
+class ControllerCall(CancellablePending[R], Generic[A, R]):
     """Resolves with `body` when the controller has replied, or at the time-out."""
 
     __slots__ = ("_body", "_items", "_record", "_show", "_timeout")
 
     def __init__(
         self,
-        body: Body,
-        items: Items,
-        show: Show | None,
+        body: R,
+        items: Items[A],
+        show: Show[A] | None,
         record: Callable[[ControllerReply], None],
         timeouts: Timeouts,
         when_us: int,
@@ -120,7 +129,7 @@ class ControllerCall(CancellablePending):
             return
         self.resolve_with(lambda: self._filled(reply))
 
-    def _filled(self, reply: ControllerReply) -> Body:
+    def _filled(self, reply: ControllerReply) -> R:
         if reply.error is not ErrorCode.NONE:
             self._fail_all(reply.error, reply.message)
             return self._body
@@ -159,12 +168,12 @@ class ControllerCalls:
         context: RequestContext,
         operation: str,
         extra: Mapping[str, Any],
-        items: Items,
-        body: Body,
+        items: Items[A],
+        body: R,
         timeout_ms: int,
-        show: Show | None = None,
+        show: Show[A] | None = None,
         mutations: Mutations | None = None,
-    ) -> Answer:
+    ) -> Answer[R]:
         """Answer with `body` when the controller has replied; at once if no item is forwarded."""
         if not items.asked:
             return body

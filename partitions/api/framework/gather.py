@@ -7,7 +7,10 @@ then.
 
 from __future__ import annotations
 
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from collections.abc import Callable
+from functools import partial
+
+from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext
 from raftlog.timeouts import Timeout, Timeouts
 
 TIMEOUT_MS_MAX = 120_000
@@ -24,18 +27,18 @@ def write_due_us(context: RequestContext, timeout_ms: int) -> int:
     return context.received_us + 1000 * min(timeout_ms, TIMEOUT_MS_MAX)
 
 
-class Gather(CancellablePending):
+class Gather(CancellablePending[R]):
     """Counts parts: call `expect` per part, `start` once, and `arrived` per part, in any order.
 
     A part may arrive before `start`; a Gather that is never started (its handler failed) ignores
     all parts.
     """
 
-    __slots__ = ("_body", "_timeout", "_missing")
+    __slots__ = ("_finish", "_timeout", "_missing")
 
     def __init__(self) -> None:
         super().__init__()
-        self._body: Body = None
+        self._finish: Callable[[], R] | None = None
         self._timeout: Timeout | None = None
         self._missing = 0
 
@@ -43,12 +46,12 @@ class Gather(CancellablePending):
         """One more part will arrive."""
         self._missing += 1
 
-    def start(self, body: Body, timeouts: Timeouts, when_us: int) -> Answer:
+    def start(self, body: R, timeouts: Timeouts, when_us: int) -> Answer[R]:
         """The answer: `body` if no part is missing, else this Pending, with a deadline at
         `when_us`."""
         if self._missing == 0:
             return self.finish(body)
-        self._body = body
+        self._finish = partial(self.finish, body)
         self._timeout = timeouts.add(when_us, self._complete)
         return self
 
@@ -59,7 +62,7 @@ class Gather(CancellablePending):
             self._timeout.cancel()
             self._complete()
 
-    def finish(self, body: Body) -> Body:
+    def finish(self, body: R) -> R:
         """The body to send; subclasses may complete it."""
         return body
 
@@ -67,9 +70,10 @@ class Gather(CancellablePending):
         """Cancel the time-out; late parts are ignored."""
         if self._timeout is not None:
             self._timeout.cancel()
-        self._body = None
+        self._finish = None
         self.done = True
 
     def _complete(self) -> None:
-        body, self._body = self._body, None
-        self.resolve_with(lambda: self.finish(body))
+        finish, self._finish = self._finish, None
+        if finish is not None:
+            self.resolve_with(finish)

@@ -12,17 +12,13 @@ from typing import Any
 from metadata.cluster.access_rules import AclFilter, rule_text
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
-
-_C = wire.messages(wire.ApiKey.CREATE_ACLS)
-_D = wire.messages(wire.ApiKey.DESCRIBE_ACLS)
-_X = wire.messages(wire.ApiKey.DELETE_ACLS)
+from partitions.wire import create_acls, delete_acls, describe_acls
 
 
 def _require_rules(services: SecurityServices) -> None:
@@ -34,11 +30,14 @@ def _require_rules(services: SecurityServices) -> None:
         )
 
 
-def create(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def create(
+    services: SecurityServices, context: RequestContext, request: create_acls.CreateAclsRequest
+) -> Answer[create_acls.CreateAclsResponse]:
     """Add rules; those that exist already are no error."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     _require_rules(services)
-    items, answers = Items(), dict[Acl, Any]()
+    items = Items[create_acls.AclCreationResult]()
+    answers: dict[Acl, create_acls.AclCreationResult] = {}
     results = []
     for each in request.creations:
         rule = Acl(
@@ -51,24 +50,26 @@ def create(services: SecurityServices, context: RequestContext, request: Any) ->
             each.permission_type,
         )
         if rule not in answers:
-            answers[rule] = _C.AclCreationResult(error_code=0)
+            answers[rule] = create_acls.AclCreationResult(error_code=0)
             items.ask(answers[rule], {"acl": list(rule)}, rule_text(rule))
         results.append(answers[rule])
-    body = _C.CreateAclsResponse(results=results)
+    body = create_acls.CreateAclsResponse(results=results)
     return services.calls.forward(context, CREATE_ACLS, {}, items, body, TIMEOUT_MS_MAX)
 
 
-def refuse_create(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_create(
+    context: RequestContext, request: create_acls.CreateAclsRequest, error: KafkaError
+) -> create_acls.CreateAclsResponse:
     """The error for every rule."""
-    return _C.CreateAclsResponse(
+    return create_acls.CreateAclsResponse(
         results=[
-            _C.AclCreationResult(error_code=error.code.value, error_message=error.message)
+            create_acls.AclCreationResult(error_code=error.code.value, error_message=error.message)
             for _ in request.creations
         ]
     )
 
 
-def _filter(request: Any) -> AclFilter:
+def _filter(request: describe_acls.DescribeAclsRequest | delete_acls.DeleteAclsFilter) -> AclFilter:
     """The filter in a request; raises KafkaError."""
     wanted = AclFilter(
         request.resource_type_filter,
@@ -84,13 +85,15 @@ def _filter(request: Any) -> AclFilter:
     return wanted
 
 
-def describe(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def describe(
+    services: SecurityServices, context: RequestContext, request: describe_acls.DescribeAclsRequest
+) -> Answer[describe_acls.DescribeAclsResponse]:
     """The rules that match a filter, by resource pattern."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     _require_rules(services)
-    found: dict[tuple[int, str, int], list[Any]] = {}
+    found: dict[tuple[int, str, int], list[describe_acls.AclDescription]] = {}
     for rule in sorted(_filter(request).select(services.image().acls)):
-        shown = _D.AclDescription(
+        shown = describe_acls.AclDescription(
             principal=rule.principal,
             host=rule.host,
             operation=rule.operation,
@@ -99,29 +102,36 @@ def describe(services: SecurityServices, context: RequestContext, request: Any) 
         pattern = (rule.resource_type, rule.resource_name, rule.pattern_type)
         found.setdefault(pattern, []).append(shown)
     resources = [
-        _D.DescribeAclsResource(
+        describe_acls.DescribeAclsResource(
             resource_type=kind, resource_name=name, pattern_type=pattern_type, acls=acls
         )
         for (kind, name, pattern_type), acls in found.items()
     ]
-    return _D.DescribeAclsResponse(error_code=0, error_message=None, resources=resources)
+    return describe_acls.DescribeAclsResponse(error_code=0, error_message=None, resources=resources)
 
 
-def refuse_describe(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_describe(
+    context: RequestContext, request: describe_acls.DescribeAclsRequest, error: KafkaError
+) -> describe_acls.DescribeAclsResponse:
     """The error, without rules."""
-    return _D.DescribeAclsResponse(
+    return describe_acls.DescribeAclsResponse(
         error_code=error.code.value, error_message=error.message, resources=[]
     )
 
 
-def delete(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def delete(
+    services: SecurityServices, context: RequestContext, request: delete_acls.DeleteAclsRequest
+) -> Answer[delete_acls.DeleteAclsResponse]:
     """Remove the rules that match each filter, and return them."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     _require_rules(services)
-    items, answers = Items(), dict[AclFilter, Any]()
+    items = Items[delete_acls.DeleteAclsFilterResult]()
+    answers: dict[AclFilter, delete_acls.DeleteAclsFilterResult] = {}
     results = []
     for each in request.filters:
-        answer = _X.DeleteAclsFilterResult(error_code=0, error_message=None, matching_acls=[])
+        answer = delete_acls.DeleteAclsFilterResult(
+            error_code=0, error_message=None, matching_acls=[]
+        )
         try:
             wanted = _filter(each)
             if wanted not in answers:
@@ -131,15 +141,15 @@ def delete(services: SecurityServices, context: RequestContext, request: Any) ->
         except KafkaError as error:
             fail(answer, error.code, error.message)
             results.append(answer)
-    body = _X.DeleteAclsResponse(filter_results=results)
+    body = delete_acls.DeleteAclsResponse(filter_results=results)
     return services.calls.forward(
         context, DELETE_ACLS, {}, items, body, TIMEOUT_MS_MAX, _show_removed
     )
 
 
-def _show_removed(answer: Any, values: Mapping[str, Any]) -> None:
+def _show_removed(answer: delete_acls.DeleteAclsFilterResult, values: Mapping[str, Any]) -> None:
     answer.matching_acls = [
-        _X.DeleteAclsMatchingAcl(
+        delete_acls.DeleteAclsMatchingAcl(
             error_code=0,
             error_message=None,
             resource_type=rule.resource_type,
@@ -154,11 +164,13 @@ def _show_removed(answer: Any, values: Mapping[str, Any]) -> None:
     ]
 
 
-def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_delete(
+    context: RequestContext, request: delete_acls.DeleteAclsRequest, error: KafkaError
+) -> delete_acls.DeleteAclsResponse:
     """The error for every filter."""
-    return _X.DeleteAclsResponse(
+    return delete_acls.DeleteAclsResponse(
         filter_results=[
-            _X.DeleteAclsFilterResult(
+            delete_acls.DeleteAclsFilterResult(
                 error_code=error.code.value, error_message=error.message, matching_acls=[]
             )
             for _ in request.filters

@@ -7,7 +7,6 @@ the controller.
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
 
 from metadata.cluster.scram_credentials import (
     NUMBERS,
@@ -17,27 +16,31 @@ from metadata.cluster.scram_credentials import (
     digest_bytes,
 )
 from metadata.quorum.controller_operations import ALTER_CREDENTIALS
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import alter_user_scram_credentials as altering
+from partitions.wire import describe_user_scram_credentials as describing
 
-_A = wire.messages(wire.ApiKey.ALTER_USER_SCRAM_CREDENTIALS)
-_D = wire.messages(wire.ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
+_Change = altering.ScramCredentialDeletion | altering.ScramCredentialUpsertion
 
 
-def alter(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def alter(
+    services: SecurityServices,
+    context: RequestContext,
+    request: altering.AlterUserScramCredentialsRequest,
+) -> Answer[altering.AlterUserScramCredentialsResponse]:
     """Set and delete credentials; all changes of a user are made, or none."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    items = Items()
-    changes: dict[str, list[Any]] = {}
-    for change in (*request.deletions, *request.upsertions):
+    items = Items[altering.AlterUserScramCredentialsResult]()
+    changes: dict[str, list[_Change]] = {}
+    for change in _changes(request):
         changes.setdefault(change.name, []).append(change)
     for user, given in changes.items():
-        answer = _A.AlterUserScramCredentialsResult(user=user, error_message=None)
+        answer = altering.AlterUserScramCredentialsResult(user=user, error_message=None)
         try:
             if len({change.mechanism for change in given}) < len(given):
                 raise KafkaError(ErrorCode.DUPLICATE_RESOURCE, "a mechanism is listed twice")
@@ -45,13 +48,17 @@ def alter(services: SecurityServices, context: RequestContext, request: Any) -> 
             items.ask(answer, {"user": user, "changes": wanted}, f"user:{user}")
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
-    body = _A.AlterUserScramCredentialsResponse(results=items.answers)
+    body = altering.AlterUserScramCredentialsResponse(results=items.answers)
     return services.calls.forward(context, ALTER_CREDENTIALS, {}, items, body, TIMEOUT_MS_MAX)
 
 
-def _credential(change: Any) -> list[Any] | None:
+def _changes(request: altering.AlterUserScramCredentialsRequest) -> list[_Change]:
+    return [*request.deletions, *request.upsertions]
+
+
+def _credential(change: _Change) -> list[object] | None:
     """The keys to store, as the controller's operation has them; None for a deletion."""
-    if isinstance(change, _A.ScramCredentialDeletion):
+    if isinstance(change, altering.ScramCredentialDeletion):
         return None
     if change.mechanism not in NUMBERS:
         raise KafkaError(
@@ -69,41 +76,49 @@ def _credential(change: Any) -> list[Any] | None:
     return list(credential(mechanism, change.salted_password, change.salt, change.iterations))
 
 
-def describe(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def describe(
+    services: SecurityServices,
+    context: RequestContext,
+    request: describing.DescribeUserScramCredentialsRequest,
+) -> Answer[describing.DescribeUserScramCredentialsResponse]:
     """The mechanisms of some users, or of all; never their keys."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
-    known: dict[str, list[Any]] = {}
+    known: dict[str, list[describing.CredentialInfo]] = {}
     for (user, mechanism), keys in sorted(services.image().credentials.items()):
         if mechanism in NUMBERS:
-            info = _D.CredentialInfo(mechanism=mechanism, iterations=keys.iterations)
+            info = describing.CredentialInfo(mechanism=mechanism, iterations=keys.iterations)
             known.setdefault(user, []).append(info)
     times = Counter([each.name for each in request.users or ()]) or dict.fromkeys(known, 1)
-    return _D.DescribeUserScramCredentialsResponse(
+    return describing.DescribeUserScramCredentialsResponse(
         error_message=None,
         results=[_described(user, count, known.get(user)) for user, count in times.items()],
     )
 
 
-def _described(user: str, count: int, infos: list[Any] | None) -> Any:
+def _described(
+    user: str, count: int, infos: list[describing.CredentialInfo] | None
+) -> describing.DescribeUserScramCredentialsResult:
     code, message = ErrorCode.NONE, None
     if count > 1:
         code, message = ErrorCode.DUPLICATE_RESOURCE, f"the user is listed {count} times"
     elif infos is None:
         code, message = ErrorCode.RESOURCE_NOT_FOUND, "there is no such user"
-    return _D.DescribeUserScramCredentialsResult(
+    return describing.DescribeUserScramCredentialsResult(
         user=user,
         error_code=code.value,
         error_message=message,
-        credential_infos=[] if code is not ErrorCode.NONE else infos,
+        credential_infos=infos if infos and code is ErrorCode.NONE else [],
     )
 
 
-def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_alter(
+    context: RequestContext, request: altering.AlterUserScramCredentialsRequest, error: KafkaError
+) -> altering.AlterUserScramCredentialsResponse:
     """The error for every user."""
-    users = dict.fromkeys([each.name for each in (*request.deletions, *request.upsertions)])
-    return _A.AlterUserScramCredentialsResponse(
+    users = dict.fromkeys([each.name for each in _changes(request)])
+    return altering.AlterUserScramCredentialsResponse(
         results=[
-            _A.AlterUserScramCredentialsResult(
+            altering.AlterUserScramCredentialsResult(
                 user=user, error_code=error.code.value, error_message=error.message
             )
             for user in users
@@ -111,8 +126,12 @@ def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Bo
     )
 
 
-def refuse_describe(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_describe(
+    context: RequestContext,
+    request: describing.DescribeUserScramCredentialsRequest,
+    error: KafkaError,
+) -> describing.DescribeUserScramCredentialsResponse:
     """The error for the whole request."""
-    return _D.DescribeUserScramCredentialsResponse(
+    return describing.DescribeUserScramCredentialsResponse(
         error_code=error.code.value, error_message=error.message, results=[]
     )

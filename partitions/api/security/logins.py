@@ -7,14 +7,13 @@ cannot carry an error, so the client of a failed login only sees its connection 
 
 from __future__ import annotations
 
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from partitions import wire
 from partitions.api.framework.context import (
     Answer,
-    Body,
     CancellablePending,
     CloseConnection,
+    R,
     RequestContext,
 )
 from partitions.api.security.services import SecurityServices
@@ -23,9 +22,7 @@ from partitions.pending import Pending
 from partitions.security.sasl.exchange import LoginFailed, NotReady
 from partitions.security.sasl.login import Login, Step
 from partitions.security.sasl.logins import Outcome
-
-_H = wire.messages(wire.ApiKey.SASL_HANDSHAKE)
-_A = wire.messages(wire.ApiKey.SASL_AUTHENTICATE)
+from partitions.wire import sasl_authenticate, sasl_handshake
 
 REFUSED: Final = "authentication failed: the credentials are not accepted"
 """The same text for all clients: it must not tell which users exist."""
@@ -44,7 +41,10 @@ class BareToken(NamedTuple):
     """For the metrics."""
 
 
-class _Refusal(CancellablePending):
+_Reply = sasl_authenticate.SaslAuthenticateResponse | BareToken
+
+
+class _Refusal(CancellablePending[R]):
     """An error after a delay, which slows down guessing; then the connection is closed."""
 
     __slots__ = ("_body", "_connection_id", "_reason", "_services", "_timeout")
@@ -54,7 +54,7 @@ class _Refusal(CancellablePending):
         services: SecurityServices,
         context: RequestContext,
         login: Login,
-        body: Body,
+        body: R,
         reason: str,
     ) -> None:
         super().__init__()
@@ -79,7 +79,7 @@ class _Refusal(CancellablePending):
         self.done = True
 
 
-class _Check(CancellablePending):
+class _Check(CancellablePending[_Reply]):
     """The answer to a message that is checked in a thread."""
 
     __slots__ = ("_context", "_refusal", "_services")
@@ -90,7 +90,7 @@ class _Check(CancellablePending):
         super().__init__()
         self._services = services
         self._context = context
-        self._refusal: _Refusal | None = None
+        self._refusal: _Refusal[_Reply] | None = None
         outcome.then(self._answer)
 
     def _answer(self, outcome: Outcome) -> None:
@@ -112,7 +112,11 @@ class _Check(CancellablePending):
             self._refusal.cancel()
 
 
-def handshake(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def handshake(
+    services: SecurityServices,
+    context: RequestContext,
+    request: sasl_handshake.SaslHandshakeRequest,
+) -> Answer[sasl_handshake.SaslHandshakeResponse]:
     """The client chooses a mechanism."""
     login = _login(services, context)
     mechanisms = list(login.rules.mechanisms)
@@ -120,17 +124,21 @@ def handshake(services: SecurityServices, context: RequestContext, request: Any)
         if login.choose(request.mechanism):
             if context.api_version == 0:
                 services.logins.expect_bare_tokens(context.connection_id)
-            return _H.SaslHandshakeResponse(mechanisms=mechanisms)
+            return sasl_handshake.SaslHandshakeResponse(mechanisms=mechanisms)
     except LoginFailed as error:
         code, reason = ErrorCode.ILLEGAL_SASL_STATE, str(error)
     else:
         code, reason = ErrorCode.UNSUPPORTED_SASL_MECHANISM, "the mechanism is not enabled"
     _record(services, context, request.mechanism, login.user or "", reason)
-    body = _H.SaslHandshakeResponse(error_code=code.value, mechanisms=mechanisms)
+    body = sasl_handshake.SaslHandshakeResponse(error_code=code.value, mechanisms=mechanisms)
     return _Refusal(services, context, login, body, reason)
 
 
-def authenticate(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def authenticate(
+    services: SecurityServices,
+    context: RequestContext,
+    request: sasl_authenticate.SaslAuthenticateRequest,
+) -> Answer[_Reply]:
     """The next message of the mechanism."""
     _login(services, context)
     try:
@@ -142,7 +150,9 @@ def authenticate(services: SecurityServices, context: RequestContext, request: A
     return _success(context, step) if isinstance(step, Step) else _Check(services, context, step)
 
 
-def _refuse(services: SecurityServices, context: RequestContext, error: LoginFailed) -> _Refusal:
+def _refuse(
+    services: SecurityServices, context: RequestContext, error: LoginFailed
+) -> _Refusal[_Reply]:
     login = _login(services, context)
     _record(services, context, login.mechanism, error.user, str(error))
     code = ErrorCode.SASL_AUTHENTICATION_FAILED
@@ -150,10 +160,10 @@ def _refuse(services: SecurityServices, context: RequestContext, error: LoginFai
     return _Refusal(services, context, login, body, str(error))
 
 
-def _success(context: RequestContext, step: Step) -> Body:
+def _success(context: RequestContext, step: Step) -> _Reply:
     if context.api_version == BARE:
         return BareToken(step.answer)
-    return _A.SaslAuthenticateResponse(
+    return sasl_authenticate.SaslAuthenticateResponse(
         auth_bytes=step.answer or b"", session_lifetime=step.lifetime_ms or 0
     )
 
@@ -175,16 +185,22 @@ def _record(
     services.access.audit.login_failed(context.peer, context.listener, mechanism, user, reason)
 
 
-def _failure(code: ErrorCode, message: str) -> Body:
-    return _A.SaslAuthenticateResponse(error_code=code.value, error_message=message, auth_bytes=b"")
+def _failure(code: ErrorCode, message: str) -> sasl_authenticate.SaslAuthenticateResponse:
+    return sasl_authenticate.SaslAuthenticateResponse(
+        error_code=code.value, error_message=message, auth_bytes=b""
+    )
 
 
-def refuse_handshake(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_handshake(
+    context: RequestContext, request: sasl_handshake.SaslHandshakeRequest, error: KafkaError
+) -> sasl_handshake.SaslHandshakeResponse:
     """The error, without mechanisms."""
-    return _H.SaslHandshakeResponse(error_code=error.code.value, mechanisms=[])
+    return sasl_handshake.SaslHandshakeResponse(error_code=error.code.value, mechanisms=[])
 
 
-def refuse_authenticate(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_authenticate(
+    context: RequestContext, request: sasl_authenticate.SaslAuthenticateRequest, error: KafkaError
+) -> _Reply:
     """The error."""
     if context.api_version == BARE:
         raise CloseConnection(error.message)

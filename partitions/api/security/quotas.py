@@ -4,34 +4,34 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import Final
 
 from metadata.cluster.records import QuotaEntity
 from metadata.quorum.controller_operations import ALTER_QUOTAS
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
+from partitions.wire import alter_client_quotas as altering
+from partitions.wire import describe_client_quotas as describing
 
 ENTITY_TYPES: Final[Mapping[str, int]] = {"user": 0, "client-id": 1, "ip": 2}
 """Kafka's names of the fields of `QuotaEntity`, and their positions."""
 EXACT, DEFAULT, ANY = 0, 1, 2
 """The values of `match_type`. ANY includes the default."""
 
-_A = wire.messages(wire.ApiKey.ALTER_CLIENT_QUOTAS)
-_D = wire.messages(wire.ApiKey.DESCRIBE_CLIENT_QUOTAS)
 
-
-def alter(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def alter(
+    services: SecurityServices, context: RequestContext, request: altering.AlterClientQuotasRequest
+) -> Answer[altering.AlterClientQuotasResponse]:
     """Change the quotas of each entity, completely or not at all."""
     services.access.require(context, Operation.ALTER_CONFIGS, CLUSTER)
     times = Counter(map(_listed, request.entries))
-    items = Items()
+    items = Items[altering.ResponseEntryData]()
     for entry in request.entries:
-        answer = _A.ResponseEntryData(error_code=0, error_message=None, entity=entry.entity)
+        answer = altering.ResponseEntryData(error_code=0, error_message=None, entity=entry.entity)
         try:
             if times[_listed(entry)] > 1:
                 raise _invalid(f"entries: an entity is listed {times[_listed(entry)]} times")
@@ -45,12 +45,12 @@ def alter(services: SecurityServices, context: RequestContext, request: Any) -> 
             )
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
-    body = _A.AlterClientQuotasResponse(entries=items.answers)
+    body = altering.AlterClientQuotasResponse(entries=items.answers)
     extra = {"validate_only": request.validate_only}
     return services.calls.forward(context, ALTER_QUOTAS, extra, items, body, TIMEOUT_MS_MAX)
 
 
-def _listed(entry: Any) -> frozenset[tuple[str, str | None]]:
+def _listed(entry: altering.RequestEntryData) -> frozenset[tuple[str, str | None]]:
     return frozenset((part.entity_type, part.entity_name) for part in entry.entity)
 
 
@@ -60,7 +60,7 @@ def _shown(entity: QuotaEntity) -> str:
     return ",".join([f"{kind}={name or '<default>'}" for kind, name in parts if name is not None])
 
 
-def _entity(components: Iterable[Any]) -> QuotaEntity:
+def _entity(components: Iterable[altering.EntityData]) -> QuotaEntity:
     """The entity of a request; a null name is the default."""
     names: list[str | None] = [None] * len(ENTITY_TYPES)
     for component in components:
@@ -81,26 +81,33 @@ def _position(entity_type: str, unknown: ErrorCode = ErrorCode.INVALID_REQUEST) 
     return at
 
 
-def describe(services: SecurityServices, context: RequestContext, request: Any) -> Answer:
+def describe(
+    services: SecurityServices,
+    context: RequestContext,
+    request: describing.DescribeClientQuotasRequest,
+) -> Answer[describing.DescribeClientQuotasResponse]:
     """The quotas of all entities that match the filter."""
     services.access.require(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     wanted = _filter(request.components)
-    found: dict[QuotaEntity, list[Any]] = {}
+    found: dict[QuotaEntity, list[describing.ValueData]] = {}
     for (entity, key), value in sorted(services.image().quotas.items(), key=_order):
         if _matches(entity, wanted, strict=request.strict):
-            found.setdefault(entity, []).append(_D.ValueData(key=key, value=float(value)))
+            found.setdefault(entity, []).append(describing.ValueData(key=key, value=float(value)))
     entries = [
-        _D.EntryData(entity=_components(entity), values=values) for entity, values in found.items()
+        describing.EntryData(entity=_components(entity), values=values)
+        for entity, values in found.items()
     ]
-    return _D.DescribeClientQuotasResponse(error_code=0, error_message=None, entries=entries)
+    return describing.DescribeClientQuotasResponse(
+        error_code=0, error_message=None, entries=entries
+    )
 
 
-def _order(quota: tuple[tuple[QuotaEntity, str], str]) -> tuple[Any, ...]:
+def _order(quota: tuple[tuple[QuotaEntity, str], str]) -> tuple[list[tuple[bool, str]], str]:
     (entity, key), _ = quota
-    return (*[(name is not None, name or "") for name in entity], key)
+    return [(name is not None, name or "") for name in entity], key
 
 
-def _filter(components: Iterable[Any]) -> dict[int, str | None]:
+def _filter(components: Iterable[describing.ComponentData]) -> dict[int, str | None]:
     """By position in the entity: the name, "" for the default, or None for any."""
     wanted: dict[int, str | None] = {}
     for component in components:
@@ -130,19 +137,21 @@ def _matches(entity: QuotaEntity, wanted: Mapping[int, str | None], *, strict: b
     return True
 
 
-def _components(entity: QuotaEntity) -> list[Any]:
+def _components(entity: QuotaEntity) -> list[describing.EntityData]:
     return [
-        _D.EntityData(entity_type=kind, entity_name=entity[at] or None)
+        describing.EntityData(entity_type=kind, entity_name=entity[at] or None)
         for kind, at in ENTITY_TYPES.items()
         if entity[at] is not None
     ]
 
 
-def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_alter(
+    context: RequestContext, request: altering.AlterClientQuotasRequest, error: KafkaError
+) -> altering.AlterClientQuotasResponse:
     """The error for every entity."""
-    return _A.AlterClientQuotasResponse(
+    return altering.AlterClientQuotasResponse(
         entries=[
-            _A.ResponseEntryData(
+            altering.ResponseEntryData(
                 error_code=error.code.value, error_message=error.message, entity=entry.entity
             )
             for entry in request.entries
@@ -150,9 +159,11 @@ def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Bo
     )
 
 
-def refuse_describe(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_describe(
+    context: RequestContext, request: describing.DescribeClientQuotasRequest, error: KafkaError
+) -> describing.DescribeClientQuotasResponse:
     """The error without quotas."""
-    return _D.DescribeClientQuotasResponse(
+    return describing.DescribeClientQuotasResponse(
         error_code=error.code.value, error_message=error.message, entries=None
     )
 
