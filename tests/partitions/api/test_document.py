@@ -14,7 +14,12 @@ from partitions.errors import ErrorCode
 from partitions.wire.schema import load_index
 
 ROOT = Path(__file__).resolve().parents[3]
-NOT_ANSWERING = ("partitions/errors.py", "partitions/api/error_meanings.py", "partitions/testing/")
+NOT_ANSWERING = (
+    "partitions/errors.py",
+    "partitions/api/error_meanings.py",
+    "partitions/client/",
+    "partitions/testing/",
+)
 
 
 def test_the_page_is_up_to_date() -> None:
