@@ -17,11 +17,8 @@ Start reading at `registry`, then `produce`.
 
 from __future__ import annotations
 
-from partitions.api.data.refused_batches import RefusedBatches
-from partitions.api.discovery.metadata_cache import MetadataCache
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import (
-    Answer,
     CancellablePending,
     CloseConnection,
     EncodedBody,
@@ -40,7 +37,6 @@ __all__ = [
     "APIS",
     "BY_KEY",
     "VERSIONS",
-    "Answer",
     "Api",
     "ByteBudget",
     "CancellablePending",
@@ -49,10 +45,8 @@ __all__ = [
     "EncodedBody",
     "Failed",
     "ItemOutcome",
-    "MetadataCache",
     "ProducerIdReply",
     "QuorumReply",
-    "RefusedBatches",
     "RequestContext",
     "SessionServices",
 ]

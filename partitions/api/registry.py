@@ -19,10 +19,9 @@ from partitions.api.admin import (
     describe_quorum,
     elect_leaders,
     list_config_resources,
-    raft_voters,
+    members,
     reassignments,
     topics,
-    unregister_broker,
     update_features,
 )
 from partitions.api.admin.services import AdminServices
@@ -210,13 +209,7 @@ TRANSACTIONS: list[Api[TransactionServices]] = [
     _api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets, partitions.refuse_add_offsets),
     _api(ApiKey.END_TXN, 0, 5, end_txn.handle, end_txn.refuse),
     _api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
-    _api(
-        ApiKey.DESCRIBE_TRANSACTIONS,
-        0,
-        0,
-        transactions.describe,
-        transactions.refuse_describe,
-    ),
+    _api(ApiKey.DESCRIBE_TRANSACTIONS, 0, 0, transactions.describe, transactions.refuse_describe),
     # Version 2 has a pattern, which could take the broker any time to match.
     _api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions, transactions.refuse_list),
 ]
@@ -236,18 +229,14 @@ ADMIN: list[Api[AdminServices]] = [
         alter_configs.refuse_incremental,
     ),
     _api(
-        ApiKey.ALTER_PARTITION_REASSIGNMENTS,
-        0,
-        1,
-        reassignments.alter,
-        reassignments.refuse_alter,
+        ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, 1, reassignments.alter, reassignments.refuse_alter
     ),
     _api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, reassignments.show, reassignments.refuse_show),
     _api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
-    _api(ApiKey.ADD_RAFT_VOTER, 0, 1, raft_voters.add, raft_voters.refuse_add),
-    _api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, raft_voters.remove, raft_voters.refuse_remove),
+    _api(ApiKey.ADD_RAFT_VOTER, 0, 1, members.add, members.refuse_add),
+    _api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, members.remove, members.refuse_remove),
     _api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle, update_features.refuse),
-    _api(ApiKey.UNREGISTER_BROKER, 0, 0, unregister_broker.handle, unregister_broker.refuse),
+    _api(ApiKey.UNREGISTER_BROKER, 0, 0, members.unregister, members.refuse_unregister),
     _api(
         ApiKey.LIST_CONFIG_RESOURCES,
         0,
@@ -273,16 +262,8 @@ SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake, logins.refuse_handshake),
     _api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
 ]
-_OTHERS: list[Api[Any]] = [
-    *DATA,
-    *DISCOVERY,
-    *CONSUMER_GROUPS,
-    *SHARE_GROUPS,
-    *STREAMS_GROUPS,
-    *TRANSACTIONS,
-    *ADMIN,
-    *SECURITY,
-]
+_OTHERS: list[Api[Any]] = [*DATA, *DISCOVERY, *TRANSACTIONS, *ADMIN, *SECURITY]
+_OTHERS += [*CONSUMER_GROUPS, *SHARE_GROUPS, *STREAMS_GROUPS]
 _OWN = api_versions.VersionRange(int(ApiKey.API_VERSIONS), 0, 5)
 VERSIONS = api_versions.VersionsHandler(sorted([_OWN, *(api.advertised for api in _OTHERS)]))
 DISCOVERY.append(

@@ -7,7 +7,6 @@ clients. Simulations run several brokers in one process.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from metadata.cluster.decisions import Capacity
@@ -27,11 +26,10 @@ from partitions.broker.component_settings import (
     timing,
 )
 from partitions.broker.control_plane import Addresses, ControlPlane
-from partitions.broker.directory import open_wal
+from partitions.broker.directory import OnPeers, PeerAddresses, open_wal
 from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
-from partitions.broker.peer_addresses import OnPeers, PeerAddresses
 from partitions.broker.services import (
     BrokerCoordinators,
     BrokerServices,
@@ -146,9 +144,8 @@ class Broker:
         store = self.store_copy.keeper(recovered)
         with self.manager.starting():
             open_groups(self.engine, recovered, state, store, self.manager)
-        if (
-            recovered.last_round
-        ):  # a new log has no partitions: it does not show that a directory is orphaned
+        # A new log has no partitions: it does not show that a directory is orphaned.
+        if recovered.last_round:
             self.manager.remove_orphans(recovered.groups)
         self._recovered = True
         self._allow_references(self.metadata.image)
@@ -174,10 +171,13 @@ class Broker:
         self._apply_quotas(self.metadata.image)
         self.manager.start_timers()
         self.watchdog.start()
-        session_us = self._settings.integer("broker.session.timeout.ms") * 1000
-        self._at(session_us, partial(self._check_stranded, session_us))
+        self._check_stranded_later()
 
-    def _check_stranded(self, interval_us: int) -> None:
+    def _check_stranded_later(self) -> None:
+        reactor, wait_ms = self.engine.reactor, self._settings.integer("broker.session.timeout.ms")
+        reactor.call_at(reactor.now_us() + wait_ms * 1000, self._check_stranded)
+
+    def _check_stranded(self) -> None:
         """A broker that has started beyond a network cut can be elected, but serves no clients
         before it has reached a controller."""
         has_peers = bool(self.engine.reachability.connected_nodes())
@@ -188,7 +188,7 @@ class Broker:
         )
         self._drain_if_wanted()
         if not self.control.has_caught_up():
-            self._at(interval_us, partial(self._check_stranded, interval_us))
+            self._check_stranded_later()
 
     def when_ready(self, callback: Callable[[], None]) -> None:
         """Call back when the image has this process's registration, unfenced.
@@ -229,10 +229,6 @@ class Broker:
         be served yet: other brokers can accept the writes."""
         wanted = self.live.switch("broker.drain.enable") or self.slow_disk.hands_over
         self.draining.want(wanted or self.manager.disk_nearly_full or self._is_stranded)
-
-    def _at(self, delay_us: int, callback: Callable[[], None]) -> None:
-        reactor = self.engine.reactor
-        reactor.call_at(reactor.now_us() + delay_us, callback)
 
     def _sync_limit_us(self) -> int:
         return self.live.integer("log.dirs.sync.ms.max") * 1000

@@ -6,8 +6,6 @@ import os
 from collections.abc import Callable, Mapping
 from functools import partial
 
-import structlog
-
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, ResourceType
@@ -71,8 +69,6 @@ from raftlog.engine import Engine
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 from raftlog.types import ReplicaId
-
-log = structlog.get_logger()
 
 RESPONSE_BUDGET_BYTES = 256 * 1024 * 1024
 POLL_BUDGET_BYTES = 256 * 1024 * 1024

@@ -16,7 +16,7 @@ from partitions.replicas.interface import ReplicaOnDisk
 from partitions.security import CLUSTER, Operation
 from partitions.wire import describe_log_dirs as schema
 
-UNKNOWN_BYTES = -1
+UNKNOWN = -1
 
 
 def handle(
@@ -27,17 +27,12 @@ def handle(
     try:
         usage = services.partitions.disk_usage()
     except OSError:
-        return _answer(_result(ErrorCode.KAFKA_STORAGE_ERROR, services.log_directory))
-    replicas = _wanted(usage.replicas, request.topics)
-    return _answer(
-        _result(
-            ErrorCode.NONE,
-            services.log_directory,
-            _topics(replicas),
-            usage.total_bytes,
-            usage.usable_bytes,
-        )
-    )
+        result = _result(ErrorCode.KAFKA_STORAGE_ERROR, services.log_directory)
+    else:
+        result = _result(ErrorCode.NONE, services.log_directory)
+        result.topics = _topics(_wanted(usage.replicas, request.topics))
+        result.total_bytes, result.usable_bytes = usage.total_bytes, usage.usable_bytes
+    return schema.DescribeLogDirsResponse(error_code=0, results=[result])
 
 
 def _wanted(
@@ -65,25 +60,10 @@ def _topics(replicas: Iterable[ReplicaOnDisk]) -> list[schema.DescribeLogDirsTop
     return [schema.DescribeLogDirsTopic(name=n, partitions=parts) for n, parts in by_name.items()]
 
 
-def _result(
-    code: ErrorCode,
-    directory: str,
-    topics: list[schema.DescribeLogDirsTopic] | None = None,
-    total_bytes: int = UNKNOWN_BYTES,
-    usable_bytes: int = UNKNOWN_BYTES,
-) -> schema.DescribeLogDirsResult:
+def _result(code: ErrorCode, directory: str) -> schema.DescribeLogDirsResult:
     return schema.DescribeLogDirsResult(
-        error_code=code.value,
-        log_dir=directory,
-        topics=topics or [],
-        total_bytes=total_bytes,
-        usable_bytes=usable_bytes,
-        is_cordoned=False,
+        error_code=code.value, log_dir=directory, total_bytes=UNKNOWN, usable_bytes=UNKNOWN
     )
-
-
-def _answer(result: schema.DescribeLogDirsResult) -> schema.DescribeLogDirsResponse:
-    return schema.DescribeLogDirsResponse(error_code=0, results=[result])
 
 
 def refuse(

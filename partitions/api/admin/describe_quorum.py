@@ -23,42 +23,6 @@ PEER_LISTENER = "PEER"
 NO_NODE = NO_EPOCH = NO_OFFSET = -1
 
 
-class _Description(CancellablePending[schema.DescribeQuorumResponse]):
-    """Waits for the leader's description."""
-
-    __slots__ = ("_request", "_services")
-
-    def __init__(self, services: AdminServices, request: schema.DescribeQuorumRequest) -> None:
-        super().__init__()
-        self._services = services
-        self._request = [_asked(topic) for topic in request.topics]
-
-    def cancel(self) -> None:
-        """The client has left."""
-        self.done = True
-
-    def replied(self, reply: QuorumReply) -> None:
-        """The callback of `describe_quorum`."""
-        if not self.done:
-            self.resolve_with(lambda: self._body(reply))
-
-    def _body(self, reply: QuorumReply) -> schema.DescribeQuorumResponse:
-        if reply.view is None:
-            return _failed(reply.error, reply.message, self._request)
-        told = False
-        topics = []
-        for name, numbers in self._request:
-            partitions = []
-            for number in numbers:
-                partitions.append(_partition(name, number, None if told else reply.view))
-                told = told or (name, number) == (TOPIC, PARTITION)
-            topics.append(schema.ResponseTopicData(topic_name=name, partitions=partitions))
-        nodes = _nodes(self._services.image(), reply.view) if told else []
-        return schema.DescribeQuorumResponse(
-            error_code=0, error_message=None, topics=topics, nodes=nodes
-        )
-
-
 def handle(
     services: AdminServices, context: RequestContext, request: schema.DescribeQuorumRequest
 ) -> Answer[schema.DescribeQuorumResponse]:
@@ -70,9 +34,31 @@ def handle(
         if view is None:
             return _failed(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "this broker has no store", asked)
         return store_quorum.response(view, services.reactor.wall_ms())
-    description = _Description(services, request)
-    services.controller.describe_quorum(description.replied)
-    return description
+    pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
+
+    def replied(reply: QuorumReply) -> None:
+        if not pending.done:
+            pending.resolve_with(lambda: _response(services.image(), asked, reply))
+
+    services.controller.describe_quorum(replied)
+    return pending
+
+
+def _response(
+    image: MetadataImage, asked: list[tuple[str, list[int]]], reply: QuorumReply
+) -> schema.DescribeQuorumResponse:
+    if reply.view is None:
+        return _failed(reply.error, reply.message, asked)
+    told = False
+    topics = []
+    for name, numbers in asked:
+        partitions = []
+        for number in numbers:
+            partitions.append(_partition(name, number, None if told else reply.view))
+            told = told or (name, number) == (TOPIC, PARTITION)
+        topics.append(schema.ResponseTopicData(topic_name=name, partitions=partitions))
+    nodes = _nodes(image, reply.view) if told else []
+    return schema.DescribeQuorumResponse(error_message=None, topics=topics, nodes=nodes)
 
 
 def _asked(topic: schema.RequestTopicData) -> tuple[str, list[int]]:

@@ -14,7 +14,7 @@ from metadata.cluster.image import Partition, Topic
 from metadata.quorum.controller_operations import ITEMS_MAX, REASSIGN
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import Items, refusing
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import alter_partition_reassignments as altering
@@ -88,15 +88,6 @@ def _answer(
     )
 
 
-def refuse_alter(
-    context: RequestContext, request: altering.AlterPartitionReassignmentsRequest, error: KafkaError
-) -> altering.AlterPartitionReassignmentsResponse:
-    """The error for the whole request."""
-    return altering.AlterPartitionReassignmentsResponse(
-        error_code=error.code.value, error_message=error.message, responses=[]
-    )
-
-
 def show(
     services: AdminServices,
     context: RequestContext,
@@ -142,10 +133,5 @@ def _moving(number: int, partition: Partition) -> listing.OngoingPartitionReassi
     )
 
 
-def refuse_show(
-    context: RequestContext, request: listing.ListPartitionReassignmentsRequest, error: KafkaError
-) -> listing.ListPartitionReassignmentsResponse:
-    """The error for the whole request."""
-    return listing.ListPartitionReassignmentsResponse(
-        error_code=error.code.value, error_message=error.message, topics=[]
-    )
+refuse_alter = refusing(altering.AlterPartitionReassignmentsResponse)
+refuse_show = refusing(listing.ListPartitionReassignmentsResponse)

@@ -159,14 +159,9 @@ def delete(
         except KafkaError as error:
             items.refuse(answer, error.code, error.message)
     body = delete_topics.DeleteTopicsResponse(responses=items.answers)
+    quota = Mutations(partial(_deleted, services), 5)
     return services.calls.forward(
-        context,
-        DELETE_TOPICS,
-        {},
-        items,
-        body,
-        request.timeout,
-        mutations=Mutations(partial(_deleted, services), 5),
+        context, DELETE_TOPICS, {}, items, body, request.timeout, mutations=quota
     )
 
 
@@ -215,14 +210,9 @@ def grow(
             items.refuse(answer, error.code, error.message)
     body = create_partitions.CreatePartitionsResponse(results=items.answers)
     extra = {"validate_only": request.validate_only}
+    quota = Mutations(partial(_added, services), 3)
     return services.calls.forward(
-        context,
-        CREATE_PARTITIONS,
-        extra,
-        items,
-        body,
-        request.timeout,
-        mutations=Mutations(partial(_added, services), 3),
+        context, CREATE_PARTITIONS, extra, items, body, request.timeout, mutations=quota
     )
 
 

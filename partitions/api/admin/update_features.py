@@ -13,7 +13,7 @@ from metadata.quorum.controller_operations import UPDATE_FEATURES
 from partitions.api.admin.services import AdminServices
 from partitions.api.discovery.api_versions import kafka_features
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import Items, refusing
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import update_features as schema
@@ -63,10 +63,4 @@ def _check_fixed(update: schema.FeatureUpdateKey, levels: Mapping[str, int]) -> 
         )
 
 
-def refuse(
-    context: RequestContext, request: schema.UpdateFeaturesRequest, error: KafkaError
-) -> schema.UpdateFeaturesResponse:
-    """The error for the whole request."""
-    return schema.UpdateFeaturesResponse(
-        error_code=error.code.value, error_message=error.message, results=[]
-    )
+refuse = refusing(schema.UpdateFeaturesResponse)

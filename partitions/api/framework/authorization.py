@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from partitions.api.framework.context import RequestContext
@@ -55,14 +56,12 @@ _GROUP_OPERATIONS = (
 )
 
 
+@dataclass(slots=True)
 class Access:
     """Asks the authorizer, and records refusals in the audit log."""
 
-    __slots__ = ("audit", "authorizer")
-
-    def __init__(self, authorizer: Authorizer, audit: AuditLog) -> None:
-        self.authorizer = authorizer
-        self.audit = audit
+    authorizer: Authorizer
+    audit: AuditLog
 
     def is_allowed(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
         """For responses that omit resources without permission, and for authorized operations."""

@@ -81,7 +81,7 @@ class CancellablePending(Pending[R | Failed]):
 
     def cancel(self) -> None:
         """The answer is no longer needed; must not resolve. May be called after it was resolved."""
-        raise NotImplementedError
+        self.done = True
 
 
 class CloseConnection(Exception):

@@ -17,63 +17,33 @@ KEEP_ALL = {"retention.ms": "-1", "retention.bytes": "-1"}
 WAITING_MAX = 10_000
 
 
-class TopicKind(NamedTuple):
-    """An internal topic, whom it is for, and the settings of its size."""
-
-    name: str
-    users: str
-    partitions: str
-    factor: str
-    segment_bytes: str
-
-
-OFFSETS = TopicKind(
-    CONSUMER_OFFSETS,
-    "consumer groups",
-    "offsets.topic.num.partitions",
-    "offsets.topic.replication.factor",
-    "offsets.topic.segment.bytes",
-)
-TRANSACTIONS = TopicKind(
-    TRANSACTION_STATE,
-    "transactions",
-    "transaction.state.log.num.partitions",
-    "transaction.state.log.replication.factor",
-    "transaction.state.log.segment.bytes",
-)
-SHARE_STATES = TopicKind(
-    SHARE_GROUP_STATE,
-    "share groups",
-    "share.coordinator.state.topic.num.partitions",
-    "share.coordinator.state.topic.replication.factor",
-    "share.coordinator.state.topic.segment.bytes",
-)
-
-
 class CoordinatorTopic:
     """One of each kind per broker. Concurrent requests create the topic once."""
 
     def __init__(
         self,
-        kind: TopicKind,
+        name: str,
+        users: str,
+        prefix: str,
         live: LiveSettings,
         image: Callable[[], MetadataImage],
         calls: ControllerCalls,
     ) -> None:
-        self._kind = kind
+        """The names of the settings of its size begin with `prefix`."""
+        self._name, self._prefix = name, prefix
         self._live = live
         self._image = image
         self._waiting: list[Callable[[], None]] = []
         self._creation = TopicCreation(
             calls,
-            f"{kind.users} have no coordinator: cannot create their topic",
-            action=f"are enough brokers up for {kind.factor}? It is created when they are, or with "
-            "a smaller factor",
+            f"{users} have no coordinator: cannot create their topic",
+            action=f"are enough brokers up for {prefix}.replication.factor? It is created when "
+            "they are, or with a smaller factor",
         )
 
     def ensure(self, done: Callable[[], None]) -> None:
         """Call `done` when the topic exists or could not be created: at once or later."""
-        exists = self._image().topic(self._kind.name) is not None
+        exists = self._image().topic(self._name) is not None
         if exists or len(self._waiting) >= WAITING_MAX:
             done()
             return
@@ -87,10 +57,12 @@ class CoordinatorTopic:
             for done in waiting:
                 done()
 
-        kind, setting = self._kind, self._live.integer
-        segment_bytes = max(setting(kind.segment_bytes), SEGMENT_BYTES_MIN)
-        configs = {**KEEP_ALL, "segment.bytes": str(segment_bytes)}
-        topic = new_topic(kind.name, setting(kind.partitions), setting(kind.factor), configs)
+        partitions, replicas, segment_bytes = [
+            self._live.integer(f"{self._prefix}.{name}")
+            for name in ("num.partitions", "replication.factor", "segment.bytes")
+        ]
+        configs = {**KEEP_ALL, "segment.bytes": str(max(segment_bytes, SEGMENT_BYTES_MIN))}
+        topic = new_topic(self._name, partitions, replicas, configs)
         self._creation.begin([topic], done=ended)
 
 
@@ -106,5 +78,11 @@ class CoordinatorTopics(NamedTuple):
         cls, live: LiveSettings, image: Callable[[], MetadataImage], calls: ControllerCalls
     ) -> CoordinatorTopics:
         """Those of one broker."""
-        kinds = OFFSETS, TRANSACTIONS, SHARE_STATES
-        return cls(*[CoordinatorTopic(kind, live, image, calls) for kind in kinds])
+        parts = live, image, calls
+        return cls(
+            CoordinatorTopic(CONSUMER_OFFSETS, "consumer groups", "offsets.topic", *parts),
+            CoordinatorTopic(TRANSACTION_STATE, "transactions", "transaction.state.log", *parts),
+            CoordinatorTopic(
+                SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic", *parts
+            ),
+        )

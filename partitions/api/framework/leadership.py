@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
@@ -53,17 +54,13 @@ def endpoint(broker: Broker, listener: str) -> Listener | None:
     return None
 
 
+@dataclass(frozen=True, slots=True)
 class Leadership:
     """The leaders and replicas of partitions, as clients are told about them."""
 
-    __slots__ = ("_image", "_node_id", "_partitions")
-
-    def __init__(
-        self, node_id: int, image: Callable[[], MetadataImage], partitions: Partitions
-    ) -> None:
-        self._node_id = node_id
-        self._image = image
-        self._partitions = partitions
+    _node_id: int
+    _image: Callable[[], MetadataImage]
+    _partitions: Partitions
 
     def leading_replica(
         self, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH

@@ -13,7 +13,7 @@ from metadata.cluster.access_rules import AclFilter, rule_text
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items, fail
+from partitions.api.framework.controller_calls import Items, fail, refusing
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -110,15 +110,6 @@ def describe(
     return describe_acls.DescribeAclsResponse(error_code=0, error_message=None, resources=resources)
 
 
-def refuse_describe(
-    context: RequestContext, request: describe_acls.DescribeAclsRequest, error: KafkaError
-) -> describe_acls.DescribeAclsResponse:
-    """The error, without rules."""
-    return describe_acls.DescribeAclsResponse(
-        error_code=error.code.value, error_message=error.message, resources=[]
-    )
-
-
 def delete(
     services: SecurityServices, context: RequestContext, request: delete_acls.DeleteAclsRequest
 ) -> Answer[delete_acls.DeleteAclsResponse]:
@@ -176,3 +167,6 @@ def refuse_delete(
             for _ in request.filters
         ]
     )
+
+
+refuse_describe = refusing(describe_acls.DescribeAclsResponse)

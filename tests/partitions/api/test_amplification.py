@@ -13,9 +13,9 @@ import pytest
 
 from metadata.settings import BrokerLayers, TopicEntries
 from partitions import wire
-from partitions.api import APIS, Api, MetadataCache
+from partitions.api import APIS, Api
 from partitions.api.data.fetch_wait import TARGET_BYTES
-from partitions.api.discovery.metadata_cache import BYTES_MAX, ENTRY_BYTES_MAX
+from partitions.api.discovery.metadata_cache import BYTES_MAX, ENTRY_BYTES_MAX, MetadataCache
 from partitions.api.framework.context import EncodedBody
 from partitions.coordinators.groups.records import CommittedOffset, OffsetKey
 from partitions.coordinators.runtime.state import Change

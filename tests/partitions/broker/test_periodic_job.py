@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.broker.periodic_job import PeriodicJob
+from partitions.broker.log_cleaning import PeriodicJob
 from tests.partitions.api.fakes import ManualReactor
 
 HOUR_US = 3_600_000_000

@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
-from partitions.api import RefusedBatches
 from partitions.api.data.produce import SUCCESSOR_WAIT_US
-from partitions.api.data.refused_batches import KEPT_MAX
+from partitions.api.data.refused_batches import KEPT_MAX, RefusedBatches
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header
 from partitions.storage.errors import OutOfOrderSequence

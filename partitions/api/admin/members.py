@@ -1,14 +1,15 @@
-"""AddRaftVoter (80) and RemoveRaftVoter (81): change the voters of the metadata quorum."""
+"""AddRaftVoter (80) and RemoveRaftVoter (81) change the voters of the metadata quorum, and
+UnregisterBroker (64) removes a stopped broker from the cluster."""
 
 from __future__ import annotations
 
-from metadata.quorum.controller_operations import ADD_VOTER, REMOVE_VOTER
+from metadata.quorum.controller_operations import ADD_VOTER, REMOVE_BROKER, REMOVE_VOTER
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import A, Items, fail
-from partitions.errors import ErrorCode, KafkaError
+from partitions.api.framework.controller_calls import A, Items, fail, refusing
+from partitions.errors import ErrorCode
 from partitions.security import CLUSTER, Operation
-from partitions.wire import add_raft_voter, remove_raft_voter
+from partitions.wire import add_raft_voter, remove_raft_voter, unregister_broker
 
 REMOVE_TIMEOUT_MS = 30_000
 
@@ -43,6 +44,19 @@ def remove(
     )
 
 
+def unregister(
+    services: AdminServices,
+    context: RequestContext,
+    request: unregister_broker.UnregisterBrokerRequest,
+) -> Answer[unregister_broker.UnregisterBrokerResponse]:
+    """The controller decides."""
+    services.access.require(context, Operation.ALTER, CLUSTER)
+    body = unregister_broker.UnregisterBrokerResponse()
+    items = Items[unregister_broker.UnregisterBrokerResponse]()
+    items.ask(body, {"node": request.broker_id}, f"broker:{request.broker_id}")
+    return services.calls.forward(context, REMOVE_BROKER, {}, items, body, REMOVE_TIMEOUT_MS)
+
+
 def _forward(
     services: AdminServices,
     context: RequestContext,
@@ -62,19 +76,6 @@ def _forward(
     return services.calls.forward(context, operation, {}, items, body, timeout_ms)
 
 
-def refuse_add(
-    context: RequestContext, request: add_raft_voter.AddRaftVoterRequest, error: KafkaError
-) -> add_raft_voter.AddRaftVoterResponse:
-    """The error for the whole request."""
-    return add_raft_voter.AddRaftVoterResponse(
-        error_code=error.code.value, error_message=error.message
-    )
-
-
-def refuse_remove(
-    context: RequestContext, request: remove_raft_voter.RemoveRaftVoterRequest, error: KafkaError
-) -> remove_raft_voter.RemoveRaftVoterResponse:
-    """The error for the whole request."""
-    return remove_raft_voter.RemoveRaftVoterResponse(
-        error_code=error.code.value, error_message=error.message
-    )
+refuse_add = refusing(add_raft_voter.AddRaftVoterResponse)
+refuse_remove = refusing(remove_raft_voter.RemoveRaftVoterResponse)
+refuse_unregister = refusing(unregister_broker.UnregisterBrokerResponse)
