@@ -9,10 +9,8 @@ operator would.
 
 Rules:
 
-- A command uses a cluster as any client does, through confluent-kafka (`cli.kafka.clients`).
-- Requests that this library does not support, and those to a particular broker, use the same
-  protocol without it (`cli.kafka.connection`): `cluster status`, `cluster quorum`, `log dirs` and
-  `debug bundle`. The library would hide brokers that do not answer behind those that do.
+- A command uses a cluster as any client does, through `partitions.client`
+  (`cli.kafka.connecting`). Only `produce` and `consume` use librdkafka (`cli.kafka.clients`).
 - `quorate meta` is separate: it connects to key-value stores, through `metadata`.
 - Results go to stdout, everything else to stderr. Every command supports `--output table|json`. The
   JSON is stable for scripts; the table is for people and may change.

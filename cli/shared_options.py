@@ -15,7 +15,6 @@ from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, Ad
 from cli.input.encoding import not_text
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
-from cli.kafka.security import client_settings
 from cli.meta_credentials import Credentials, credential_options
 from metadata.input.text import is_utf8
 from raftlog.addresses import Address
@@ -140,20 +139,6 @@ def step_s(usual_s: float, timeout_s: float) -> float:
     return min(timeout_s, usual_s * max(1.0, timeout_s / DEFAULT_TIMEOUT_S))
 
 
-_timeouts_s: list[float] = []
-
-
-def command_timeout_s() -> float:
-    """The `--timeout` of the running command, on any thread; 0 if it has none."""
-    return max(_timeouts_s, default=0.0)
-
-
-def _in_force(timeout_s: float) -> float:
-    _timeouts_s.append(timeout_s)
-    click.get_current_context().call_on_close(_timeouts_s.pop)
-    return timeout_s
-
-
 def output_option(command: Command) -> Command:
     """Add `--output`, passed on as `output`."""
     return click.option(
@@ -213,9 +198,8 @@ def target_options(command: Command) -> Command:
             del given[name]
         found = destination.cluster_of(ctx)
         settings = tuple(found.settings.items())
-        ctx.with_resource(client_settings(settings))
         ctx.with_resource(destination.announced(ctx, found, "cluster"))
-        return Target(found.addresses, _in_force(given.pop("timeout_s")), settings)
+        return Target(found.addresses, given.pop("timeout_s"), settings)
 
     return passed_as("target", target, _target_options(), command)
 
@@ -229,7 +213,7 @@ def members_options(command: Command) -> Command:
         found = destination.store_of(ctx)
         ctx.with_resource(destination.announced(ctx, found, "store"))
         credentials = Credentials.take(given, found.settings)
-        return Members(found.addresses, _in_force(given.pop("timeout_s")), credentials)
+        return Members(found.addresses, given.pop("timeout_s"), credentials)
 
     options = [_address_option(), _timeout_option(), _profile_option(), *credential_options()]
     return passed_as("members", members, options, command)

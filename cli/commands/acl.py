@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import click
 
 from cli.exits import CommandFailed, ExitCode
-from cli.kafka import clients
-from cli.security.access_rules import described, selecting
 from cli.shared_options import Command, Target, output_option, passed_as, target_options
 from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.output import emit_rows, note
-
-if TYPE_CHECKING:
-    from confluent_kafka.admin import AclBindingFilter, AdminClient
+from metadata.cluster.access_rules import (
+    MATCH,
+    AclFilter,
+    Operation,
+    PatternType,
+    Permission,
+    ResourceType,
+)
+from metadata.cluster.records import Acl
 
 CLUSTER: Final = "kafka-cluster"
-AUTHORIZER: Final = "authorizer.class.name"
-STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 EVERYBODY: Final = "everybody"
 OPERATIONS: Final = (
     "all",
@@ -71,7 +73,7 @@ def rule_options(command: Command) -> Command:
             *[("TOPIC", name) for name in given.pop("topics")],
             *[("GROUP", name) for name in given.pop("groups")],
             *[("TRANSACTIONAL_ID", name) for name in given.pop("transactional_ids")],
-            *([("BROKER", CLUSTER)] if given.pop("cluster") else []),
+            *([("CLUSTER", CLUSTER)] if given.pop("cluster") else []),
         ]
         if operations and (produce or consume):
             raise CommandFailed(
@@ -94,7 +96,7 @@ def _usual(resources: Sequence[tuple[str, str]]) -> list[Right]:
     usual = {"GROUP": "read", "TRANSACTIONAL_ID": "write"}
     for kind, name in resources:
         if kind not in usual:
-            option = "--cluster" if kind == "BROKER" else f"--topic {name}"
+            option = "--cluster" if kind == "CLUSTER" else f"--topic {name}"
             raise CommandFailed(f"{option} needs --operation", ExitCode.USAGE)
     return [Right(kind, name, usual[kind]) for kind, name in resources]
 
@@ -166,14 +168,15 @@ def add(principal: str, output: str, target: Target, **rule: Any) -> None:
     quorate acl add ops --operation all --cluster
     quorate acl add everybody --deny --produce orders --host 10.0.0.9
     """
-    bindings = _bindings(principal, **rule)
-    client = clients.admin(target)
-    futures = client.create_acls(bindings, request_timeout=target.timeout_s)
-    for binding, future in futures.items():
-        clients.result_of(future, target, f"adding a rule for {binding.principal}")
-    _show(output, bindings)
-    read = any(each.operation.name == "READ" and each.restype.name == "TOPIC" for each in bindings)
-    if read and not rule["deny"] and not any(each.restype.name == "GROUP" for each in bindings):
+    from cli.kafka.connecting import run
+    from cli.security import access_rules
+
+    rules = _rules(principal, **rule)
+    run(target, access_rules.add, rules)
+    _show(output, rules)
+    rights = rule["rights"]
+    read = any(each.operation == "read" and each.kind == "TOPIC" for each in rights)
+    if read and not rule["deny"] and not any(each.kind == "GROUP" for each in rights):
         note("quorate: consumers with a group.id also need --group")
 
 
@@ -184,13 +187,12 @@ def add(principal: str, output: str, target: Target, **rule: Any) -> None:
 @target_options
 def remove(principal: str, output: str, target: Target, **rule: Any) -> None:
     """Remove the rules that `add` makes with the same options; without any, all of PRINCIPAL."""
-    bindings = _bindings(principal, **rule) if rule["rights"] else []
-    wanted = [_exactly(each) for each in bindings] or [selecting(principal=_principal(principal))]
-    client = clients.admin(target)
-    futures = client.delete_acls(wanted, request_timeout=target.timeout_s)
-    removed: list[Any] = []
-    for future in futures.values():
-        removed += clients.result_of(future, target, f"removing rules of {principal}")
+    from cli.kafka.connecting import run
+    from cli.security import access_rules
+
+    rules = _rules(principal, **rule) if rule["rights"] else []
+    wanted = [AclFilter(*each) for each in rules] or [AclFilter(principal=_principal(principal))]
+    removed = run(target, access_rules.remove, principal, wanted)
     _show(output, removed)
     if not removed:
         raise CommandFailed(f"{principal} has no such rule; `quorate acl list` shows all")
@@ -206,39 +208,16 @@ def list_(
     principal: str | None, topic: str | None, group: str | None, output: str, target: Target
 ) -> None:
     """List access rules: all, or those that apply to a principal, a topic or a group."""
+    from cli.kafka.connecting import run
+    from cli.security import access_rules
+
     if topic is not None and group is not None:
         raise CommandFailed("give --topic or --group, not both", ExitCode.USAGE)
-    wanted = selecting(
-        kind="ANY" if topic is group is None else "GROUP" if topic is None else "TOPIC",
-        name=group if topic is None else topic,
-        principal=None if principal is None else _principal(principal),
-    )
-    client = clients.admin(target)
-    future = client.describe_acls(wanted, request_timeout=target.timeout_s)
-    found = clients.result_of(future, target, "listing the rules", changes=False)
-    if not found:
-        _check_listed(client, target)
-    _show(output, found)
-
-
-def _check_listed(client: AdminClient, target: Target) -> None:
-    """Raise CommandFailed if there is an error instead of rules: librdkafka does not tell it."""
-    from confluent_kafka.admin import AclOperation, ConfigResource
-
-    ask: Any = client.describe_cluster(
-        include_authorized_operations=True, request_timeout=target.timeout_s
-    )
-    cluster = clients.result_of(ask, target, "listing the rules", changes=False)
-    allowed = cluster.authorized_operations or ()
-    if AclOperation.DESCRIBE not in allowed:
-        raise CommandFailed("listing the rules: you may not describe the cluster")
-    if AclOperation.DESCRIBE_CONFIGS not in allowed:
-        return
-    broker = ConfigResource(ConfigResource.Type.BROKER, str(cluster.controller.id))
-    (future,) = client.describe_configs([broker], request_timeout=target.timeout_s).values()
-    settings = clients.result_of(future, target, "listing the rules", changes=False)
-    if not settings[AUTHORIZER].value:
-        raise CommandFailed(f"access rules are off: set {AUTHORIZER} on all brokers to {STANDARD}")
+    kind, name = (ResourceType.GROUP, group) if topic is None else (ResourceType.TOPIC, topic)
+    wanted = AclFilter() if name is None else AclFilter(kind, name, MATCH)
+    if principal is not None:
+        wanted = wanted._replace(principal=_principal(principal))
+    _show(output, run(target, access_rules.listed, wanted))
 
 
 def _principal(text: str) -> str:
@@ -247,50 +226,28 @@ def _principal(text: str) -> str:
     return text if text.startswith("User:") else f"User:{text}"
 
 
-def _bindings(
+def _rules(
     principal: str, rights: Sequence[Right], prefix: bool, deny: bool, host: str
-) -> list[Any]:
-    from confluent_kafka.admin import (
-        AclBinding,
-        AclOperation,
-        AclPermissionType,
-        ResourcePatternType,
-        ResourceType,
-    )
-
+) -> list[Acl]:
     if not rights:
         text = "say what: for example --produce TOPIC, or --consume TOPIC --group GROUP"
         raise CommandFailed(text, ExitCode.USAGE)
     return [
-        AclBinding(
+        Acl(
             ResourceType[kind],
             name,
-            ResourcePatternType.PREFIXED
-            if prefix and kind != "BROKER"
-            else ResourcePatternType.LITERAL,
+            PatternType.PREFIXED if prefix and kind != "CLUSTER" else PatternType.LITERAL,
             _principal(principal),
             host,
-            AclOperation[operation.replace("-", "_").upper()],
-            AclPermissionType.DENY if deny else AclPermissionType.ALLOW,
+            Operation[operation.replace("-", "_").upper()],
+            Permission.DENY if deny else Permission.ALLOW,
         )
         for kind, name, operation in rights
     ]
 
 
-def _exactly(rule: Any) -> AclBindingFilter:
-    from confluent_kafka.admin import AclBindingFilter
+def _show(output: str, rules: Sequence[Acl]) -> None:
+    from cli.security.access_rules import described
 
-    return AclBindingFilter(
-        rule.restype,
-        rule.name,
-        rule.resource_pattern_type,
-        rule.principal,
-        rule.host,
-        rule.operation,
-        rule.permission_type,
-    )
-
-
-def _show(output: str, rules: Sequence[Any]) -> None:
     rows = [described(rule) for rule in rules]
     emit_rows(output, sorted(rows, key=lambda row: [*row.values()]), COLUMNS)

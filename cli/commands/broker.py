@@ -147,34 +147,18 @@ def drain(broker: int, undo: bool, wait_s: float, output: str, target: Target) -
     --wait because no other replica can lead them now. The broker keeps trying. Partitions without
     another replica are not waited for.
     """
-    from cli.kafka.configs import BROKER, Change, Owner, alter, no_broker, registered
-    from cli.kafka.connection import first_answer
-    from cli.kafka.draining import Leaderships, look, wait_until_drained
-    from cli.kafka.draining import drain as set_draining
+    from cli.kafka import draining
+    from cli.kafka.connecting import run
 
     if undo:
-        alter(Owner(BROKER, str(broker)), [Change("unset", "broker.drain.enable")], target)
+        run(target, draining.set_draining, broker, on=False)
         emit_record(output, {"broker": broker, "draining": False})
         note(
             "quorate: its preferred leaderships move back with the next check "
             "(leader.imbalance.check.interval.seconds)"
         )
         return
-
-    def ask() -> Leaderships:
-        return first_answer(target, lambda connection: look(connection, broker))
-
-    brokers = ask().brokers
-    if broker not in brokers:
-        there = registered(target)
-        if broker not in there:
-            raise no_broker(broker, there)
-        running = ", ".join(map(str, brokers))
-        raise CommandFailed(
-            f"broker {broker} is not running, so it leads nothing; running brokers: {running}"
-        )
-    set_draining(broker, target)
-    leads = wait_until_drained(broker, ask, wait_s)
+    leads = run(target, draining.drain, broker, wait_s)
     record = {"broker": broker, "draining": True, "controller": leads.controller}
     emit_record(output, {**record, "leads": list(leads.partitions)})
     if leads.stuck:

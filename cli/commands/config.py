@@ -101,10 +101,11 @@ def list_configs(
     With --cluster: only the values set for all brokers.
     """
     from cli.kafka.configs import BROKER, GROUP, TOPIC, describe
+    from cli.kafka.connecting import run
     from metadata.settings.groups import OF_ONE_GROUP
     from metadata.settings.table import BROKER_CONFIGS, TOPIC_CONFIGS
 
-    rows = describe(owner, target)
+    rows = run(target, describe, owner)
     of_groups = {each.name for each in OF_ONE_GROUP}
     read = {BROKER: BROKER_CONFIGS, GROUP: of_groups, TOPIC: TOPIC_CONFIGS}[owner.kind]
     rows = [
@@ -130,8 +131,9 @@ def get(
 ) -> None:
     """Show single settings in detail."""
     from cli.kafka.configs import ALL_BROKERS, describe
+    from cli.kafka.connecting import run
 
-    found = {row["name"]: row for row in describe(owner, target)}
+    found = {row["name"]: row for row in run(target, describe, owner)}
     rows = [found[name] for name in names if name in found]
     if output == "json":
         emit_json(rows)
@@ -222,6 +224,7 @@ def alter_and_report(
 ) -> None:
     """Change settings and print the outcome of each."""
     from cli.kafka.configs import alter, plain_value
+    from cli.kafka.connecting import run
 
     if not changes:
         raise CommandFailed("no change is given: see --help", ExitCode.USAGE)
@@ -229,7 +232,7 @@ def alter_and_report(
         c if c.value is None else c._replace(value=plain_value(owner.kind, c.name, c.value))
         for c in changes
     ]
-    alter(owner, changes, target, validate_only=validate_only)
+    run(target, alter, owner, changes, validate_only=validate_only)
     rows = [
         {
             "owner": str(owner),

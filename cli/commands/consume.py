@@ -408,7 +408,8 @@ def watched(
 
 def places_of(cluster: ClusterMetadata, wanted: Selection) -> list[Place]:
     """The partitions to read; CommandFailed when a topic or one of them does not exist."""
-    return existing_in(cluster, [PartitionSelection(t, wanted.partitions) for t in wanted.topics])
+    counts = {name: len(topic.partitions) for name, topic in cluster.topics.items()}
+    return [*existing_in(counts, [PartitionSelection(t, wanted.partitions) for t in wanted.topics])]
 
 
 def batches(

@@ -185,11 +185,11 @@ def cluster_of(found: Found) -> str | None:
 
 
 def _exit_code(found: Found, missing: list[dict[str, str]]) -> ExitCode:
-    from cli.kafka.connection import nobody_answers
-    from cli.kafka.survey import View
+    from cli.kafka.survey import require_view
 
-    if not any(isinstance(answer, View) for answer in found.values()):
-        failure = nobody_answers(found)
+    try:
+        require_view(found)
+    except CommandFailed as failure:
         note(f"quorate: {failure.message}")
         return ExitCode(failure.exit_code)
     return ExitCode.FAILED if missing else ExitCode.OK

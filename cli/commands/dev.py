@@ -165,9 +165,8 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
 
     `refused`: brokers that must not be started, and why.
     """
-    from cli.dev import ready, security
+    from cli.dev import ready
     from cli.dev.options import broker_command
-    from cli.kafka.security import client_settings
     from cli.supervision import processes
 
     # At once, while the rest is imported here. With a broker missing they may not be enough.
@@ -188,9 +187,7 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
         else:
             echo(*welcome(plan, supervisor).split("\n"))
 
-    login = security.client_settings(plan, security.ADMIN) if plan.secure else {}
-    with client_settings(tuple(login.items())):
-        trio.run(_until_signal, supervisor, announce, options.stop_with_stdin)
+    trio.run(_until_signal, supervisor, announce, options.stop_with_stdin)
     note("stopped")
 
 

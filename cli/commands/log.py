@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from cli.commands.log_dump import dump
-from cli.exits import CommandFailed, ExitCode
+from cli.exits import ExitCode
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import echo, emit_json, emit_rows, note
@@ -59,18 +59,17 @@ def dirs(
     them. JSON always lists every replica. Exits with 1 unless all brokers respond and no replica is
     offline.
     """
-    from cli.kafka.cluster_description import brokers
-    from cli.kafka.connection import first_answer
+    from cli.kafka.connecting import run
     from cli.kafka.log_dirs import collect, without_copies
-    from cli.kafka.survey import ASK_S
+    from cli.kafka.topic_partitions import no_topic
 
-    rows = collect(first_answer(target, brokers), topics, target.step_s(ASK_S))
+    rows = run(target, collect, topics)
     if output == "json":
         emit_json(rows)
     else:
         _emit_tables(rows, partitions)
     for name in without_copies(rows, topics):
-        raise CommandFailed(f"no such topic: {name}; `quorate topic list` lists the topics")
+        raise no_topic(name)
     if any(row["reason"] or row["offline"] for row in rows):
         ctx.exit(ExitCode.FAILED)
 

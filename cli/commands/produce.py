@@ -16,6 +16,7 @@ from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
+from cli.kafka.topic_partitions import no_partition
 from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
 from cli.records.rendering import ENCODINGS
 from cli.shared_options import (
@@ -298,7 +299,7 @@ def require_topic(client: Producer, topic: str, partition: int, target: Target) 
             f"no such topic: {topic}; create it with {hint('quorate topic create', topic)}"
         )
     if partition >= 0 and partition not in found.partitions:
-        raise clients.no_partition(topic, partition, len(found.partitions))
+        raise no_partition(topic, partition, len(found.partitions))
 
 
 def flush(client: Producer, limit_s: float) -> int:

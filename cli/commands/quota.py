@@ -14,9 +14,8 @@ from cli.terminal.output import emit_rows
 from metadata.input.units import bytes_per_second, is_bare
 
 if TYPE_CHECKING:
-    from partitions.client_connection import Connection
+    from partitions.client import Client
 
-VERSION: Final = 1
 DEFAULT: Final = "(default)"
 UNITS: Final[Mapping[str, str]] = {
     "producer_byte_rate": "B/s",
@@ -99,9 +98,9 @@ def _name(kind: str, name: str | None, default: bool) -> str | None:
 @target_options
 def list_quotas(entity: Entity, output: str, target: Target) -> None:
     """Show quotas. Without options: all of them."""
-    from cli.kafka.connection import first_answer
+    from cli.kafka.connecting import run
 
-    rows = first_answer(target, lambda connection: _describe(connection, entity))
+    rows = run(target, _describe, entity)
     if output == "table":
         rows = [{**row, **{kind: _shown(row[kind]) for kind in KINDS}} for row in rows]
     emit_rows(output, rows, {**COLUMNS, "text": "LIMIT"})
@@ -182,23 +181,22 @@ def _shown(name: str | None) -> str | None:
     return DEFAULT if name == "" else name
 
 
-def _describe(connection: Connection, entity: Entity) -> list[dict[str, Any]]:
-    from cli.kafka.connection import refused
+async def _describe(client: Client, entity: Entity) -> list[dict[str, Any]]:
     from partitions import wire
+    from partitions.client import ANY
 
-    key = wire.ApiKey.DESCRIBE_CLIENT_QUOTAS
-    m = wire.messages(key)
     components = [
-        m.ComponentData(entity_type=kind, match_type=0 if name else 1, match=name or None)
+        wire.describe_client_quotas.ComponentData(
+            entity_type=kind, match_type=0 if name else 1, match=name or None
+        )
         for kind, name in zip(KINDS.values(), entity, strict=True)
         if name is not None
     ]
-    question = m.DescribeClientQuotasRequest(components=components, strict=False)
-    body = connection.call(key, VERSION, question)
-    if body.error_code:
-        raise refused(body.error_code, body.error_message)
+    request = wire.describe_client_quotas.DescribeClientQuotasRequest(
+        components=components, strict=False
+    )
     rows = []
-    for entry in body.entries:
+    for entry in (await client.request(ANY, request)).entries or ():
         names = {part.entity_type: part.entity_name or "" for part in entry.entity}
         owner = {option: names.get(kind) for option, kind in KINDS.items()}
         for value in entry.values:
@@ -214,14 +212,14 @@ def _alter(
     target: Target,
     validate_only: bool,
 ) -> None:
-    from cli.kafka.connection import first_answer
+    from cli.kafka.connecting import run
 
     if entity == (None, None, None):
         raise CommandFailed(
             "whose quota? Give --user, --client-id, --ip, or one of the defaults: see --help",
             ExitCode.USAGE,
         )
-    first_answer(target, lambda connection: _ask(connection, entity, changes, validate_only))
+    run(target, _ask, entity, changes, validate_only)
     rows = [
         {
             **{kind: _shown(name) if output == "table" else name for kind, name in owner.items()},
@@ -236,29 +234,27 @@ def _alter(
     emit_rows(output, rows, {**COLUMNS, "text": "LIMIT", "outcome": "OUTCOME"})
 
 
-def _ask(
-    connection: Connection,
+async def _ask(
+    client: Client,
     entity: Entity,
     changes: Mapping[str, float | None],
     validate_only: bool,
 ) -> None:
-    from cli.kafka.connection import refused
     from partitions import wire
+    from partitions.client import CONTROLLER
 
-    key = wire.ApiKey.ALTER_CLIENT_QUOTAS
-    m = wire.messages(key)
-    entry = m.RequestEntryData(
+    entry = wire.alter_client_quotas.RequestEntryData(
         entity=[
-            m.EntityData(entity_type=kind, entity_name=name or None)
+            wire.alter_client_quotas.EntityData(entity_type=kind, entity_name=name or None)
             for kind, name in zip(KINDS.values(), entity, strict=True)
             if name is not None
         ],
         ops=[
-            m.OpData(key=name, value=value or 0.0, remove=value is None)
+            wire.alter_client_quotas.OpData(key=name, value=value or 0.0, remove=value is None)
             for name, value in changes.items()
         ],
     )
-    question = m.AlterClientQuotasRequest(entries=[entry], validate_only=validate_only)
-    (result,) = connection.call(key, VERSION, question).entries
-    if result.error_code:
-        raise refused(result.error_code, result.error_message)
+    request = wire.alter_client_quotas.AlterClientQuotasRequest(
+        entries=[entry], validate_only=validate_only
+    )
+    await client.request(CONTROLLER, request, idempotent=True)

@@ -104,6 +104,7 @@ def reassign(
     printed.
     """
     from cli.kafka import reassignments
+    from cli.kafka.connecting import run
     from cli.kafka.reassignments.files import read_plan, to_document
 
     moves = not (cancel or listing or export or verify)
@@ -116,7 +117,7 @@ def reassign(
     if name is None and file is None and (cancel or brokers is not None):
         raise CommandFailed("the name of a topic is needed", ExitCode.USAGE)
     nodes, plan = _nodes(brokers), None if file is None else read_plan(file)
-    there = reassignments.layout(target)
+    there = run(target, reassignments.layout)
     if plan is None:
         places = _places(name, partitions, there)
         plan = {p: _turned(nodes, p[1]) if nodes else [*there.replicas[p]] for p in places}
@@ -125,12 +126,12 @@ def reassign(
     if export:
         emit_json(to_document(plan))
     elif listing:
-        emit_rows(output, reassignments.list_moving(target, set(plan)), COLUMNS)
+        emit_rows(output, run(target, reassignments.list_moving, set(plan)), COLUMNS)
     elif verify:
         _verify(plan, there, output)
     else:
         chosen = [place for place in plan if moves or file is None or place in there.leaving]
-        reassignments.reassign({place: plan[place] if moves else None for place in chosen}, target)
+        run(target, reassignments.reassign, {p: plan[p] if moves else None for p in chosen})
         _finish(set(plan), target, wait_s, output)
 
 
@@ -188,10 +189,11 @@ def _turned(nodes: list[int], by: int) -> list[int]:
 
 def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> None:
     from cli.kafka import reassignments
+    from cli.kafka.connecting import run
 
-    left = reassignments.wait(places, target, wait_s)
+    left = run(target, reassignments.wait, places, wait_s)
     if left or output == "json":
-        emit_rows(output, reassignments.list_moving(target, left) if left else [], COLUMNS)
+        emit_rows(output, run(target, reassignments.list_moving, left) if left else [], COLUMNS)
     if left:
         raise CommandFailed(
             f"{len(left)} of {len(places)} partitions have not moved after {wait_s:g} s. They move "
@@ -215,17 +217,18 @@ def decommission(broker: int, wait_s: float, output: str, target: Target) -> Non
     with 4 when that is not so after --wait: the partitions are printed.
     """
     from cli.kafka import draining, reassignments, voters
+    from cli.kafka.connecting import run
     from cli.kafka.reassignments import balance
 
-    there = reassignments.layout_with(broker, target)
-    seen = balance.ask_all(target)
+    there = run(target, reassignments.layout_with, broker)
+    seen = run(target, balance.ask_all)
     plan = balance.without(broker, there, seen)
     live = reassignments.locations(there, without=broker)
     candidates = [node for node in live if node not in seen or not seen[node].is_draining]
-    voters.hand_over(broker, live, candidates, target)
-    draining.drain(broker, target)
-    reassignments.reassign(plan, target)
-    voters.wait_for_store(broker, target, wait_s)
+    run(target, voters.hand_over, broker, live, candidates)
+    run(target, draining.set_draining, broker)
+    run(target, reassignments.reassign, plan)
+    run(target, voters.wait_for_store, broker, wait_s)
     _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
 
 
@@ -253,14 +256,16 @@ def replace(broker: int, successor: int, wait_s: float, output: str, target: Tar
     --wait: they are printed. Repeat the command then.
     """
     from cli.kafka import reassignments, voters
+    from cli.kafka.connecting import run
 
-    there = reassignments.layout_with(broker, target)
+    there = run(target, reassignments.layout_with, broker)
     plan = reassignments.replacing(broker, successor, there)
-    voters.hand_over(broker, reassignments.locations(there, without=broker), [successor], target)
-    reassignments.reassign(plan, target)
-    voters.wait_for_store(broker, target, wait_s)
+    live = reassignments.locations(there, without=broker)
+    run(target, voters.hand_over, broker, live, [successor])
+    run(target, reassignments.reassign, plan)
+    run(target, voters.wait_for_store, broker, wait_s)
     _finish({*plan, *there.moving_away(broker)}, target, wait_s, output)
-    reassignments.unregister(broker, target)
+    run(target, reassignments.unregister, broker)
 
 
 @click.command(epilog="Example: quorate broker refill 3")
@@ -280,11 +285,12 @@ def refill(broker: int, wait_s: float, output: str, target: Target) -> None:
     --wait: they are printed.
     """
     from cli.kafka import reassignments
+    from cli.kafka.connecting import run
 
-    there = reassignments.layout_with(broker, target)
-    reassignments.remove_offline(broker, there.replicas, target, wait_s)
+    there = run(target, reassignments.layout_with, broker)
+    run(target, reassignments.remove_offline, broker, there.replicas, wait_s)
     plan = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
-    reassignments.reassign(plan, target)
+    run(target, reassignments.reassign, plan)
     _finish(set(plan), target, wait_s, output)
 
 
@@ -298,6 +304,7 @@ def remove(broker: int, output: str, target: Target) -> None:
     It must not have partitions or a vote: see `quorate broker decommission`.
     """
     from cli.kafka import reassignments
+    from cli.kafka.connecting import run
 
-    reassignments.unregister(broker, target)
+    run(target, reassignments.unregister, broker)
     emit_record(output, {"broker": broker, "removed": True})

@@ -8,8 +8,6 @@ from typing import Any
 import click
 
 from cli.exits import CommandFailed
-from cli.kafka import clients
-from cli.security.users import credentials
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows
 from cli.terminal.passwords import read_password
@@ -49,9 +47,9 @@ def password_option(command: Any) -> Any:
 @target_options
 def list_(output: str, target: Target) -> None:
     """List the users and their mechanisms."""
-    known = credentials(target)
+    known = _credentials(target)
     rows = [
-        {"user": name, "mechanisms": list(found), "iterations": max(found.values())}
+        {"user": name, "mechanisms": sorted(found), "iterations": max(found.values())}
         for name, found in sorted(known.items())
     ]
     emit_rows(output, rows, {"user": "USER", "mechanisms": "MECHANISMS"})
@@ -85,7 +83,7 @@ def create(
     target: Target,
 ) -> None:
     """Create a user who logs in with a password."""
-    if name in credentials(target):
+    if name in _credentials(target):
         raise CommandFailed(
             f"there is a user {name!r} already: {hint('quorate user passwd', name)}"
         )
@@ -121,45 +119,32 @@ def delete(name: str, output: str, target: Target) -> None:
 
     Access rules and quotas of the user stay.
     """
-    from confluent_kafka.admin import UserScramCredentialDeletion
+    from cli.kafka.connecting import run
+    from cli.security.users import remove
 
-    found = _existing(target, name)
-    changes = [UserScramCredentialDeletion(name, _number(title)) for title in found]
-    _alter(target, changes, f"deleting user {name!r}")
+    run(target, remove, name, _existing(target, name))
     emit_record(output, {"user": name, "outcome": "deleted"})
 
 
+def _credentials(target: Target) -> dict[str, dict[str, int]]:
+    from cli.kafka.connecting import run
+    from cli.security.users import credentials
+
+    return run(target, credentials)
+
+
 def _existing(target: Target, name: str) -> dict[str, int]:
-    found = credentials(target).get(name)
+    found = _credentials(target).get(name)
     if found is None:
         raise CommandFailed(f"there is no user {name!r}; `quorate user list` lists them")
     return found
 
 
 def _set(target: Target, name: str, wanted: dict[str, int], password: str) -> None:
-    """Set the password for these mechanisms, with their iterations."""
-    from confluent_kafka.admin import ScramCredentialInfo, UserScramCredentialUpsertion
+    from cli.kafka.connecting import run
+    from cli.security.users import set_password
 
-    changes: list[Any] = [
-        UserScramCredentialUpsertion(
-            name, ScramCredentialInfo(_number(title), iterations), password.encode()
-        )
-        for title, iterations in wanted.items()
-    ]
-    _alter(target, changes, f"setting the password of user {name!r}")
-
-
-def _alter(target: Target, changes: list[Any], doing: str) -> None:
-    client = clients.admin(target)
-    futures = client.alter_user_scram_credentials(changes, request_timeout=target.timeout_s)
-    for future in futures.values():
-        clients.result_of(future, target, doing)
-
-
-def _number(title: str) -> Any:
-    from confluent_kafka.admin import ScramMechanism
-
-    return ScramMechanism[title.replace("-", "_")]
+    run(target, set_password, name, wanted, password)
 
 
 def _password(generate: bool) -> str:

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import math
-import time
-from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import Any, NamedTuple
 
 from cli.debug_bundle import redaction
-from cli.kafka import log_dirs, quorum
+from cli.kafka import connecting, log_dirs, quorum
 from cli.kafka.cluster_description import describe
-from cli.kafka.configs import BROKER, TOPIC, Owner, given
-from cli.kafka.connection import NoAnswer, Unavailable, attempt
+from cli.kafka.configs import BROKER, TOPIC, given
 from cli.kafka.error_codes import code_name
-from cli.kafka.survey import ASKED_AT_ONCE_MAX, View
+from cli.kafka.survey import Found, View
 from cli.shared_options import Address
-from partitions.client_connection import Connection
+from partitions.client import Client, ClientError, Failure
 from raftlog.addresses import join
 
 TOPICS_PER_REQUEST = 100
@@ -47,15 +45,13 @@ class QueriedBroker(NamedTuple):
         return f"broker-{self.node}" if self.node is not None else f"at-{self.address}"
 
 
-Query = Callable[[Connection, QueriedBroker], Any]
+Query = Callable[[QueriedBroker, Client, Address], Coroutine[Any, Any, object]]
 
 
-def ask_all(
-    found: Mapping[Address, View | NoAnswer], limit_s: float, until: float = math.inf
-) -> Iterator[Answers]:
-    """Query every broker that answered a survey, each within `limit_s`, in order of their names.
+async def ask_all(client: Client, found: Found, until_s: float = math.inf) -> list[Answers]:
+    """Query every broker that answered a survey, in order of their names.
 
-    No query starts after `until` (of the monotonic clock, in seconds).
+    No query starts after the client's timeout, or after `until_s` (of the network's clock).
     """
     asked = [
         QueriedBroker(
@@ -64,29 +60,24 @@ def ask_all(
         for address, view in found.items()
         if isinstance(view, View)
     ]
-    with ThreadPoolExecutor(ASKED_AT_ONCE_MAX) as pool:
-        yield from sorted(
-            pool.map(lambda each: ask(each, limit_s, until), asked), key=lambda a: a.name
-        )
+    answers = await client.network.gather([ask(client, each, until_s) for each in asked])
+    return sorted(answers, key=lambda each: each.name)
 
 
-def ask(asked: QueriedBroker, limit_s: float, until: float = math.inf) -> Answers:
+async def ask(client: Client, asked: QueriedBroker, until_s: float = math.inf) -> Answers:
     """Send all queries to one broker. A query that fails does not prevent the others."""
     answers = Answers(asked.name, {"topics.json": topic_rows(asked.view)}, {})
-    deadline = min(time.monotonic() + limit_s, until)
-    whose = "the time for all brokers is" if deadline == until else f"its {limit_s:g} s are"
-    for name, question in QUERIES.items():
-        left_s = deadline - time.monotonic()
+    deadline_s = min(client.network.now_s() + client.timeout_s, until_s)
+    own = f"its {client.timeout_s:g} s are"
+    whose = "the time for all brokers is" if deadline_s == until_s else own
+    for name, query in QUERIES.items():
+        left_s = deadline_s - client.network.now_s()
         if left_s <= 0:
             answers.missing[name] = f"not queried: {whose} over"
             continue
-        try:
-            found = attempt(asked.address, left_s, lambda c, q=question: q(c, asked))  # type: ignore[misc]
-        except Unavailable as error:
-            answers.missing[name] = str(error)
-            continue
-        if isinstance(found, NoAnswer):
-            answers.missing[name] = found.reason
+        found = await connecting.ask(client, asked.address, left_s, partial(query, asked))
+        if isinstance(found, ClientError):
+            answers.missing[name] = connecting.told(found)
         else:
             answers.documents[name] = found
     return answers
@@ -110,9 +101,9 @@ def topic_rows(view: View) -> list[dict[str, Any]]:
     ]
 
 
-def _cluster(connection: Connection, asked: QueriedBroker) -> dict[str, Any]:
+async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> dict[str, Any]:
     """Every registered broker, fenced ones too, and the controller as this broker sees it."""
-    answer = describe(connection)
+    answer = await describe(client, address)
     return {
         "cluster_id": answer.cluster_id,
         "controller": asked.view.controller,
@@ -129,25 +120,26 @@ def _cluster(connection: Connection, asked: QueriedBroker) -> dict[str, Any]:
     }
 
 
-def _settings(connection: Connection, asked: QueriedBroker) -> list[dict[str, Any]]:
+async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[dict[str, Any]]:
     """The broker's settings that are not defaults."""
     if asked.node is None:
-        raise Unavailable("it does not say which broker it is")
-    (rows,) = given(connection, [Owner(BROKER, str(asked.node))]).values()
-    return list(map(_hidden, rows))
+        raise ClientError("it does not say which broker it is", Failure.NO_RESPONSE)
+    found = await given(client, BROKER, [str(asked.node)], address)
+    return [_hidden(row) for rows in found.values() for row in rows]
 
 
-def _topic_settings(
-    connection: Connection, asked: QueriedBroker
+async def _topic_settings(
+    asked: QueriedBroker, client: Client, address: Address
 ) -> dict[str, list[dict[str, Any]]]:
     """Settings that are not defaults, by topic; topics without any are left out."""
-    names = sorted(topic.name for topic in asked.view.topics)[:TOPICS_MAX]
+    names = sorted(topic.name or "" for topic in asked.view.topics)[:TOPICS_MAX]
     found: dict[str, list[dict[str, Any]]] = {}
+    deadline_s = client.network.now_s() + client.timeout_s
     for first in range(0, len(names), TOPICS_PER_REQUEST):
-        owners = [Owner(TOPIC, name) for name in names[first : first + TOPICS_PER_REQUEST]]
-        for owner, rows in given(connection, owners).items():
-            if rows:
-                found[owner.name] = list(map(_hidden, rows))
+        if client.network.now_s() > deadline_s:
+            raise ClientError(f"only {first} topics are described in time", Failure.NO_RESPONSE)
+        some = await given(client, TOPIC, names[first : first + TOPICS_PER_REQUEST], address)
+        found |= {name: list(map(_hidden, rows)) for name, rows in some.items() if rows}
     return found
 
 
@@ -155,14 +147,14 @@ def _hidden(row: dict[str, Any]) -> dict[str, Any]:
     return {**row, "value": redaction.value_of(row["name"], row["value"])}
 
 
-def _log_dirs(connection: Connection, asked: QueriedBroker) -> dict[str, Any]:
-    answer = log_dirs.ask(connection)
+async def _log_dirs(asked: QueriedBroker, client: Client, address: Address) -> dict[str, Any]:
+    answer = await log_dirs.ask(client, address)
     return log_dirs.row(-1 if asked.node is None else asked.node, asked.address, answer, set())
 
 
 QUERIES: dict[str, Query] = {
     "cluster.json": _cluster,
-    "quorum.json": lambda connection, _: quorum.describe(connection),
+    "quorum.json": lambda _, client, address: quorum.describe(client, address),
     "settings.json": _settings,
     "topic-settings.json": _topic_settings,
     "log-dirs.json": _log_dirs,

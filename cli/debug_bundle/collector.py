@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -14,14 +13,14 @@ from cli.debug_bundle.brokers import ask_all
 from cli.debug_bundle.contents import Contents
 from cli.debug_bundle.locations import Place
 from cli.debug_bundle.metrics import scrape
-from cli.kafka import cluster_description
-from cli.kafka.connection import NoAnswer, Unavailable, attempt
+from cli.kafka import cluster_description, connecting
 from cli.kafka.health import summarize
 from cli.kafka.survey import ASK_S, View, survey
-from cli.shared_options import Address, Target
+from cli.shared_options import Address, Target, step_s
 from cli.terminal.output import note
+from partitions.client import Client, ClientError
 
-Found = dict[Address, View | NoAnswer]
+Found = dict[Address, View | ClientError]
 
 BROKERS_MAX = 128
 """Maximum brokers to query, beside the given ones: answers may name any number of others."""
@@ -55,7 +54,8 @@ def collect(contents: Contents, wish: BundleRequest) -> Found:
     """Fill `contents`; returns the brokers' answers over the Kafka protocol, by address."""
     here = locations.find(wish.directories, wish.configs, wish.target.bootstrap)
     note(f"quorate: querying {wish.target.servers}, and every broker that they know")
-    found = _brokers(contents, wish.target, here)
+    with connecting.connected(wish.target) as client:
+        found = connecting.complete(_brokers(client, contents, here))
     _admin_ports(contents, wish, here)
     for place in here:
         note(f"quorate: reading {place.data or place.config}")
@@ -69,36 +69,36 @@ def collect(contents: Contents, wish: BundleRequest) -> Found:
     return found
 
 
-def _brokers(contents: Contents, target: Target, here: list[Place]) -> Found:
-    known = [*target.bootstrap, *(place.kafka for place in here if place.kafka is not None)]
-    step_s, all_s = target.step_s(ASK_S), ALL_BROKERS_TIMES * target.timeout_s
-    until = time.monotonic() + all_s
-    found, unasked = asked_only(survey(known, step_s, BROKERS_MAX, until))
+async def _brokers(client: Client, contents: Contents, here: list[Place]) -> Found:
+    known = [*client.routes.bootstrap, *(each.kafka for each in here if each.kafka is not None)]
+    all_s = ALL_BROKERS_TIMES * client.timeout_s
+    until_s = client.network.now_s() + all_s
+    found, unasked = asked_only(await survey(client, known, BROKERS_MAX, until_s))
     _miss_silent(contents, found)
     reachable = tuple(each for each, answer in found.items() if isinstance(answer, View))
     if not reachable:
         return found
     contents.add_json("cluster/status.json", summarize(found))
-    fenced, more = _fenced(contents, reachable, found, step_s, until)
+    fenced, more = await _fenced(client, contents, reachable, found, until_s)
     found, unasked = found | fenced, unasked | more
     if unasked:
         why = f"at most {BROKERS_MAX} are queried, for {all_s:g} s at most"
         contents.miss(
             f"{len(unasked)} more brokers", f"known from other brokers, but not queried: {why}"
         )
-    for answers in ask_all(found, target.timeout_s, until):
+    for answers in await ask_all(client, found, until_s):
         for name, document in answers.documents.items():
             contents.add_json(f"brokers/{answers.name}/{name}", document)
         for name, why in answers.missing.items():
             contents.miss(f"brokers/{answers.name}/{name}", why)
-    left_s = min(target.timeout_s, until - time.monotonic())
+    left_s = min(client.timeout_s, until_s - client.network.now_s())
     if unasked or left_s <= 0:
-        # A client starts a thread for every known broker.
         why = "too many brokers are named" if unasked else "the time for all brokers is over"
         contents.miss(groups.NAME, f"not queried: {why}")
         return found
-    asked = replace(target, bootstrap=reachable, timeout_s=step_s)
-    contents.add_json(groups.NAME, groups.collect(asked, contents.miss, left_s))
+    timeout_s = step_s(ASK_S, client.timeout_s)
+    with closing(Client(client.network, reachable, timeout_s=timeout_s)) as asking:
+        contents.add_json(groups.NAME, await groups.collect(asking, contents.miss, left_s))
     return found
 
 
@@ -115,36 +115,37 @@ def asked_only(found: Found) -> tuple[Found, set[Address]]:
     return cut, named - found.keys()
 
 
-def _fenced(
-    contents: Contents, reachable: Iterable[Address], found: Found, step_s: float, until: float
+async def _fenced(
+    client: Client, contents: Contents, reachable: Iterable[Address], found: Found, until_s: float
 ) -> tuple[Found, set[Address]]:
     """Registered brokers that no Metadata response lists: they may answer all the same. The second
     set are those that were not queried.
     """
     for address in reachable:
-        if (left_s := until - time.monotonic()) <= 0:
+        limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())
+        if limit_s <= 0:
             break
-        with suppress(Unavailable):
-            listed = attempt(address, min(step_s, left_s), cluster_description.brokers)
-            if not isinstance(listed, NoAnswer):
-                wanted = [each for each in dict.fromkeys(listed.values()) if each not in found]
-                first = wanted[: max(0, BROKERS_MAX - len(found))]
-                more, _ = asked_only(survey(first, step_s, 0, until))
-                _miss_silent(contents, more)
-                return more, set(wanted) - more.keys()
+        listed = await connecting.ask(client, address, limit_s, cluster_description.brokers)
+        if not isinstance(listed, ClientError):
+            wanted = [each for each in dict.fromkeys(listed.values()) if each not in found]
+            first = wanted[: max(0, BROKERS_MAX - len(found))]
+            more, _ = asked_only(await survey(client, first, 0, until_s))
+            _miss_silent(contents, more)
+            return more, set(wanted) - more.keys()
     return {}, set()
 
 
 def _miss_silent(contents: Contents, found: Found) -> None:
     for address, answer in found.items():
-        if isinstance(answer, NoAnswer):
-            contents.miss(f"broker at {address}", f"unreachable, {answer.reason}")
+        if isinstance(answer, ClientError):
+            contents.miss(f"broker at {address}", f"unreachable, {connecting.told(answer)}")
 
 
 def _admin_ports(contents: Contents, wish: BundleRequest, here: list[Place]) -> None:
     """Scrape the given admin ports, and those in settings files."""
     named = [*wish.admin, *(place.admin for place in here if place.admin is not None)]
-    for page in scrape(dict.fromkeys(named), wish.target.timeout_s):
+    tls = connecting.security(wish.target).tls
+    for page in scrape(dict.fromkeys(named), wish.target.timeout_s, tls):
         name = f"admin/{page.address}/{page.path}.txt"
         if page.why is None:
             contents.add(name, page.text)

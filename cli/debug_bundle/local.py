@@ -12,13 +12,13 @@ from typing import Any
 from cli.debug_bundle import redaction
 from cli.debug_bundle.contents import Contents
 from cli.debug_bundle.locations import Place, read_settings
-from cli.kafka.dialing import reason_of
 from cli.offline.dump.directory import Selection
 from cli.offline.dump.directory import dump as lines
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.trust import WAL, root_of
 from metadata.input.files import InvalidFile
 from metadata.settings.table import ALIASES, BROKER_CONFIGS
+from partitions.client.dialing import reason_of
 from raftlog.disk.known_peers import FILE_NAME as ACQUAINTANCES
 from raftlog.disk.properties import FILE_NAME, LOCK_NAME
 from raftlog.system import lock_holder

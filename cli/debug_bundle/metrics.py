@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -10,8 +11,8 @@ from typing import NamedTuple
 from cli.debug_bundle import redaction
 from cli.debug_bundle.contents import ITEM_BYTES_MAX
 from cli.kafka.broker_metrics import get
-from cli.kafka.dialing import reason_of
 from cli.shared_options import Address
+from partitions.client.dialing import reason_of
 
 PATHS = ("livez", "readyz", "metrics")
 ASKED_AT_ONCE_MAX = 16
@@ -26,21 +27,25 @@ class Page(NamedTuple):
     why: str | None
 
 
-def scrape(addresses: Iterable[Address], limit_s: float) -> Iterator[Page]:
+def scrape(
+    addresses: Iterable[Address], limit_s: float, tls: ssl.SSLContext | None
+) -> Iterator[Page]:
     """Every page of every address, in order. All pages of one address take at most `limit_s`."""
     with ThreadPoolExecutor(ASKED_AT_ONCE_MAX) as pool:
-        for pages in list(pool.map(lambda each: _pages(each, limit_s), addresses)):
+        for pages in list(pool.map(lambda each: _pages(each, limit_s, tls), addresses)):
             yield from pages
 
 
-def _pages(address: Address, limit_s: float) -> list[Page]:
+def _pages(address: Address, limit_s: float, tls: ssl.SSLContext | None) -> list[Page]:
     deadline = time.monotonic() + limit_s
-    return [_page(address, path, deadline, limit_s) for path in PATHS]
+    return [_page(address, path, deadline, limit_s, tls) for path in PATHS]
 
 
-def _page(address: Address, path: str, deadline: float, limit_s: float) -> Page:
+def _page(
+    address: Address, path: str, deadline: float, limit_s: float, tls: ssl.SSLContext | None
+) -> Page:
     try:
-        line, body, _ = get(address, f"/{path}", deadline, ITEM_BYTES_MAX)
+        line, body, _ = get(address, f"/{path}", deadline, tls, ITEM_BYTES_MAX)
     except TimeoutError:
         return Page(address, path, b"", f"no response within {limit_s:g} s")
     except OSError as error:

@@ -10,7 +10,7 @@ from subprocess import Popen
 
 import trio
 
-from cli.dev import probe, ready
+from cli.dev import probe, ready, security
 from cli.dev.options import Options, broker_command
 from cli.dev.plan import BrokerPlan, Plan
 from cli.exits import CommandFailed, ExitCode
@@ -99,8 +99,9 @@ class Supervisor:
             raise self._failure
 
     async def _wait_ready(self) -> None:
+        login = security.client_settings(self._plan, security.ADMIN) if self._plan.secure else {}
         with trio.move_on_after(self._options.ready_timeout_s) as scope:
-            await probe.wait_until_serving(self._expected)
+            await probe.wait_until_serving(self._expected, login)
         if scope.cancelled_caught:
             for number, reason in sorted(self._down.items()):
                 self._say(f"broker {number} is down: {reason}")

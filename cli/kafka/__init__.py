@@ -1,6 +1,7 @@
 """Requests of the commands to a cluster, over the Kafka protocol.
 
-`clients` creates librdkafka clients and translates their errors; `connection` queries a single
-broker. `groups`, `configs`, `log_dirs` and `quorum` are requests by subject, `survey` queries every
-broker, and `health` evaluates the answers.
+`connecting` gives a command its client (`partitions.client`), and turns errors into sentences.
+The other modules are operations by subject: coroutines that take this client, and also run in
+simulation. `survey` queries every broker, and `health` evaluates the answers. Only `clients` and
+`group_reader` use librdkafka, for `produce` and `consume`.
 """

@@ -10,11 +10,12 @@ from typing import NamedTuple
 from cli import admin_port
 from cli.admin_port import BODY_BYTES_MAX, Response
 from cli.debug_bundle.locations import address_of
-from cli.kafka.configs import BROKER, Owner, describe, registered
-from cli.kafka.dialing import dial, left_s
-from cli.kafka.security.settings import current
-from cli.kafka.security.tls import encrypted
-from cli.shared_options import Address, Target
+from cli.kafka import cluster_description
+from cli.kafka.configs import BROKER, Owner, describe
+from cli.shared_options import Address
+from partitions.client import Client
+from partitions.client.dialing import dial, left_s
+from partitions.client.security.tls import encrypted
 from raftlog.metrics.parsing import Sample, families
 
 ANYWHERE = ("", "0.0.0.0", "::")
@@ -29,11 +30,11 @@ class AdminPort(NamedTuple):
     """All settings of the broker, by name."""
 
 
-def admin_ports(brokers: Iterable[int], target: Target) -> dict[int, AdminPort]:
+async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, AdminPort]:
     """The admin port of each broker. Raises CommandFailed."""
-    found, there = {}, registered(target)
+    found, there = {}, await cluster_description.brokers(client)
     for broker in sorted(brokers):
-        rows = describe(Owner(BROKER, str(broker)), target)
+        rows = await describe(client, Owner(BROKER, str(broker)))
         settings = {str(row["name"]): str(row["value"]) for row in rows}
         port = address_of(settings.get("admin.listener"))
         if port is not None and port.host in ANYWHERE:
@@ -42,22 +43,25 @@ def admin_ports(brokers: Iterable[int], target: Target) -> dict[int, AdminPort]:
     return found
 
 
-def samples(port: Address, limit_s: float) -> list[Sample]:
+def samples(port: Address, limit_s: float, tls: ssl.SSLContext | None) -> list[Sample]:
     """The metrics of a broker. Raises OSError."""
-    page = get(port, "/metrics", time.monotonic() + limit_s).body
+    page = get(port, "/metrics", time.monotonic() + limit_s, tls).body
     return [sample for family in families(page) for sample in family.samples()]
 
 
-def get(port: Address, path: str, deadline: float, bytes_max: int = BODY_BYTES_MAX) -> Response:
-    """As `admin_port.get`. With client settings for TLS, HTTPS is tried if the port has no HTTP."""
-
-    def attempt(tls: ssl.SSLContext | None) -> Response:
-        with dial(port, left_s(deadline)) as plain, encrypted(plain, port.host, tls) as connection:
-            return admin_port.get(connection, str(port), path, deadline, bytes_max=bytes_max)
-
+def get(
+    port: Address,
+    path: str,
+    deadline: float,
+    tls: ssl.SSLContext | None,
+    bytes_max: int = BODY_BYTES_MAX,
+) -> Response:
+    """As `admin_port.get`. With `tls`, HTTPS is tried if the port has no HTTP."""
     try:
-        return attempt(None)
+        with dial(port, left_s(deadline)) as plain:
+            return admin_port.get(plain, str(port), path, deadline, bytes_max=bytes_max)
     except ConnectionError:
-        if current().tls is None:
+        if tls is None:
             raise
-    return attempt(current().tls)
+    with dial(port, left_s(deadline)) as plain, encrypted(plain, port.host, tls) as secure:
+        return admin_port.get(secure, str(port), path, deadline, bytes_max=bytes_max)

@@ -1,8 +1,7 @@
-"""Kafka clients for the commands, with clear error messages.
+"""librdkafka's producer and consumer, for `produce` and `consume`, with clear error messages.
 
-Every client is librdkafka through confluent-kafka. Before one is made, `reach` tries the given
-addresses with a plain connection: librdkafka retries silently until the time-out, which is too long
-for a mistyped port.
+Before one is made, `reach` tries the given addresses with our own client: librdkafka retries
+silently until the time-out, which is too long for a mistyped port.
 """
 
 from __future__ import annotations
@@ -11,46 +10,29 @@ import logging
 import math
 import time
 from collections.abc import Callable
-from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from cli.exits import CommandFailed, ExitCode
-from cli.kafka.dialing import dial, reason_of
+from cli.kafka import connecting
+from cli.kafka.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
 from cli.kafka.error_codes import code_name
 from cli.shared_options import Address, Target
 from cli.terminal.progress import run_in_background, waiting
 from metadata.input.units import unit_of
+from partitions.client import Client, ClientError, Failure
 from partitions.errors import ErrorCode
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Producer
-    from confluent_kafka.admin import AdminClient, ClusterMetadata
+    from confluent_kafka.admin import ClusterMetadata
 
-Result = TypeVar("Result")
 
 CONSUMER_GROUP = "quorate-cli"
 """librdkafka wants a name; offsets are never committed under it."""
 
 SUSPICIOUS_S = 1.0
 """After this time without an answer, look whether the broker wants TLS or a login."""
-
-WHY_SILENT = (
-    "that has just started waits for a majority of the voters: its log says so. Peer and admin "
-    "listeners never respond to clients"
-)
-"""Possible reasons why an address accepts connections but does not answer."""
-
-ADVICE: dict[int, str] = {
-    ErrorCode.OFFSET_OUT_OF_RANGE: "`quorate topic describe TOPIC --offsets` shows the valid range",
-    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`quorate topic list` lists the topics",
-    ErrorCode.TOPIC_ALREADY_EXISTS: "with --if-not-exists this is not an error",
-    ErrorCode.NON_EMPTY_GROUP: "stop its consumers first (one that was killed counts until its "
-    "session.timeout.ms has passed); `quorate group describe GROUP --members` shows them",
-    ErrorCode.GROUP_ID_NOT_FOUND: "`quorate group list` lists the groups",
-    ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "the group is of another type, or its members have "
-    "other assignors; `quorate group list` shows its type",
-}
-"""Advice for error codes whose message from the broker has none."""
 
 _silent = logging.getLogger("quorate.cli.librdkafka")
 _silent.addHandler(logging.NullHandler())
@@ -63,42 +45,37 @@ def reach(target: Target) -> None:
     With settings of TLS or logins, the broker also has to accept these: librdkafka would retry
     until the time-out, and not say why.
     """
-    reasons = []
-    for address in target.bootstrap:
-        try:
-            dial(address, target.timeout_s / len(target.bootstrap)).close()
-        except OSError as error:
-            reasons.append(f"{address} ({reason_of(error)})")
-        else:
-            if target.client_settings:
-                check_security(target, address, target.timeout_s)
-            return
-    raise CommandFailed(
-        f"cannot reach the cluster: {', '.join(reasons)}; is it running, and is --bootstrap right?",
-        ExitCode.UNREACHABLE,
-    )
+    errors = []
+    with connecting.connected(replace(target, client_settings=())) as client:
+        for address in target.bootstrap:
+            limit_s = target.timeout_s / len(target.bootstrap)
+            found = connecting.complete(connecting.ask(client, address, limit_s, Client.connect))
+            if not isinstance(found, ClientError):
+                if target.client_settings:
+                    check_security(target, address, target.timeout_s)
+                return
+            errors.append(found)
+    raise connecting.nobody_responds(errors)
 
 
 def check_security(target: Target, address: Address, limit_s: float) -> None:
     """CommandFailed with advice if the broker wants other settings of TLS or logins."""
-    from cli.kafka.cluster_description import running
-    from cli.kafka.connection import NoAnswer, attempt, nobody_answers
-    from cli.kafka.security.settings import parse
-
     try:
-        parse(target.client_settings)
+        connecting.security(target)
     except CommandFailed:
         return  # librdkafka supports more, and reports what is wrong
-    found = attempt(address, limit_s, running)
-    if isinstance(found, NoAnswer) and found.refused:
-        raise nobody_answers({address: found})
+    with connecting.connected(target) as client:
+        asking = connecting.ask(client, address, limit_s, lambda one, at: one.metadata([], at))
+        found = connecting.complete(asking)
+    if isinstance(found, ClientError) and found.failure is Failure.SETTINGS:
+        raise connecting.nobody_responds([found])
 
 
 def settings(target: Target, **more: Any) -> dict[str, Any]:
     """librdkafka settings: the defaults here, the command's, then the user's (-X)."""
     return {
         "bootstrap.servers": target.servers,
-        "client.id": "quorate-cli",
+        "client.id": connecting.CLIENT_ID,
         "logger": _silent,
         # Reconnect soon after brokers restart.
         "reconnect.backoff.max.ms": 1000,
@@ -115,18 +92,6 @@ def _plain(name: str, text: str) -> str:
         return text if unit is None or text.startswith("0x") else unit.plain(text)
     except ValueError as error:
         raise CommandFailed(f"{name} = {text[:80]!r}: {error}", ExitCode.USAGE) from error
-
-
-def admin(target: Target) -> AdminClient:
-    """An admin client, after a check that the cluster is reachable."""
-    from confluent_kafka import KafkaException
-    from confluent_kafka.admin import AdminClient
-
-    reach(target)
-    try:
-        return AdminClient(settings(target))
-    except KafkaException as error:
-        refuse_settings(error)
 
 
 def producer(target: Target, **more: Any) -> Producer:
@@ -195,36 +160,7 @@ def metadata(
     return found
 
 
-def result_of(
-    future: Future[Result],
-    target: Target,
-    doing: str,
-    *,
-    changes: bool = True,
-    takes: str = "a majority of the voters",
-) -> Result:
-    """The result of an admin request, or CommandFailed naming what was being done.
-
-    `changes`: the request modifies the cluster. `takes`: what the cluster needs for an answer.
-    """
-    from concurrent.futures import TimeoutError as FutureTimeout
-
-    from confluent_kafka import KafkaException
-
-    try:
-        # librdkafka's own time-out comes first; this one is for a lost callback.
-        with waiting(f"{doing}: waiting for the response; it takes {takes}"):
-            return future.result(target.timeout_s + 5)
-    except KafkaException as error:
-        fail(error.args[0], target, doing, changes=changes)
-    except FutureTimeout:
-        raise CommandFailed(
-            f"{doing}: no response from {target.servers} in {target.timeout_s:g} s",
-            ExitCode.TIMED_OUT,
-        ) from None
-
-
-def fail(error: KafkaError, target: Target, doing: str, *, changes: bool = False) -> NoReturn:
+def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
     """Raise CommandFailed for a Kafka error; the exit code shows whether the cluster answered."""
     from confluent_kafka import KafkaError as Codes
 
@@ -233,11 +169,10 @@ def fail(error: KafkaError, target: Target, doing: str, *, changes: bool = False
         check_security(target, target.bootstrap[0], SUSPICIOUS_S)
     if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._RESOLVE):
         code = ExitCode.UNREACHABLE
-        advice = "; connected, then lost: do the brokers advertise addresses that you can reach?"
+        advice = f"; connected, then lost: {ADVERTISED}"
     elif error.code() in (Codes._TIMED_OUT, Codes._MSG_TIMED_OUT, Codes.REQUEST_TIMED_OUT):
         code = ExitCode.TIMED_OUT
-        still = "it may still be applied. " if changes else ""
-        advice = f"; {still}Raise --timeout, or see `quorate cluster status`"
+        advice = f"; {timeout_advice(unknown=False)}"
     elif error.code() in ADVICE:
         advice = f"; {ADVICE[error.code()]}"
     raise CommandFailed(f"{doing}: {told(error)} ({target.servers}){advice}", code)
@@ -250,13 +185,6 @@ def told(error: KafkaError) -> str:
     code = error.code()
     of_broker = code >= ErrorCode.UNKNOWN_SERVER_ERROR
     return f"{error.str()} [{code_name(code) if of_broker else error.name()}]"
-
-
-def no_partition(topic: str, partition: int, count: int) -> CommandFailed:
-    """The failure for a partition that the topic does not have."""
-    return CommandFailed(
-        f"topic {topic} has no partition {partition}; it has {count}", ExitCode.USAGE
-    )
 
 
 def describe(error: Exception | KafkaError) -> str:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import ssl
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from cli.exits import CommandFailed
-from cli.kafka.broker_metrics import admin_ports, samples
+from cli.kafka.broker_metrics import AdminPort, samples
 from cli.kafka.configs import TOPIC, Change, Owner, alter, describe
-from cli.shared_options import Address, Target
+from cli.shared_options import Address
 from cli.terminal.output import note
 from metadata.input.text import hint
+from partitions.client import Client
 
 REQUEST = "compaction.requested.ms"
 LOOK_S = 0.5
@@ -58,19 +60,24 @@ class ReplicaState:
 class Watch:
     """Asks the brokers of a topic's replicas."""
 
-    def __init__(self, topic: str, replicas: Sequence[tuple[int, int]], target: Target) -> None:
+    def __init__(
+        self,
+        topic: str,
+        replicas: Sequence[tuple[int, int]],
+        brokers: Mapping[int, AdminPort],
+        limit_s: float,
+        tls: ssl.SSLContext | None,
+    ) -> None:
         """`replicas`: (partition, broker) of each."""
-        self._topic = topic
-        self._replicas = replicas
-        self._limit_s = target.timeout_s
-        self._brokers = admin_ports({broker for _, broker in replicas}, target)
+        self._topic, self._replicas, self._brokers = topic, replicas, brokers
+        self._limit_s, self._tls = limit_s, tls
 
     def look(self) -> list[ReplicaState]:
         """The current state of every replica."""
         states = [ReplicaState(self._topic, *where) for where in self._replicas]
         for broker, (port, settings) in self._brokers.items():
             mine = {str(each.partition): each for each in states if each.broker == broker}
-            compacts = settings["log.cleaner.enable"] == "true"
+            compacts = settings.get("log.cleaner.enable", "true") == "true"
             why = self._ask(port, mine) or (None if compacts else DISABLED)
             for state in mine.values():
                 state.error = state.error or why
@@ -81,7 +88,7 @@ class Watch:
         if port is None:
             return "unknown: this broker has no admin.listener"
         try:
-            found = samples(port, self._limit_s)
+            found = samples(port, self._limit_s, self._tls)
         except OSError as error:
             return f"unknown: {port} does not respond: {str(error) or 'timeout'}"
         for metric, labels, value in found:
@@ -110,15 +117,13 @@ class Watch:
             time.sleep(LOOK_S)
 
 
-def request(topic: str, states: Sequence[ReplicaState], target: Target) -> int:
+async def request(client: Client, topic: str, states: Sequence[ReplicaState]) -> int:
     """Ask all brokers to compact a topic; returns the time of the request.
 
     It is later than the last compaction, also if the clock here is late.
     """
     owner = Owner(TOPIC, topic)
-    policy = next(
-        row["value"] for row in describe(owner, target) if row["name"] == "cleanup.policy"
-    )
+    policy = {row["name"]: row["value"] for row in await describe(client, owner)}["cleanup.policy"]
     if "compact" not in str(policy):
         raise CommandFailed(
             f"topic {topic} is not compacted: its cleanup.policy is {policy}. "
@@ -126,6 +131,6 @@ def request(topic: str, states: Sequence[ReplicaState], target: Target) -> int:
             "changes that"
         )
     latest = max([each.requested_ms for each in states], default=0)
-    when_ms = max(time.time_ns() // 1_000_000, latest + 1)
-    alter(owner, [Change("set", REQUEST, str(when_ms))], target)
+    when_ms = max(client.network.wall_ms(), latest + 1)
+    await alter(client, owner, [Change("set", REQUEST, str(when_ms))])
     return when_ms

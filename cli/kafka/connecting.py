@@ -7,7 +7,7 @@ An operation is a coroutine, so it also runs in simulation. `--timeout` is its `
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import lru_cache
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
@@ -192,11 +192,10 @@ def timeout_advice(*, unknown: bool) -> str:
     return f"{still}Raise --timeout, or see `quorate cluster status`"
 
 
-def nobody_responds(errors: Iterable[ClientError]) -> CommandFailed:
+def nobody_responds(errors: Sequence[ClientError]) -> CommandFailed:
     """The failure when none of several addresses has responded."""
-    by_address = {each.address: each for each in errors}
-    reasons = ", ".join(f"{address} ({told(each)})" for address, each in by_address.items())
-    failures = {each.failure for each in by_address.values()}
+    reasons = ", ".join(f"{each.address} ({told(each)})" for each in errors)
+    failures = {each.failure for each in errors}
     if failures & {Failure.SETTINGS, Failure.ERROR_CODE}:
         return CommandFailed(f"no broker can be queried: {reasons}")
     if Failure.NO_RESPONSE in failures:

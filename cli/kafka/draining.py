@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
+from cli.exits import CommandFailed
 from cli.kafka import quorum
-from cli.kafka.cluster_description import metadata
-from cli.kafka.configs import BROKER, Change, Owner, alter
-from cli.kafka.connection import Unavailable
-from cli.shared_options import Target
+from cli.kafka.cluster_description import brokers, metadata
+from cli.kafka.configs import BROKER, Change, Owner, alter, no_broker
 from cli.terminal.output import note
-from partitions.client_connection import Connection
+from partitions.client import Client, ClientError, Network
 
 LOOK_S = 0.2
 
@@ -20,8 +18,6 @@ LOOK_S = 0.2
 class Leaderships(NamedTuple):
     """The leaderships of a broker, as one broker of the cluster knows them."""
 
-    brokers: tuple[int, ...]
-    """The running brokers."""
     controller: bool
     """Whether the broker leads the metadata quorum."""
     partitions: tuple[str, ...]
@@ -45,14 +41,31 @@ class Leaderships(NamedTuple):
         return f"{text} and the metadata quorum" if self.controller else text
 
 
-def drain(broker: int, target: Target) -> None:
+async def set_draining(client: Client, broker: int, *, on: bool = True) -> None:
     """Tell a broker to give up its leaderships, and the others to give it nothing new."""
-    alter(Owner(BROKER, str(broker)), [Change("set", "broker.drain.enable", "true")], target)
+    name = "broker.drain.enable"
+    change = Change("set", name, "true") if on else Change("unset", name)
+    await alter(client, Owner(BROKER, str(broker)), [change])
 
 
-def look(connection: Connection, broker: int) -> Leaderships:
-    """The leaderships of `broker`, as the broker at the other end knows them."""
-    answer = metadata(connection)
+async def drain(client: Client, broker: int, wait_s: float) -> Leaderships:
+    """Drain a running broker; returns what it still leads after at most `wait_s`."""
+    up = await client.brokers()
+    if broker not in up:
+        there = await brokers(client)
+        if broker not in there:
+            raise no_broker(broker, there)
+        running = ", ".join(map(str, sorted(up)))
+        raise CommandFailed(
+            f"broker {broker} is not running, so it leads nothing; running brokers: {running}"
+        )
+    await set_draining(client, broker)
+    return await wait_until_drained(client.network, broker, lambda: look(client, broker), wait_s)
+
+
+async def look(client: Client, broker: int) -> Leaderships:
+    """The leaderships of `broker`, as any broker knows them."""
+    answer = await metadata(client)
     led = {
         f"{topic.name}-{part.partition_index}": part.replica_nodes
         for topic in answer.topics
@@ -60,32 +73,33 @@ def look(connection: Connection, broker: int) -> Leaderships:
         if part.leader_id == broker
     }
     return Leaderships(
-        tuple(sorted(each.node_id for each in answer.brokers)),
-        _leads_quorum(connection, broker),
+        await _leads_quorum(client, broker),
         tuple(sorted(led)),
         tuple(sorted(name for name, replicas in led.items() if len(replicas) == 1)),
     )
 
 
-def _leads_quorum(connection: Connection, broker: int) -> bool:
+async def _leads_quorum(client: Client, broker: int) -> bool:
     """True also if the leader is unknown: the leadership may be moving."""
     try:
-        return bool(quorum.describe(connection)["leader"] == broker)
-    except Unavailable:
+        return bool((await quorum.describe(client))["leader"] == broker)
+    except ClientError:
         return True
 
 
-def wait_until_drained(broker: int, ask: Callable[[], Leaderships], wait_s: float) -> Leaderships:
+async def wait_until_drained(
+    network: Network, broker: int, ask: Callable[[], Awaitable[Leaderships]], wait_s: float
+) -> Leaderships:
     """Poll until `broker` leads nothing that can move, or `wait_s` have passed.
 
     Progress is printed on stderr.
     """
-    due, told = time.monotonic() + wait_s, ""
+    due, told = network.now_s() + wait_s, ""
     while True:
-        leads = ask()
+        leads = await ask()
         if str(leads) != told and not leads.nothing:
             told = str(leads)
             note(f"quorate: broker {broker} leads {told}")
-        if leads.nothing or leads.stuck or time.monotonic() >= due:
+        if leads.nothing or leads.stuck or network.now_s() >= due:
             return leads
-        time.sleep(LOOK_S)
+        await network.sleep(LOOK_S)

@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from cli.kafka.connection import NoAnswer
+from cli.kafka.connecting import told
 from cli.kafka.quorum import store
-from cli.kafka.survey import View
+from cli.kafka.survey import Found, View
 from cli.shared_options import Address
 from metadata.cluster.feature_levels import STORE_MEMBERS
+from partitions import wire
+from partitions.client import ClientError
 
-Found = Mapping[Address, "View | NoAnswer"]
+Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
+"""With the names of their topics."""
 OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
 OUT_OF_SERVICE = "damaged (its log says so), or lost with a former directory"
 
@@ -37,7 +40,7 @@ def summarize(found: Found) -> dict[str, Any]:
     views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), View)}
     main = _most_reliable(views, found)
     voters = next((view.voters for view in [*views.values(), *_all(found)] if view.voters), None)
-    partitions = [(t.name, p) for t in main.topics for p in t.partitions]
+    partitions = [(t.name or "", p) for t in main.topics for p in t.partitions]
     rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
     rows += [_absent(node, voters or (), partitions) for node in _gone(brokers, voters, partitions)]
     rows += [_unknown(address) for address in _nobodys(found, brokers)]
@@ -102,7 +105,7 @@ def _most_reliable(views: Mapping[int, View], found: Found) -> View:
 
 
 def _row(
-    node: int, address: Address, found: Found, main: View, partitions: list[tuple[str, Any]]
+    node: int, address: Address, found: Found, main: View, partitions: Partitions
 ) -> dict[str, Any]:
     answer = found.get(address)
     view = answer if isinstance(answer, View) else None
@@ -110,7 +113,7 @@ def _row(
         "id": node,
         "address": str(address),
         "reachable": view is not None,
-        "reason": f"unreachable, {answer.reason}" if isinstance(answer, NoAnswer) else None,
+        "reason": f"unreachable, {told(answer)}" if isinstance(answer, ClientError) else None,
         "controller": node == main.controller,
         "names_controller": None if view is None else view.controller,
         "draining": None if view is None else view.draining,
@@ -122,16 +125,14 @@ def _row(
 def _gone(
     brokers: Mapping[int, Address],
     voters: tuple[int, ...] | None,
-    partitions: list[tuple[str, Any]],
+    partitions: Partitions,
 ) -> list[int]:
     """Voters and brokers with replicas that no broker lists."""
     holders = {node for _, p in partitions for node in p.replica_nodes}
     return sorted(holders.union(voters or ()) - set(brokers))
 
 
-def _absent(
-    node: int, voters: tuple[int, ...], partitions: list[tuple[str, Any]]
-) -> dict[str, Any]:
+def _absent(node: int, voters: tuple[int, ...], partitions: Partitions) -> dict[str, Any]:
     if node in voters:
         reason = "a voter that the others do not list: stopped, or not registered yet"
     else:
@@ -147,7 +148,7 @@ def _absent(
 
 def _nobodys(found: Found, brokers: Mapping[int, Address]) -> list[Address]:
     """Bootstrap addresses that do not answer, and that no broker advertises."""
-    silent = [address for address, answer in found.items() if isinstance(answer, NoAnswer)]
+    silent = [address for address, answer in found.items() if isinstance(answer, ClientError)]
     return [each for each in silent if each not in brokers.values()]
 
 
@@ -190,7 +191,7 @@ def _quorum_lost(
 def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[str]:
     """Addresses that answer but are not advertised, while a broker is unreachable."""
     listed = set(brokers.values())
-    if not any(isinstance(found.get(address), NoAnswer) for address in listed):
+    if not any(isinstance(found.get(address), ClientError) for address in listed):
         return []
     return [
         f"{address} responds, but no broker advertises it: are the advertised.listeners of the "
@@ -220,7 +221,7 @@ def _disagreements(views: Mapping[int, View]) -> list[str]:
     return reasons
 
 
-def _out_of_service(rows: list[dict[str, Any]], partitions: list[tuple[str, Any]]) -> list[str]:
+def _out_of_service(rows: list[dict[str, Any]], partitions: Partitions) -> list[str]:
     """Running brokers with replicas that are out of service."""
     reasons = []
     for row in rows:

@@ -5,25 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from cli.kafka.connection import NoAnswer, attempt_all
+from cli.kafka.cluster_description import brokers
+from cli.kafka.connecting import ask_each, told
 from cli.kafka.error_codes import code_name
-from cli.shared_options import Address
+from cli.kafka.survey import ASK_S
+from cli.shared_options import Address, step_s
 from metadata.cluster.decisions.balance import Place
 from partitions import wire
-from partitions.client_connection import Connection
+from partitions.client import Client, ClientError
 from partitions.errors import ErrorCode
 
-KEY, VERSION = wire.ApiKey.DESCRIBE_LOG_DIRS, 4
 _UNKNOWN = -1
 
 
-def collect(
-    places: Mapping[int, Address], topics: Iterable[str], limit_s: float
-) -> list[dict[str, Any]]:
+async def collect(client: Client, topics: Iterable[str]) -> list[dict[str, Any]]:
     """One row per broker, by id; only replicas of `topics`, unless it is empty."""
-    wanted = set(topics)
-    answers = attempt_all(places, limit_s, lambda _, connection: ask(connection))
-    return [row(node, places[node], answer, wanted) for node, answer in answers.items()]
+    wanted, addresses = set(topics), await brokers(client)
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
+    return [row(node, addresses[node], answers[node], wanted) for node in sorted(answers)]
 
 
 def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> list[str]:
@@ -33,15 +32,14 @@ def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> 
     return [] if any(row["reason"] for row in rows) else [t for t in topics if t not in held]
 
 
-def ask(connection: Connection) -> Any:
+async def ask(client: Client, address: Address) -> wire.describe_log_dirs.DescribeLogDirsResponse:
     """All replicas of one broker. The size of the answer is limited by their number."""
-    types = wire.messages(KEY)
-    return connection.call(KEY, VERSION, types.DescribeLogDirsRequest(topics=None))
+    return await client.send(address, wire.describe_log_dirs.DescribeLogDirsRequest(topics=None))
 
 
-def sizes(answer: Any) -> dict[Place, int]:
+def sizes(answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError) -> dict[Place, int]:
     """Bytes of each replica on one broker; empty without an answer."""
-    if isinstance(answer, NoAnswer):
+    if isinstance(answer, ClientError):
         return {}
     return {
         (topic.name, part.partition_index): part.partition_size
@@ -51,23 +49,30 @@ def sizes(answer: Any) -> dict[Place, int]:
     }
 
 
-def row(node: int, address: Address, answer: Any, wanted: set[str]) -> dict[str, Any]:
+def row(
+    node: int,
+    address: Address,
+    answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
+    wanted: set[str],
+) -> dict[str, Any]:
     """A broker's row. `reason` is the error if it did not answer, else None."""
     silent = {"id": node, "address": str(address), "directory": None, "replicas": None}
     silent |= {"bytes": None, "total_bytes": None, "free_bytes": None, "offline": None}
-    if isinstance(answer, NoAnswer):
-        return {**silent, "partitions": [], "reason": f"unreachable, {answer.reason}"}
+    if isinstance(answer, ClientError):
+        return {**silent, "partitions": [], "reason": f"unreachable, {told(answer)}"}
     if answer.error_code or not answer.results:
         reason = code_name(answer.error_code or ErrorCode.UNKNOWN_SERVER_ERROR)
         return {**silent, "partitions": [], "reason": reason}
-    (result, *_) = answer.results
-    partitions = [
+    results = answer.results  # a broker of Apache Kafka may have several directories
+    code = next((each.error_code for each in results if each.error_code), 0)
+    partitions: list[dict[str, Any]] = [
         {
             "topic": topic.name,
             "partition": part.partition_index,
             "bytes": part.partition_size,
             "offline": part.offset_lag == _UNKNOWN,
         }
+        for result in results
         for topic in result.topics
         if not wanted or topic.name in wanted
         for part in topic.partitions
@@ -75,16 +80,16 @@ def row(node: int, address: Address, answer: Any, wanted: set[str]) -> dict[str,
     return {
         "id": node,
         "address": str(address),
-        "directory": result.log_dir,
+        "directory": ",".join(each.log_dir for each in results),
         "replicas": len(partitions),
         "bytes": sum(each["bytes"] for each in partitions),
-        "total_bytes": _known(result.total_bytes),
-        "free_bytes": _known(result.usable_bytes),
+        "total_bytes": _sum([each.total_bytes for each in results]),
+        "free_bytes": _sum([each.usable_bytes for each in results]),
         "offline": sum(each["offline"] for each in partitions),
         "partitions": partitions,
-        "reason": code_name(result.error_code) if result.error_code else None,
+        "reason": code_name(code) if code else None,
     }
 
 
-def _known(number: int) -> int | None:
-    return None if number == _UNKNOWN else number
+def _sum(sizes: list[int]) -> int | None:
+    return None if _UNKNOWN in sizes else sum(sizes)

@@ -8,29 +8,23 @@ controller and the voters.
 from __future__ import annotations
 
 import math
-import time
-from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
-from cli.kafka import quorum
+from cli.kafka import connecting, quorum
 from cli.kafka.cluster_description import Levels, brokers, levels, metadata
-from cli.kafka.connection import NoAnswer, Unavailable, attempt
 from cli.kafka.quorum import store
 from cli.kafka.quorum.store import StoreView
-from cli.shared_options import Address
+from cli.shared_options import step_s
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from partitions import wire
-from partitions.client_connection import Connection
+from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs
+from partitions.errors import ErrorCode
 
 ASK_S = 3.0
-"""Time limit of one broker for all requests."""
-ASKED_AT_ONCE_MAX = 32
+"""Time limit of a response."""
 ROUNDS_MAX = 3
 """Rounds of discovery: the bootstrap brokers, those they list, and those these list."""
-CONFIGS_VERSION = 1
-BROKER_RESOURCE = 4
 VOTERS, DRAINING = ASKED = ("controller.quorum.voters", "broker.drain.enable")
 
 
@@ -41,8 +35,7 @@ class View:
     cluster_id: str | None
     controller: int | None
     brokers: dict[int, Address]
-    topics: tuple[Any, ...]
-    """MetadataResponseTopic."""
+    topics: tuple[wire.metadata.MetadataResponseTopic, ...]
     voters: tuple[int, ...] | None
     """Node ids of the voters; None if unknown."""
     draining: bool | None = None
@@ -53,106 +46,113 @@ class View:
     """The embedded store; None if the broker has nothing to do with one."""
 
 
-def survey(
-    bootstrap: Iterable[Address], limit_s: float, most: int | None = None, until: float = math.inf
-) -> dict[Address, View | NoAnswer]:
-    """Query the bootstrap addresses, and every broker that an answer lists, concurrently.
+Found = Mapping[Address, View | ClientError]
 
-    At most `most` brokers are queried, including the bootstrap addresses, and none after `until`
-    (of the monotonic clock, in seconds). Brokers that were not queried are not in the result.
+
+async def survey(
+    client: Client,
+    addresses: Iterable[Address] | None = None,
+    most: int | None = None,
+    until_s: float = math.inf,
+) -> dict[Address, View | ClientError]:
+    """Query these addresses, or the bootstrap addresses, and every broker that an answer lists.
+
+    At most `most` brokers are queried, including the first ones, and none after `until_s` (of the
+    network's clock). Brokers that were not queried are not in the result.
     """
+    found: dict[Address, View | ClientError] = {}
 
-    def asked(address: Address) -> View | NoAnswer | None:
-        left_s = until - time.monotonic()
-        return ask(address, min(limit_s, left_s)) if left_s > 0 else None
+    async def ask(address: Address) -> View | ClientError | None:
+        limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())
+        return await connecting.ask(client, address, limit_s, view_of) if limit_s > 0 else None
 
-    found: dict[Address, View | NoAnswer] = {}
-    wanted = list(dict.fromkeys(bootstrap))
-    with ThreadPoolExecutor(ASKED_AT_ONCE_MAX) as pool:
-        for _ in range(ROUNDS_MAX):
-            answers = zip(wanted, list(pool.map(asked, wanted)), strict=True)
-            found |= {address: answer for address, answer in answers if answer is not None}
-            views = [view for view in found.values() if isinstance(view, View)]
-            named = dict.fromkeys(address for view in views for address in view.brokers.values())
-            wanted = [address for address in named if address not in found]
-            if most is not None:
-                wanted = wanted[: max(0, most - len(found))]
-            if not wanted or time.monotonic() >= until:
-                break
+    wanted = list(client.routes.bootstrap if addresses is None else addresses)
+    for _ in range(ROUNDS_MAX):
+        answers = await client.gather({each: ask(each) for each in dict.fromkeys(wanted)})
+        found |= {address: answer for address, answer in answers.items() if answer is not None}
+        views = [view for view in found.values() if isinstance(view, View)]
+        named = dict.fromkeys(address for view in views for address in view.brokers.values())
+        wanted = [address for address in named if address not in found]
+        if most is not None:
+            wanted = wanted[: max(0, most - len(found))]
+        if not wanted:
+            break
     return found
 
 
-def ask(address: Address, limit_s: float) -> View | NoAnswer:
-    """One broker's view, or the reason why there is none within `limit_s`."""
-    return attempt(address, limit_s, _view)
+def require_view(found: Found) -> None:
+    """CommandFailed if no broker has answered."""
+    errors = [answer for answer in found.values() if isinstance(answer, ClientError)]
+    if len(errors) == len(found):
+        raise connecting.nobody_responds(errors)
 
 
-def _view(connection: Connection) -> View:
-    answer = metadata(connection)
+async def view_of(client: Client, address: Address) -> View:
+    """One broker's view. What other Kafka servers do not tell is left unknown."""
+    answer = await metadata(client, address)
     listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
-    own = own_settings(connection, listed)
-    known_levels = _levels(connection)
-    is_current = known_levels is not None and known_levels.highest >= STORE_MEMBERS
-    own_store = store.describe(connection) if is_current else None
-    # The last question: without a controller, it takes all the time that is left.
-    controller, voters = _quorum(connection, answer.controller_id)
+    own, known_levels, own_store = await own_settings(client, address, listed), None, None
+    try:
+        known_levels = await levels(client, address)
+        if known_levels is not None and known_levels.highest >= STORE_MEMBERS:
+            own_store = await store.describe(client, address)
+    except ClientError as error:
+        _raise_if_silent(error)
+    controller, voters = await _quorum(client, address, answer.controller_id)
+    voters = voters or _voters(own.get(VOTERS, ""))
+    if own and DRAINING not in own and known_levels is None:
+        # Apache Kafka's voters need not be brokers, so none is missed.
+        voters = tuple([node for node in voters or () if node in listed]) or None
     return View(
         answer.cluster_id,
         controller,
         listed,
         tuple(answer.topics),
-        voters or _voters(own.get(VOTERS, "")),
+        voters,
         own[DRAINING] == "true" if DRAINING in own else None,
         known_levels,
         own_store,
     )
 
 
-def _levels(connection: Connection) -> Levels | None:
-    """None if the broker does not tell them, as other Kafka servers."""
-    try:
-        return levels(connection)
-    except (ConnectionError, wire.MalformedFrame):
-        return None
+def _raise_if_silent(error: ClientError) -> None:
+    """An error code, or a response that cannot be read, only leaves something unknown."""
+    is_malformed = isinstance(error.__cause__, wire.MalformedFrame)
+    if error.failure is not Failure.ERROR_CODE and not is_malformed:
+        raise error
 
 
-def _quorum(connection: Connection, named: int) -> tuple[int | None, tuple[int, ...]]:
+async def _quorum(
+    client: Client, address: Address, named: int
+) -> tuple[int | None, tuple[int, ...] | None]:
     """The leader of the metadata quorum and its voters, as far as known. The controller in a
     Metadata response (`named`) may be any broker that forwards requests, so it is only used if the
-    broker does not support DescribeQuorum, as other Kafka servers may not."""
+    broker does not support DescribeQuorum. Without a controller, there is no response in time."""
     try:
-        found = quorum.describe(connection)
-    except ConnectionError:
-        return (named if named >= 0 else None), ()
-    except (TimeoutError, Unavailable):
-        return None, ()
+        found = await quorum.describe(client, address)
+    except ClientError as error:
+        is_named = error.code is ErrorCode.UNSUPPORTED_VERSION and named >= 0
+        return named if is_named else None, None
     return found["leader"], tuple(sorted(quorum.voters(found)))
 
 
-def own_settings(connection: Connection, listed: Iterable[int]) -> dict[str, str]:
-    """The broker's values of the settings `ASKED`; empty if it does not support that, as other
-    Kafka servers.
+async def own_settings(client: Client, address: Address, listed: Iterable[int]) -> dict[str, str]:
+    """The broker's values of the settings `ASKED`; empty if it does not tell them.
 
     A broker only describes its own settings, but its id may be unknown: it may be listed under
     another address than the one that was connected to, or not at all.
     """
+
+    async def of(nodes: Iterable[int]) -> dict[str, str]:
+        kind, names = configs.ResourceType.BROKER, map(str, nodes)
+        found = await configs.describe(client, kind, names, ASKED, address, accept=ALL_ERRORS)
+        return {name: each.value or "" for own in found.values() for name, each in own.items()}
+
     try:
-        return _settings_of(connection, listed) or _settings_of(connection, brokers(connection))
-    except (ConnectionError, Unavailable):
+        return await of(listed) or await of(await brokers(client, address))
+    except ClientError as error:
+        _raise_if_silent(error)
         return {}
-
-
-def _settings_of(connection: Connection, nodes: Iterable[int]) -> dict[str, str]:
-    types = wire.messages(wire.ApiKey.DESCRIBE_CONFIGS)
-    resources = [
-        types.DescribeConfigsResource(
-            resource_type=BROKER_RESOURCE, resource_name=str(node), configuration_keys=list(ASKED)
-        )
-        for node in nodes
-    ]
-    question = types.DescribeConfigsRequest(resources=resources, include_synonyms=False)
-    answer = connection.call(wire.ApiKey.DESCRIBE_CONFIGS, CONFIGS_VERSION, question)
-    return {each.name: each.value or "" for result in answer.results for each in result.configs}
 
 
 def _voters(text: str) -> tuple[int, ...] | None:

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
 from cli.exits import CommandFailed, ExitCode
-from cli.kafka import clients
-from cli.shared_options import Target
-
-if TYPE_CHECKING:
-    from confluent_kafka.admin import AdminClient, ClusterMetadata, OffsetSpec
+from cli.kafka.connecting import failure
+from cli.terminal.progress import waiting
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.offsets import list_offsets
+from partitions.errors import ErrorCode
 
 Place = tuple[str, int]
 """Topic and partition."""
@@ -44,79 +44,75 @@ class PartitionSelectionType(click.ParamType[PartitionSelection]):
         return PartitionSelection(topic, tuple(sorted({int(part) for part in parts})))
 
 
-def existing(client: Any, wanted: Iterable[PartitionSelection], target: Target) -> list[Place]:
+async def existing(client: Client, wanted: Iterable[PartitionSelection]) -> list[TopicPartition]:
     """All given partitions; CommandFailed for a topic or a partition that does not exist."""
-    return existing_in(clients.metadata(client, target), wanted)
+    topics = (await client.metadata()).topics
+    return existing_in({each.name or "": len(each.partitions) for each in topics}, wanted)
 
 
-def existing_in(cluster: ClusterMetadata, wanted: Iterable[PartitionSelection]) -> list[Place]:
-    """The same, from metadata that is at hand."""
-    found = cluster.topics
-    places: set[Place] = set()
+def existing_in(
+    counts: Mapping[str, int], wanted: Iterable[PartitionSelection]
+) -> list[TopicPartition]:
+    """The same, from the numbers of partitions of all topics."""
+    found: set[TopicPartition] = set()
     for topic, partitions in wanted:
-        if topic not in found:
-            raise CommandFailed(f"no such topic: {topic}; `quorate topic list` lists the topics")
-        there = found[topic].partitions
+        if topic not in counts:
+            raise no_topic(topic)
         for number in partitions:
-            if number not in there:
-                raise clients.no_partition(topic, number, len(there))
-        places.update((topic, number) for number in partitions or there)
-    return sorted(places)
+            if number >= counts[topic]:
+                raise no_partition(topic, number, counts[topic])
+        found.update(TopicPartition(topic, each) for each in partitions or range(counts[topic]))
+    return sorted(found)
+
+
+def no_topic(*names: str) -> CommandFailed:
+    """The failure for topics that do not exist."""
+    return CommandFailed(
+        f"no such topic: {', '.join(names)}; `quorate topic list` lists the topics"
+    )
+
+
+def no_partition(topic: str, partition: int, count: int) -> CommandFailed:
+    """The failure for a partition that the topic does not have."""
+    return CommandFailed(
+        f"topic {topic} has no partition {partition}; it has {count}", ExitCode.USAGE
+    )
 
 
 NO_SUCH_TIME = -1
-"""The offset for a time after the last record. librdkafka's own -1001 is below it."""
+"""The offset for a time after the last record."""
 
 
 class Positions(NamedTuple):
     """Offsets of partitions, and errors of those that have none."""
 
-    offsets: dict[Place, int]
-    gone: set[Place]
+    offsets: dict[TopicPartition, int]
+    gone: set[TopicPartition]
     """Partitions that do not exist (any more)."""
-    failures: dict[Place, CommandFailed]
+    failures: dict[TopicPartition, CommandFailed]
 
-    def required(self) -> dict[Place, int]:
+    def required(self) -> dict[TopicPartition, int]:
         """The offsets of all partitions; raises the first failure."""
         for place in self.gone:
             raise CommandFailed(f"{place[0]} has no partition {place[1]} any more")
-        for failure in self.failures.values():
-            raise failure
+        for failed in self.failures.values():
+            raise failed
         return self.offsets
 
 
-def positions(client: AdminClient, specs: Mapping[Place, OffsetSpec], target: Target) -> Positions:
-    """Request the offsets of all partitions from their leaders, in one call."""
-    from confluent_kafka import KafkaError, KafkaException, TopicPartition
-
+async def positions(
+    client: Client, times: Mapping[TopicPartition, int], *, committed: bool = False
+) -> Positions:
+    """The offsets at these times, `EARLIEST` or `LATEST`, from all leaders at once. With
+    `committed`, partitions end at the last stable offset."""
     found = Positions({}, set(), {})
-    if not specs:
-        return found
-    question = {TopicPartition(*place): spec for place, spec in specs.items()}
-    answers = client.list_offsets(question, request_timeout=target.timeout_s)
-    for each, future in answers.items():
-        place = (each.topic, each.partition)
-        try:
-            doing = f"asking for offsets of {place[0]} {place[1]}"
-            takes = "the leaders of all these partitions"
-            offset = clients.result_of(future, target, doing, changes=False, takes=takes).offset
-            if offset < NO_SUCH_TIME:
-                raise _not_asked(place, target)
-            found.offsets[place] = offset
-        except CommandFailed as failure:
-            cause = failure.__cause__ or failure.__context__
-            code = cause.args[0].code() if isinstance(cause, KafkaException) else None
-            if code == KafkaError.UNKNOWN_TOPIC_OR_PART:
-                found.gone.add(place)
-            else:
-                found.failures[place] = failure
+    with waiting("asking for offsets: waiting for the leaders of all these partitions"):
+        answers = await list_offsets(client, times, committed=committed)
+    for place, answer in answers.items():
+        if not isinstance(answer, ClientError):
+            found.offsets[place] = answer.offset
+        elif answer.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            found.gone.add(place)
+        else:
+            found.failures[place] = failure(answer, f"asking for offsets of {place[0]} {place[1]}")
     return found
-
-
-def _not_asked(place: Place, target: Target) -> CommandFailed:
-    """The error for partitions for which librdkafka returns neither an offset nor an error."""
-    return CommandFailed(
-        f"{place[0]} {place[1]}: its leader does not respond ({target.servers}); see "
-        "`quorate cluster status`",
-        ExitCode.TIMED_OUT,
-    )

@@ -2,52 +2,42 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Mapping
 
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka import health
-from cli.kafka.connection import first_answer, nobody_answers, refused
 from cli.kafka.quorum import describe, store, voters
-from cli.kafka.survey import ASK_S, View, survey
-from cli.shared_options import Target
+from cli.kafka.survey import require_view, survey
 from cli.terminal.output import note
 from metadata.cluster.decisions import Location, choose_voter
 from partitions import wire
-from partitions.client_connection import Connection
+from partitions.client import CONTROLLER, Client
 
 TIMEOUT_MS = 30_000
 LOOK_S = 0.2
 QUIET_S = 2.0
 """A wait that is shorter is not mentioned."""
-_ADD, _REMOVE = wire.ApiKey.ADD_RAFT_VOTER, wire.ApiKey.REMOVE_RAFT_VOTER
 
 
-def change(broker: int, target: Target, *, vote: bool) -> None:
+async def change(client: Client, broker: int, *, vote: bool) -> None:
     """Give a broker a vote, or take it. Returns when the quorum has changed."""
-    members = first_answer(target, describe)["members"]
+    members = (await describe(client))["members"]
     found = next((each for each in members if each["id"] == broker), None)
     if found is None:
         raise CommandFailed(f"broker {broker} is not in the metadata quorum, and not registered")
     directory = bytes.fromhex(found["directory"])
-
-    def ask(connection: Connection) -> None:
-        key = _ADD if vote else _REMOVE
-        types = wire.messages(key)
-        question = (types.AddRaftVoterRequest if vote else types.RemoveRaftVoterRequest)(
-            cluster_id=None, voter_id=broker, voter_directory_id=directory
-        )
-        if vote:
-            question.timeout = TIMEOUT_MS
-        answer = connection.call(key, 0, question)
-        if answer.error_code:
-            raise refused(answer.error_code, answer.error_message)
-
-    first_answer(target, ask)
+    add = wire.add_raft_voter.AddRaftVoterRequest(
+        cluster_id=None, voter_id=broker, voter_directory_id=directory, timeout=TIMEOUT_MS
+    )
+    remove = wire.remove_raft_voter.RemoveRaftVoterRequest(
+        cluster_id=None, voter_id=broker, voter_directory_id=directory
+    )
+    request: wire.Request[wire.Response] = add if vote else remove
+    await client.request(CONTROLLER, request)
 
 
-def hand_over(
-    broker: int, live: Mapping[int, Location], candidates: Collection[int], target: Target
+async def hand_over(
+    client: Client, broker: int, live: Mapping[int, Location], candidates: Collection[int]
 ) -> None:
     """Take the vote of a broker, if it has one, and give it to one of the candidates. `live` has
     the other brokers that run.
@@ -55,22 +45,22 @@ def hand_over(
     Of an even number of votes, one is only taken: the quorum tolerates as many losses without it.
     So nobody else gets a vote if this was interrupted and is repeated.
     """
-    present = voters(first_answer(target, describe))
+    present = voters(await describe(client))
     if broker not in present:
         return
     successor = choose_voter(present, live, candidates) if len(present) % 2 else None
     if successor is not None:
         note(f"quorate: broker {successor} gets the vote of broker {broker}")
-        change(successor, target, vote=True)
-    change(broker, target, vote=False)
+        await change(client, successor, vote=True)
+    await change(client, broker, vote=False)
 
 
-def wait_for_store(broker: int, target: Target, wait_s: float) -> None:
+async def wait_for_store(client: Client, broker: int, wait_s: float) -> None:
     """Return when the brokers' store, if there is one, can do without a broker that has lost its
     vote. Raises CommandFailed after `wait_s`."""
-    began, told = time.monotonic(), ""
-    while why := _store_obstacle(broker, target):
-        waited_s = time.monotonic() - began
+    began, told = client.network.now_s(), ""
+    while why := await _store_obstacle(client, broker):
+        waited_s = client.network.now_s() - began
         if waited_s >= wait_s:
             raise CommandFailed(
                 f"broker {broker} still votes in the store after {wait_s:g} s, so keep it running "
@@ -80,13 +70,12 @@ def wait_for_store(broker: int, target: Target, wait_s: float) -> None:
         if why != told and waited_s > QUIET_S:
             told = why
             note(f"quorate: broker {broker} still votes in the store: {why}")
-        time.sleep(LOOK_S)
+        await client.network.sleep(LOOK_S)
 
 
-def _store_obstacle(broker: int, target: Target) -> str:
-    found = survey(target.bootstrap, target.step_s(ASK_S))
-    if not any(isinstance(answer, View) for answer in found.values()):
-        raise nobody_answers(found)
+async def _store_obstacle(client: Client, broker: int) -> str:
+    found = await survey(client)
+    require_view(found)
     present = health.summarize(found)["voters"] or ()
     views, follows = health.store_views(found), health.store_follows(found)
     return store.obstacle(broker, views, present, follows=follows)

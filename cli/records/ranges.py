@@ -11,10 +11,12 @@ from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from cli.kafka import clients
+from cli.kafka.connecting import run
 from cli.kafka.topic_partitions import Place, positions
 from cli.shared_options import Target
 from cli.terminal.output import note
 from cli.terminal.progress import waiting
+from partitions import client as own
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, Message, TopicPartition
@@ -88,10 +90,8 @@ def _at(time_ms: int | None, places: list[Place], target: Target) -> dict[Place,
     """The first offset at or after the time, for partitions that have one."""
     if time_ms is None:
         return {}
-    from confluent_kafka.admin import OffsetSpec
-
-    specs = dict.fromkeys(places, OffsetSpec.for_timestamp(time_ms))
-    found = positions(clients.admin(target), specs, target).required()
+    times = {own.TopicPartition(*place): time_ms for place in places}
+    found = run(target, positions, times).required()
     return {place: offset for place, offset in found.items() if offset >= 0}
 
 

@@ -1,52 +1,112 @@
-"""Access rules between librdkafka and the words of `quorate acl`."""
+"""Lists, adds and removes access rules, and puts them in the words of `quorate acl`."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Iterable
+from enum import IntEnum
+from typing import Final
 
-if TYPE_CHECKING:
-    from confluent_kafka.admin import AclBindingFilter
+from cli.exits import CommandFailed
+from cli.kafka.connecting import doing
+from metadata.cluster.access_rules import (
+    AclFilter,
+    Operation,
+    PatternType,
+    Permission,
+    ResourceType,
+)
+from metadata.cluster.records import Acl
+from partitions import wire
+from partitions.client import ANY, CONTROLLER, Client
+from partitions.errors import ErrorCode
 
-KINDS: Final = {
-    "TOPIC": "topic",
-    "GROUP": "group",
-    "BROKER": "cluster",
-    "TRANSACTIONAL_ID": "transactional-id",
+AUTHORIZER: Final = "authorizer.class.name"
+STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+_NOT_LISTED: Final[dict[int, str]] = {
+    ErrorCode.SECURITY_DISABLED: f"access rules are off: set {AUTHORIZER} on all brokers to "
+    f"{STANDARD}",
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "listing the rules: you may not describe the cluster",
 }
-"""The kinds of resources, by librdkafka's names."""
 
 
-def selecting(
-    kind: str = "ANY", name: str | None = None, principal: str | None = None
-) -> AclBindingFilter:
-    """Selects the rules that apply to a resource or a principal."""
-    from confluent_kafka.admin import (
-        AclBindingFilter,
-        AclOperation,
-        AclPermissionType,
-        ResourcePatternType,
-        ResourceType,
+async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
+    """The rules that a filter selects."""
+    request = wire.describe_acls.DescribeAclsRequest(
+        resource_type_filter=wanted.resource_type,
+        resource_name_filter=wanted.resource_name,
+        pattern_type_filter=wanted.pattern_type,
+        principal_filter=wanted.principal,
+        host_filter=wanted.host,
+        operation=wanted.operation,
+        permission_type=wanted.permission,
     )
-
-    return AclBindingFilter(
-        ResourceType[kind],
-        name,  # type: ignore[arg-type]  # None is any, here and below
-        ResourcePatternType.ANY if name is None else ResourcePatternType.MATCH,
-        principal,  # type: ignore[arg-type]
-        None,  # type: ignore[arg-type]
-        AclOperation.ANY,
-        AclPermissionType.ANY,
-    )
+    with doing("listing the rules", takes="a broker that serves clients"):
+        response = await client.request(ANY, request, accept=_NOT_LISTED)
+    if response.error_code:
+        raise CommandFailed(_NOT_LISTED[response.error_code])
+    return [_rule(resource, each) for resource in response.resources for each in resource.acls]
 
 
-def described(rule: Any) -> dict[str, str]:
+async def add(client: Client, rules: list[Acl]) -> None:
+    """Add rules of one principal."""
+    creations = [
+        wire.create_acls.AclCreation(
+            resource_type=each.resource_type,
+            resource_name=each.resource_name,
+            resource_pattern_type=each.pattern_type,
+            principal=each.principal,
+            host=each.host,
+            operation=each.operation,
+            permission_type=each.permission,
+        )
+        for each in rules
+    ]
+    request = wire.create_acls.CreateAclsRequest(creations=creations)
+    with doing(f"adding a rule for {rules[0].principal}"):
+        await client.request(CONTROLLER, request, idempotent=True)
+
+
+async def remove(client: Client, principal: str, wanted: Iterable[AclFilter]) -> list[Acl]:
+    """Remove the rules that the filters select, and return them."""
+    filters = [
+        wire.delete_acls.DeleteAclsFilter(
+            resource_type_filter=each.resource_type,
+            resource_name_filter=each.resource_name,
+            pattern_type_filter=each.pattern_type,
+            principal_filter=each.principal,
+            host_filter=each.host,
+            operation=each.operation,
+            permission_type=each.permission,
+        )
+        for each in wanted
+    ]
+    with doing(f"removing rules of {principal}"):
+        response = await client.request(
+            CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=filters)
+        )
+    return [_rule(each, each) for some in response.filter_results for each in some.matching_acls]
+
+
+def _rule(
+    on: wire.describe_acls.DescribeAclsResource | wire.delete_acls.DeleteAclsMatchingAcl,
+    of: wire.describe_acls.AclDescription | wire.delete_acls.DeleteAclsMatchingAcl,
+) -> Acl:
+    resource = on.resource_type, on.resource_name, on.pattern_type
+    return Acl(*resource, of.principal, of.host, of.operation, of.permission_type)
+
+
+def described(rule: Acl) -> dict[str, str]:
     """A rule as a row of `quorate acl list`."""
     return {
         "principal": rule.principal,
-        "permission": rule.permission_type.name.lower(),
-        "operation": rule.operation.name.replace("_", "-").lower(),
-        "resource": KINDS.get(rule.restype.name, rule.restype.name.lower()),
-        "name": rule.name,
-        "pattern": rule.resource_pattern_type.name.lower(),
+        "permission": _word(Permission, rule.permission),
+        "operation": _word(Operation, rule.operation),
+        "resource": _word(ResourceType, rule.resource_type),
+        "name": rule.resource_name,
+        "pattern": _word(PatternType, rule.pattern_type),
         "host": rule.host,
     }
+
+
+def _word(kind: type[IntEnum], number: int) -> str:
+    return next((x.name.lower().replace("_", "-") for x in kind if x == number), "unknown")

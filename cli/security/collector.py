@@ -3,34 +3,35 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from cli.kafka import clients
-from cli.kafka.dialing import dial, reason_of
-from cli.security.access_rules import described, selecting
+from cli.kafka.configs import SOURCES
+from cli.kafka.connecting import doing
+from cli.security.access_rules import AUTHORIZER, described, listed
 from cli.security.facts import AccessRule, Broker, Facts
 from cli.security.users import credentials
-from cli.shared_options import Address, Target
+from cli.shared_options import Address, step_s
 from cli.terminal.output import note
+from metadata.cluster.access_rules import AclFilter
+from metadata.cluster.records import Acl
 from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import LISTENER_PREFIX
+from partitions import wire
+from partitions.client import Client, Node, configs
+from partitions.client.dialing import dial, reason_of
 from raftlog.addresses import join
 from raftlog.engine.network.certificates import Certificate, parse_certificate
-
-if TYPE_CHECKING:
-    from confluent_kafka.admin import AdminClient
 
 CONNECT_S: Final = 3.0
 AT_ONCE_MAX: Final = 32
 HIDDEN: Final = "(hidden)"
 """Stands for a secret that is set."""
-AUTHORIZER: Final = "authorizer.class.name"
 
 
 class _Port(NamedTuple):
@@ -42,61 +43,47 @@ class _Port(NamedTuple):
     port: int
 
 
-def collect(target: Target) -> Facts:
+async def collect(client: Client) -> Facts:
     """Everything that the rules look at. Raises CommandFailed if a broker does not answer."""
-    client = clients.admin(target)
-    settings = _settings(client, target)
-    certificates = _certificates(settings, target.step_s(CONNECT_S))
+    settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
+    certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
     return Facts(
         datetime.now(UTC),
         {node: Broker(each, certificates[node]) for node, each in settings.items()},
-        tuple(_rules(client, target)) if authorizes else (),
-        {user: min(found.values()) for user, found in credentials(target).items()},
+        tuple(_allowing(await listed(client, AclFilter()))) if authorizes else (),
+        {user: min(found.values()) for user, found in (await credentials(client)).items()},
     )
 
 
 # --- settings
 
 
-def _settings(client: AdminClient, target: Target) -> dict[int, BrokerSettings]:
-    from confluent_kafka.admin import ConfigResource
-
-    ask: Any = client.describe_cluster(request_timeout=target.timeout_s)
-    cluster = clients.result_of(ask, target, "asking for the brokers", changes=False)
-    futures = {}
-    for node in sorted([each.id for each in cluster.nodes]):
-        broker = ConfigResource(ConfigResource.Type.BROKER, str(node))
-        futures[node] = client.describe_configs([broker], request_timeout=target.timeout_s)
-    found = {}
-    for node, answers in futures.items():
-        doing = f"asking broker {node} for its settings"
-        (future,) = answers.values()
-        entries = clients.result_of(future, target, doing, changes=False, takes="this broker")
-        found[node] = settings_of(entries)
-    return found
+async def _settings(client: Client, node: int) -> BrokerSettings:
+    kind = configs.ResourceType.BROKER
+    with doing(f"asking broker {node} for its settings", takes="this broker"):
+        found = await configs.describe(client, kind, [str(node)], to=Node(node))
+    return settings_of(found.get(str(node), {}))
 
 
-def settings_of(entries: Mapping[str, Any]) -> BrokerSettings:
+def settings_of(
+    entries: Mapping[str, wire.describe_configs.DescribeConfigsResourceResult],
+) -> BrokerSettings:
     """The settings of a broker from its description, which has no secrets."""
-    from confluent_kafka.admin import ConfigSource
-
     values = {name: d.default_value() for name, d in BROKER_CONFIGS.items()}
     for name, entry in entries.items():
         if name not in BROKER_CONFIGS and not name.startswith(LISTENER_PREFIX):
             continue
         definition = broker_definition(name)
         if definition.type is ConfigType.PASSWORD:
-            values[name] = None if entry.source == ConfigSource.DEFAULT_CONFIG.value else HIDDEN
+            values[name] = None if SOURCES.get(entry.config_source) == "default" else HIDDEN
         elif entry.value is not None:
             values[name] = definition.parse(entry.value, name)
     return BrokerSettings(MappingProxyType({}), MappingProxyType({}), MappingProxyType(values))
 
 
-def _rules(client: AdminClient, target: Target) -> Iterator[AccessRule]:
-    future = client.describe_acls(selecting(), request_timeout=target.timeout_s)
-    for each in clients.result_of(future, target, "listing the access rules", changes=False):
-        row = described(each)
+def _allowing(rules: Iterable[Acl]) -> Iterator[AccessRule]:
+    for row in map(described, rules):
         if row["permission"] == "allow":
             prefix = row["pattern"] == "prefixed"
             yield AccessRule(

@@ -6,18 +6,19 @@ complete nothing.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Coroutine, Iterable
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
 from cli.input.destination import cluster_of
-from cli.kafka.security import client_settings
-from cli.shared_options import Address
+from cli.shared_options import Address, Target
 
 if TYPE_CHECKING:
-    from partitions.client_connection import Connection
+    from partitions import wire
+    from partitions.client import Client
 
+R = TypeVar("R", bound="wire.Response")
 PATIENCE_S = 0.7
 NAMES_MAX = 500
 
@@ -74,51 +75,49 @@ def _settings(ctx: click.Context) -> list[str]:
 
 
 def _matching(
-    ctx: click.Context, incomplete: str, names: Callable[[Address], Iterable[str]]
+    ctx: click.Context,
+    incomplete: str,
+    names: Callable[[Client, Address], Coroutine[Any, Any, Iterable[str]]],
 ) -> list[str]:
+    from cli.kafka.connecting import ask, complete, connected
+
     try:
         cluster = cluster_of(ctx)
-        address = cluster.addresses[0]
-        with client_settings(tuple(cluster.settings.items())):
-            found = sorted({name for name in names(address) if name.startswith(incomplete)})
+        target = Target(cluster.addresses, PATIENCE_S, tuple(cluster.settings.items()))
+        with connected(target) as client:
+            known = complete(ask(client, target.bootstrap[0], PATIENCE_S, names))
     except Exception:  # a completion must never print anything, whatever it is
         return []
-    return [name for name in found if incomplete or not name.startswith("__")][:NAMES_MAX]
+    found = {x for x in known if x.startswith(incomplete)} if isinstance(known, Iterable) else ()
+    return [name for name in sorted(found) if incomplete or not name.startswith("__")][:NAMES_MAX]
 
 
-def _topics(address: Address) -> list[str]:
-    from cli.kafka.survey import View, ask
-
-    found = ask(address, PATIENCE_S)
-    return [topic.name for topic in found.topics] if isinstance(found, View) else []
+async def _topics(client: Client, address: Address) -> list[str]:
+    return [topic.name or "" for topic in (await client.metadata(None, address)).topics]
 
 
-def _brokers(address: Address) -> list[str]:
-    from cli.kafka.survey import View, ask
-
-    found = ask(address, PATIENCE_S)
-    return [str(node) for node in found.brokers] if isinstance(found, View) else []
+async def _brokers(client: Client, address: Address) -> list[str]:
+    return [str(node) for node in await client.brokers()]
 
 
-def _groups(address: Address) -> list[str]:
-    """Each broker lists the groups that it coordinates."""
-    from cli.kafka.group_lists import names
+async def _groups(client: Client, address: Address) -> list[str]:
+    from partitions import wire
 
-    return _of_all(address, names)
-
-
-def _transactional_ids(address: Address) -> list[str]:
-    from cli.kafka.transactions.coordinators import ask_list
-
-    return _of_all(address, lambda connection: [x.transactional_id for x in ask_list(connection)])
+    found = await _of_all(client, wire.list_groups.ListGroupsRequest())
+    return [each.group_id for response in found for each in response.groups]
 
 
-def _of_all(address: Address, names: Callable[[Connection], list[str]]) -> list[str]:
-    """The names of all brokers that answer."""
-    from cli.kafka.connection import NoAnswer, attempt_all
-    from cli.kafka.survey import View, ask
+async def _transactional_ids(client: Client, address: Address) -> list[str]:
+    from partitions import wire
 
-    found = ask(address, PATIENCE_S / 2)
-    places = found.brokers if isinstance(found, View) else {}
-    answers = attempt_all(places, PATIENCE_S / 2, lambda _, connection: names(connection))
-    return [name for some in answers.values() if not isinstance(some, NoAnswer) for name in some]
+    found = await _of_all(client, wire.list_transactions.ListTransactionsRequest())
+    return [each.transactional_id for response in found for each in response.transaction_states]
+
+
+async def _of_all(client: Client, request: wire.Request[R]) -> list[R]:
+    """The responses of all brokers that answer. Each lists what it coordinates."""
+    brokers = (await client.brokers()).items()
+    found = await client.gather(
+        {node: client.send(at, request, timeout_s=PATIENCE_S / 2) for node, at in brokers}
+    )
+    return [each for each in found.values() if isinstance(each, request.RESPONSE)]

@@ -5,11 +5,9 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, wait
 from contextlib import contextmanager
 from typing import TypeVar
 
-from cli.kafka.dialing import dial
 from cli.shared_options import Address
 from cli.terminal.output import note
 
@@ -42,6 +40,8 @@ def run_in_background(call: Callable[[], Value], check: Callable[[], object]) ->
     `check` is called repeatedly, and ends the wait by raising. `call` continues in the background
     then, so nothing that it uses may be closed before the process ends.
     """
+    from concurrent.futures import Future, wait
+
     future: Future[Value] = Future()
 
     def run() -> None:
@@ -58,6 +58,8 @@ def run_in_background(call: Callable[[], Value], check: Callable[[], object]) ->
 
 def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:
     """Whether the address accepts connections."""
+    from partitions.client.dialing import dial
+
     try:
         dial(address, timeout_s).close()
     except OSError:

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import IntEnum
-from typing import Final
 
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.routing import ANY, CONTROLLER, Destination
-
-_SET: Final = 0
-_DELETE: Final = 1
 
 
 class ResourceType(IntEnum):
@@ -22,24 +18,41 @@ class ResourceType(IntEnum):
     GROUP = 32
 
 
+class Operation(IntEnum):
+    """What is done to a setting. The last two are for lists."""
+
+    SET = 0
+    UNSET = 1
+    APPEND = 2
+    SUBTRACT = 3
+
+
 async def describe(
     client: Client,
     kind: ResourceType,
     names: Iterable[str],
     keys: Sequence[str] | None = None,
     to: Destination = ANY,
+    accept: Container[int] = (),
+    *,
+    in_detail: bool = False,
 ) -> dict[str, dict[str, wire.describe_configs.DescribeConfigsResourceResult]]:
-    """These settings, or all, by resource and key. A broker only describes its own."""
+    """These settings, or all, by resource and key. A broker only describes its own.
+
+    `in_detail`: with synonyms and documentation.
+    """
     resources = [
         wire.describe_configs.DescribeConfigsResource(
             resource_type=kind, resource_name=name, configuration_keys=keys
         )
         for name in names
     ]
-    request = wire.describe_configs.DescribeConfigsRequest(resources=resources)
+    request = wire.describe_configs.DescribeConfigsRequest(
+        resources=resources, include_synonyms=in_detail, include_documentation=in_detail
+    )
     return {
         result.resource_name: {each.name: each for each in result.configs}
-        for result in (await client.request(to, request)).results
+        for result in (await client.request(to, request, accept=accept)).results
     }
 
 
@@ -50,18 +63,36 @@ async def alter(
     to: Destination = CONTROLLER,
 ) -> None:
     """Set values, by resource and key. None goes back to the default."""
+    edits = {
+        name: [(k, Operation.UNSET if v is None else Operation.SET, v) for k, v in values.items()]
+        for name, values in changes.items()
+    }
+    await edit(client, kind, edits, to)
+
+
+async def edit(
+    client: Client,
+    kind: ResourceType,
+    edits: Mapping[str, Iterable[tuple[str, Operation, str | None]]],
+    to: Destination = CONTROLLER,
+    *,
+    validate_only: bool = False,
+) -> None:
+    """Apply operations, each with key and value, to the settings of resources."""
     resources = [
         wire.incremental_alter_configs.AlterConfigsResource(
             resource_type=kind,
             resource_name=name,
             configs=[
                 wire.incremental_alter_configs.AlterableConfig(
-                    name=key, config_operation=_DELETE if value is None else _SET, value=value
+                    name=key, config_operation=operation, value=value
                 )
-                for key, value in values.items()
+                for key, operation, value in own
             ],
         )
-        for name, values in changes.items()
+        for name, own in edits.items()
     ]
-    request = wire.incremental_alter_configs.IncrementalAlterConfigsRequest(resources=resources)
+    request = wire.incremental_alter_configs.IncrementalAlterConfigsRequest(
+        resources=resources, validate_only=validate_only
+    )
     await client.request(to, request, idempotent=True)

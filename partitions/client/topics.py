@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
+from contextlib import suppress
 
 from partitions import wire
 from partitions.client.client import Client
+from partitions.client.errors import UNDECIDED, ClientError
 from partitions.client.routing import CONTROLLER, TopicPartition, by_topic
 from partitions.errors import ErrorCode
+from raftlog.addresses import Address
+
+_Results = Sequence[
+    "wire.create_topics.CreatableTopicResult | wire.delete_topics.DeletableTopicResult"
+]
 
 
 async def create(
@@ -21,31 +28,143 @@ async def create(
     validate_only: bool = False,
 ) -> None:
     """Create a topic. -1 is the cluster's default."""
-    topic = wire.create_topics.CreatableTopic(
-        name=name,
-        num_partitions=partitions,
-        replication_factor=replication_factor,
-        configs=[
-            wire.create_topics.CreatableTopicConfig(name=key, value=value)
-            for key, value in (configs or {}).items()
-        ],
-    )
-    request = wire.create_topics.CreateTopicsRequest(
-        topics=[topic], timeout=client.broker_timeout_ms, validate_only=validate_only
-    )
+    request = _creation(client, [name], partitions, replication_factor, configs or {})
+    request.validate_only = validate_only
     accept = [ErrorCode.TOPIC_ALREADY_EXISTS] if exist_ok else []
     await client.request(CONTROLLER, request, accept=accept, idempotent=exist_ok or validate_only)
 
 
+async def create_all(
+    client: Client,
+    names: Iterable[str],
+    partitions: int,
+    replication_factor: int,
+    configs: Mapping[str, str],
+    *,
+    idempotent: bool,
+) -> dict[str, ClientError | None]:
+    """Create topics at once; returns the error of each. `idempotent`: it does no harm if one is
+    said to exist because of an earlier attempt."""
+
+    async def send(some: list[str]) -> _Results:
+        request = _creation(client, some, partitions, replication_factor, configs)
+        return (await client.send(CONTROLLER, request)).topics
+
+    return await _for_all(client, names, send, idempotent)
+
+
+def _creation(
+    client: Client,
+    names: Iterable[str],
+    partitions: int,
+    replication_factor: int,
+    configs: Mapping[str, str],
+) -> wire.create_topics.CreateTopicsRequest:
+    given = [wire.create_topics.CreatableTopicConfig(name=k, value=v) for k, v in configs.items()]
+    topics = [
+        wire.create_topics.CreatableTopic(
+            name=name,
+            num_partitions=partitions,
+            replication_factor=replication_factor,
+            configs=given,
+        )
+        for name in names
+    ]
+    return wire.create_topics.CreateTopicsRequest(topics=topics, timeout=client.broker_timeout_ms)
+
+
 async def delete(client: Client, name: str, *, missing_ok: bool = False) -> None:
     """Delete a topic."""
-    request = wire.delete_topics.DeleteTopicsRequest(
-        topic_names=[name],
-        topics=[wire.delete_topics.DeleteTopicState(name=name)],
+    accept = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] if missing_ok else []
+    await client.request(
+        CONTROLLER, _deletion(client, [name]), accept=accept, idempotent=missing_ok
+    )
+
+
+async def delete_all(
+    client: Client, names: Iterable[str], *, idempotent: bool
+) -> dict[str, ClientError | None]:
+    """Delete topics at once, as `create_all` creates them."""
+
+    async def send(some: list[str]) -> _Results:
+        return (await client.send(CONTROLLER, _deletion(client, some))).responses
+
+    return await _for_all(client, names, send, idempotent)
+
+
+def _deletion(client: Client, names: list[str]) -> wire.delete_topics.DeleteTopicsRequest:
+    return wire.delete_topics.DeleteTopicsRequest(
+        topic_names=names,
+        topics=[wire.delete_topics.DeleteTopicState(name=name) for name in names],
         timeout=client.broker_timeout_ms,
     )
-    accept = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] if missing_ok else []
-    await client.request(CONTROLLER, request, accept=accept, idempotent=missing_ok)
+
+
+async def _for_all(
+    client: Client,
+    names: Iterable[str],
+    send: Callable[[list[str]], Awaitable[_Results]],
+    idempotent: bool,
+) -> dict[str, ClientError | None]:
+    """Only the topics that have failed for a passing reason are sent again."""
+    lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, "the response lacks the topic")
+    found: dict[str, ClientError | None] = dict.fromkeys(names, lacking)
+    left = list(found)
+
+    async def attempt() -> None:
+        try:
+            results = await send(left)
+        except ClientError as error:
+            found.update(dict.fromkeys(left, error))
+            raise
+        for each in results:
+            failed = ClientError.of(each.error_code, each.error_message)
+            failed.unknown = failed.code in UNDECIDED
+            found[each.name or ""] = failed if each.error_code else None
+        passing = {n: e for n in left if (e := found[n]) and e.code in client.retry.codes}
+        left[:] = passing
+        if passing:
+            raise max(passing.values(), key=lambda each: each.unknown)
+
+    with suppress(ClientError):  # it is among the results
+        await client.retrying(attempt, idempotent=idempotent)
+    return found
+
+
+async def trim(
+    client: Client, offsets: Mapping[TopicPartition, int]
+) -> dict[TopicPartition, int | ClientError]:
+    """Delete the records before these offsets, or all with -1; returns the new first offsets."""
+
+    async def ask(
+        leader: Address, partitions: list[TopicPartition]
+    ) -> dict[TopicPartition, int | ClientError]:
+        topics = [
+            wire.delete_records.DeleteRecordsTopic(
+                name=name,
+                partitions=[
+                    wire.delete_records.DeleteRecordsPartition(
+                        partition_index=number, offset=offsets[TopicPartition(name, number)]
+                    )
+                    for number in numbers
+                ],
+            )
+            for name, numbers in by_topic(partitions).items()
+        ]
+        request = wire.delete_records.DeleteRecordsRequest(
+            topics=topics, timeout=client.broker_timeout_ms
+        )
+        return {
+            TopicPartition(topic.name, part.partition_index): (
+                ClientError.of(part.error_code, address=leader)
+                if part.error_code
+                else part.low_watermark
+            )
+            for topic in (await client.send(leader, request)).topics
+            for part in topic.partitions
+        }
+
+    return await client.per_leader(offsets, ask)
 
 
 async def grow(client: Client, name: str, count: int) -> None:

@@ -10,6 +10,9 @@ from dataclasses import dataclass
 import pytest
 
 from cli.main import main
+from partitions import wire
+from partitions.client import NO_RETRY, Address, Client
+from partitions.client.sockets import Sockets
 from partitions.testing import SimCluster
 from tests.cli.mock_cluster import MockCluster, mock_cluster
 
@@ -66,3 +69,28 @@ def simulated(
     monkeypatch.setattr("cli.kafka.connecting.network", lambda target: cluster.network())
     monkeypatch.setattr("partitions.client.sockets.run", cluster.run)
     return cluster
+
+
+def answering(*responses: wire.Response) -> Client:
+    """A client whose broker gives these responses, each to all requests of its API."""
+    by_api = {each.API_KEY: each for each in responses}
+
+    class Answering(Sockets):
+        is_closed = False
+
+        def connection(self, address):
+            return self
+
+        async def open(self, timeout_s): ...
+
+        def close(self): ...
+
+        async def request(self, request, version, timeout_s):
+            return by_api[request.API_KEY]
+
+    served = [
+        wire.api_versions.ApiVersion(api_key=key, max_version=99)
+        for key in (*by_api, wire.ApiKey.API_VERSIONS)
+    ]
+    by_api[wire.ApiKey.API_VERSIONS] = wire.api_versions.ApiVersionsResponse(api_keys=served)
+    return Client(Answering("test"), [Address("host", 9092)], retry=NO_RETRY)

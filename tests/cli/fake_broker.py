@@ -13,11 +13,11 @@ import sys
 
 
 def answer(correlation: int, brokers: list[int]) -> bytes:
-    """A Metadata v1 response; the first broker is the controller."""
-    body = struct.pack(">ii", correlation, len(brokers))
+    """A Metadata v4 response; the first broker is the controller."""
+    body = struct.pack(">iii", correlation, 0, len(brokers))
     for broker in brokers:
         body += struct.pack(">ih4sih", broker, 4, b"host", 9092, -1)
-    body += struct.pack(">ii", brokers[0], 0)
+    body += struct.pack(">hii", -1, brokers[0], 0)
     return struct.pack(">i", len(body)) + body
 
 

@@ -7,16 +7,10 @@ import socket
 import threading
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from cli.exits import ExitCode
-from cli.kafka.draining import Leaderships
-from cli.shared_options import Address
-from partitions import wire
-from partitions.errors import ErrorCode
 from tests.cli.conftest import Runner
 from tests.live.waiting import wait_for
 
@@ -123,25 +117,13 @@ def test_wrong_arguments_are_told_before_anything_is_asked(
     "command",
     [
         ("config", "list", "--broker", "9"),
-        ("config", "set", "--broker", "9", "a=b"),
+        ("config", "set", "--broker", "9", "message.max.bytes=1000"),
         ("broker", "drain", "9"),
         ("broker", "drain", "9", "--undo"),
     ],
     ids=" ".join,
 )
-def test_a_broker_that_there_is_not(
-    quorate: Runner, monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
-) -> None:
-    def call(places: Any, target: Any, key: wire.ApiKey, *_: Any) -> Any:
-        assert key is wire.ApiKey.INCREMENTAL_ALTER_CONFIGS
-        refused = SimpleNamespace(error_code=ErrorCode.INVALID_REQUEST, error_message="clumsy")
-        return SimpleNamespace(responses=[refused])
-
-    monkeypatch.setattr("cli.kafka.configs._call", call)
-    known = {node: Address("host", node) for node in (2, 1, 3)}
-    monkeypatch.setattr("cli.kafka.configs.registered", lambda target: known)
-    leads = Leaderships((1, 2), controller=False, partitions=())
-    monkeypatch.setattr("cli.kafka.connection.first_answer", lambda target, work: leads)
+def test_a_broker_that_there_is_not(quorate: Runner, simulated, command: tuple[str, ...]) -> None:
     result = quorate(*command)
     assert result.code == ExitCode.FAILED
     assert result.err == "quorate: there is no broker 9; the brokers of this cluster are 1, 2, 3\n"
@@ -157,22 +139,18 @@ def test_nobody_there(quorate: Runner) -> None:
 
 def test_no_answer_in_time(quorate: Runner, silent: str) -> None:
     result = quorate("config", "list", "--topic", "t", "-b", silent, "--timeout", "0.2")
-    assert (result.code, "gives no response within 0.2 s" in result.err) == (
+    assert (result.code, "no response within 0.2 s" in result.err) == (
         ExitCode.TIMED_OUT,
         True,
     )
 
 
-def test_a_change_without_an_answer_may_still_happen(quorate: Runner, silent: str) -> None:
+def test_a_change_that_was_never_sent_does_not_happen(quorate: Runner, silent: str) -> None:
     """And one address that is connected to has all the time there is."""
     twice = ("-b", f"{silent},{silent}", "--timeout", "0.2")
     change = quorate("config", "set", "--topic", "t", "retention.ms=5", *twice)
-    assert (change.code, "gives no response within 0.2 s" in change.err) == (
-        ExitCode.TIMED_OUT,
-        True,
-    )
-    assert "the change may still be applied" in change.err
-    assert "may still be applied" not in quorate("config", "list", "--topic", "t", *twice).err
+    assert (change.code, "no response within 0.2 s" in change.err) == (ExitCode.TIMED_OUT, True)
+    assert "may still be applied" not in change.err
 
 
 def test_a_server_that_does_not_know_the_request(quorate: Runner, rude: str) -> None:

@@ -8,13 +8,14 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from cli.kafka.connection import NoAnswer, Unavailable
 from cli.kafka.log_dirs import row, without_copies
 from cli.kafka.quorum import describe, summarize
 from cli.shared_options import Address
 from partitions import wire
+from partitions.client import ClientError, Failure
+from partitions.client.sockets import run
 from partitions.errors import ErrorCode
-from tests.cli.conftest import Runner
+from tests.cli.conftest import Runner, answering
 
 Q, D = wire.messages(wire.ApiKey.DESCRIBE_QUORUM), wire.messages(wire.ApiKey.DESCRIBE_LOG_DIRS)
 AT = Address("host", 9001)
@@ -66,16 +67,6 @@ def test_a_leader_that_is_not_among_the_voters_gives_no_lag() -> None:
     assert "leader" not in column(found, "role")
 
 
-class Answering:
-    """A connection whose broker says the same always."""
-
-    def __init__(self, answer: Any) -> None:
-        self.answer = answer
-
-    def call(self, key: wire.ApiKey, version: int, question: Any) -> Any:
-        return self.answer
-
-
 @pytest.mark.parametrize(
     ("whole", "part", "expected"),
     [
@@ -90,8 +81,8 @@ def test_a_broker_that_cannot_describe_the_quorum(
     answer = Q.DescribeQuorumResponse(
         error_code=whole.value, error_message="no quorum", topics=[topic], nodes=[]
     )
-    with pytest.raises(Unavailable, match=expected):
-        describe(Answering(answer))  # type: ignore[arg-type]
+    with pytest.raises(ClientError, match=expected):
+        run(describe(answering(answer)))
 
 
 def log_dirs(code: int = 0, dir_code: int = 0) -> Any:
@@ -124,12 +115,12 @@ def test_a_topic_that_no_broker_has_is_found_out_when_all_have_answered() -> Non
     rows = [row(3, AT, log_dirs(), {"b", "mistyped"})]
     assert without_copies(rows, ["b", "mistyped"]) == ["mistyped"]
     assert without_copies(rows, []) == []
-    rows.append(row(4, AT, NoAnswer("connection refused", connected=False), set()))
+    rows.append(row(4, AT, ClientError("connection refused", Failure.UNREACHABLE), set()))
     assert without_copies(rows, ["mistyped"]) == [], "the silent one may have it"
 
 
 def test_brokers_that_do_not_answer_or_not_well() -> None:
-    silent = row(3, AT, NoAnswer("connection refused", connected=False), set())
+    silent = row(3, AT, ClientError("connection refused", Failure.UNREACHABLE), set())
     assert silent["reason"] == "unreachable, connection refused"
     denied = row(3, AT, log_dirs(ErrorCode.CLUSTER_AUTHORIZATION_FAILED), set())
     assert denied["reason"] == "CLUSTER_AUTHORIZATION_FAILED"
@@ -142,9 +133,9 @@ def test_brokers_that_do_not_answer_or_not_well() -> None:
 def test_wrong_settings_and_addresses_without_a_broker(
     quorate: Runner, command: tuple[str, ...]
 ) -> None:
-    result = quorate(*command, "-X", "ssl.crl.location=x")
+    result = quorate(*command, "-X", "ssl.engine.id=x")
     assert result.code == ExitCode.USAGE
-    assert "ssl.crl.location" in result.err
+    assert "ssl.engine.id" in result.err
     result = quorate(*command, "-b", "127.0.0.1:1")
     assert result.code == ExitCode.UNREACHABLE
     assert "127.0.0.1:1" in result.err

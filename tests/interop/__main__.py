@@ -23,7 +23,7 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
-from tests.interop import broker_batches, franz, installation, moving, pythons
+from tests.interop import administration, broker_batches, franz, installation, moving, pythons
 from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import apiserver
 from tests.interop.etcd import parts as etcd_parts
@@ -189,6 +189,7 @@ def main() -> int:
         table(systems, call_and_test(given.only, java, go)),
         run_programs(programs, systems),
         moving.run() if moves else (),
+        administration.run(RULES) if java and given.only in administration.NAME else (),
         old_rows.run(given.only, clients, systems),
         broker_batches.run(given.only, clients),
         installation.run(installs),
@@ -207,7 +208,7 @@ def main() -> int:
         not_run.add(moving.NAME)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])
     if not java:
-        not_run.update(call.name for call in CALLS)
+        not_run.update([call.name for call in CALLS], [administration.NAME])
     listed = set(PASSING.read_text().splitlines()) - not_run
     left_out = [f"{each.name}:" for each in etcd_parts.PARTS if each not in for_etcd]
     left_out += [] if kube else [f"{apiserver.NAME}:"]

@@ -14,10 +14,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from cli.kafka import cluster_description, quorum
-from cli.kafka.connection import NoAnswer, Unavailable, attempt
+from cli.kafka import cluster_description, connecting, quorum
 from cli.shared_options import Address
 from cli.supervision import processes
+from partitions.client import Client, ClientError
+from partitions.client.sockets import Sockets, run
 from tests.live.waiting import wait_for
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -251,17 +252,18 @@ def running(root: Path, **options: Any) -> Iterator[Cluster]:
 
 def controller_named_by(address: Address) -> int | None:
     """The leader of the metadata quorum, as one broker tells it; None when it cannot."""
-    try:
-        found = attempt(address, ASK_S, quorum.describe)
-    except Unavailable:
-        return None
-    return None if isinstance(found, NoAnswer) else found["leader"]
+    found = _asked(address, quorum.describe)
+    return None if found is None else found["leader"]
 
 
 def ask(address: Address) -> frozenset[int] | None:
     """Whom one broker lists, None when it does not answer."""
-    found = attempt(address, ASK_S, cluster_description.running)
-    return None if isinstance(found, NoAnswer) else found
+    return _asked(address, cluster_description.running)
+
+
+def _asked(address: Address, work: connecting.Work[Any]) -> Any:
+    found = run(connecting.ask(Client(Sockets("tests"), [address]), address, ASK_S, work))
+    return None if isinstance(found, ClientError) else found
 
 
 def exists(pid: int) -> bool:

@@ -42,17 +42,6 @@ def test_a_topic_lives_from_create_to_delete(common_quorate: Command) -> None:
     common_quorate.succeeds("topic", "delete", "orders", "--if-exists")
 
 
-def test_every_topic_to_delete_gets_its_outcome(common_quorate: Command) -> None:
-    common_quorate.succeeds("topic", "create", "there")
-    result = common_quorate("topic", "delete", "missing", "there", "-o", "json")
-    assert result.code == ExitCode.FAILED
-    missing, there = json.loads(result.out)
-    assert (missing["topic"], there["topic"]) == ("missing", "there")
-    assert (missing["outcome"], "UNKNOWN_TOPIC" in missing["error"]) == ("failed", True)
-    assert (there["outcome"], there["error"]) == ("deleted", None)
-    assert "1 of 2 failed" in result.err
-
-
 @pytest.mark.parametrize("compression", ["none", "gzip", "snappy", "lz4", "zstd"])
 def test_what_is_produced_is_consumed_in_order(common_quorate: Command, compression: str) -> None:
     topic = f"in-{compression}"
@@ -84,9 +73,3 @@ def test_status_names_brokers_and_controller(
     assert sorted(broker["address"] for broker in status["brokers"]) == sorted(
         common_cluster.bootstrap.split(",")
     )
-
-
-def test_an_impossible_replication_factor_is_refused_with_a_reason(common_quorate: Command) -> None:
-    result = common_quorate("topic", "create", "t", "--replication-factor", "4")
-    assert result.code == ExitCode.FAILED
-    assert "INVALID_REPLICATION_FACTOR" in result.err

@@ -26,6 +26,7 @@ from kafka.admin import ConfigResource as PythonResource
 
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka.configs import BROKER, TOPIC, Change, Owner, alter, describe
+from cli.kafka.connecting import run
 from cli.shared_options import Address, Target
 from partitions import wire
 from partitions.errors import ErrorCode, KafkaError
@@ -66,7 +67,7 @@ def seen(cluster: Cluster, owner: Owner, name: str) -> dict[int, tuple[str | Non
     found = {}
     for broker in cluster.brokers.values():
         if broker.pid is not None:
-            rows = {row["name"]: row for row in describe(owner, at(cluster, broker.id))}
+            rows = {row["name"]: row for row in run(at(cluster, broker.id), describe, owner)}
             found[broker.id] = (rows[name]["value"], rows[name]["source"])
     return found
 
@@ -208,8 +209,10 @@ def test_kafka_python_changes_a_topic_and_a_broker(shared_cluster: Cluster) -> N
         assert _own(admin, topic)["segment.ms"] == "200000"
         broker = PythonResource("BROKER", "2", configs={"fetch.max.bytes": "50000000"})
         admin.alter_configs([broker])
-        assert describe(Owner(BROKER, "2"), at(shared_cluster, 1))
-        rows = {row["name"]: row for row in describe(Owner(BROKER, "2"), at(shared_cluster, 1))}
+        assert run(at(shared_cluster, 1), describe, Owner(BROKER, "2"))
+        rows = {
+            row["name"]: row for row in run(at(shared_cluster, 1), describe, Owner(BROKER, "2"))
+        }
         assert (rows["fetch.max.bytes"]["value"], rows["fetch.max.bytes"]["source"]) == (
             "50000000",
             "broker",
@@ -229,18 +232,18 @@ def test_every_layer_counts_and_every_broker_says_the_same(shared_cluster: Clust
     topic = Owner(TOPIC, new_topic(shared_cluster))
     name, target = "message.timestamp.after.max.ms", at(shared_cluster, 1)
     wait_seen(shared_cluster, topic, name, "3600000", "default")
-    alter(EVERYBODY, [Change("set", f"log.{name}", "1")], target)
+    run(target, alter, EVERYBODY, [Change("set", f"log.{name}", "1")])
     wait_seen(shared_cluster, topic, name, "1", "cluster")
-    alter(Owner(BROKER, "2"), [Change("set", f"log.{name}", "2")], target)
+    run(target, alter, Owner(BROKER, "2"), [Change("set", f"log.{name}", "2")])
     expected = {1: ("1", "cluster"), 2: ("2", "broker"), 3: ("1", "cluster")}
     wait_for(
         lambda: seen(shared_cluster, topic, name) == expected, PATIENCE_S, "broker 2 to differ"
     )
-    alter(topic, [Change("set", name, "3")], target)
+    run(target, alter, topic, [Change("set", name, "3")])
     wait_seen(shared_cluster, topic, name, "3", "topic")
-    alter(topic, [Change("unset", name)], target)
-    alter(Owner(BROKER, "2"), [Change("unset", f"log.{name}")], target)
-    alter(EVERYBODY, [Change("unset", f"log.{name}")], target)
+    run(target, alter, topic, [Change("unset", name)])
+    run(target, alter, Owner(BROKER, "2"), [Change("unset", f"log.{name}")])
+    run(target, alter, EVERYBODY, [Change("unset", f"log.{name}")])
     wait_seen(shared_cluster, topic, name, "3600000", "default")
 
 
@@ -249,7 +252,12 @@ def test_a_smaller_largest_message_is_enforced(shared_cluster: Cluster) -> None:
     client = ConfluentClient(shared_cluster.bootstrap)
     large = Record(random.Random(1).randbytes(5000))
     assert client.produce(topic, [large]) == [0]
-    alter(Owner(TOPIC, topic), [Change("set", "max.message.bytes", "2000")], at(shared_cluster, 2))
+    run(
+        at(shared_cluster, 2),
+        alter,
+        Owner(TOPIC, topic),
+        [Change("set", "max.message.bytes", "2000")],
+    )
     wait_seen(shared_cluster, Owner(TOPIC, topic), "max.message.bytes", "2000", "topic")
     with pytest.raises(KafkaError) as caught:
         client.produce(topic, [large])
@@ -265,22 +273,22 @@ def test_a_shorter_retention_trims(shared_cluster: Cluster) -> None:
     records = [Record(b"v" * 1000, None, (), old_ms) for _ in range(1000)]
     client.produce(topic, records)
     assert client.earliest(topic) == 0
-    alter(EVERYBODY, [Change("set", "log.retention.check.interval.ms", "100")], target)
-    alter(Owner(TOPIC, topic), [Change("set", "retention.ms", "3600000")], target)
+    run(target, alter, EVERYBODY, [Change("set", "log.retention.check.interval.ms", "100")])
+    run(target, alter, Owner(TOPIC, topic), [Change("set", "retention.ms", "3600000")])
     wait_for(lambda: client.earliest(topic) > 500, PATIENCE_S, "old segments to go")
-    alter(EVERYBODY, [Change("unset", "log.retention.check.interval.ms")], target)
+    run(target, alter, EVERYBODY, [Change("unset", "log.retention.check.interval.ms")])
 
 
 def test_topics_no_longer_come_by_themselves(shared_cluster: Cluster) -> None:
     if shutil.which("kcat") is None:
         pytest.skip("kcat is not installed")
     target = at(shared_cluster, 1)
-    alter(EVERYBODY, [Change("set", "auto.create.topics.enable", "false")], target)
+    run(target, alter, EVERYBODY, [Change("set", "auto.create.topics.enable", "false")])
     for broker in (1, 2, 3):
         owner = Owner(BROKER, str(broker))
 
         def follows(owner: Owner = owner) -> bool:
-            rows = {row["name"]: row["value"] for row in describe(owner, target)}
+            rows = {row["name"]: row["value"] for row in run(target, describe, owner)}
             return bool(rows["auto.create.topics.enable"] == "false")
 
         wait_for(follows, PATIENCE_S, f"{owner} to follow")
@@ -288,7 +296,7 @@ def test_topics_no_longer_come_by_themselves(shared_cluster: Cluster) -> None:
     command = ["kcat", "-b", shared_cluster.bootstrap, *arguments]
     done = subprocess.run(command, input=b"x", capture_output=True, timeout=60, check=False)
     assert done.returncode != 0
-    alter(EVERYBODY, [Change("unset", "auto.create.topics.enable")], target)
+    run(target, alter, EVERYBODY, [Change("unset", "auto.create.topics.enable")])
     listed = subprocess.run(
         ["kcat", "-b", shared_cluster.bootstrap, "-L", "-J"],
         capture_output=True,
@@ -348,8 +356,8 @@ def produced(address: Address, topic: str) -> int:
 def test_settings_outlive_the_death_of_all_brokers(cluster: Cluster) -> None:
     topic = Owner(TOPIC, new_topic(cluster))
     target = at(cluster, 3)
-    alter(topic, [Change("set", "min.insync.replicas", "3")], target)
-    alter(EVERYBODY, [Change("set", "message.max.bytes", "3000")], target)
+    run(target, alter, topic, [Change("set", "min.insync.replicas", "3")])
+    run(target, alter, EVERYBODY, [Change("set", "message.max.bytes", "3000")])
     cluster.kill_all()
     for broker in (1, 2, 3):
         cluster.start(broker)
@@ -366,7 +374,7 @@ def test_settings_outlive_the_death_of_all_brokers(cluster: Cluster) -> None:
     refused = ErrorCode.NOT_ENOUGH_REPLICAS
     wait_for(lambda: produced(address, topic.name) == refused, PATIENCE_S, "writes to be refused")
     running = next(each.id for each in cluster.brokers.values() if each.pid is not None)
-    alter(topic, [Change("unset", "min.insync.replicas")], at(cluster, running))
+    run(at(cluster, running), alter, topic, [Change("unset", "min.insync.replicas")])
     wait_seen(cluster, topic, "min.insync.replicas", "1", "default")
     assert client.produce(topic.name, [Record(b"two are enough")])[0] >= 1
 
@@ -378,5 +386,5 @@ def test_without_a_quorum_nothing_is_changed_and_that_is_said(cluster: Cluster) 
     cluster.kill(2)
     target = Target((cluster.brokers[3].kafka,), 3.0)
     with pytest.raises(CommandFailed) as caught:
-        alter(topic, [Change("set", "retention.ms", "5")], target)
+        run(target, alter, topic, [Change("set", "retention.ms", "5")])
     assert caught.value.exit_code == ExitCode.TIMED_OUT

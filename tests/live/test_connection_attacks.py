@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from cli.kafka.configs import BROKER, Change, Owner, alter
+from cli.kafka.connecting import run
 from cli.shared_options import Target
 from partitions import wire
 from partitions.wire import ApiKey
@@ -42,11 +43,11 @@ def setting(broker: Broker, name: str, value: str) -> Iterator[None]:
     """One of the broker's settings, other than usual for the block."""
     target = Target((broker.kafka,), PATIENCE_S)
     owner = Owner(BROKER, str(broker.id))
-    alter(owner, [Change("set", name, value)], target)
+    run(target, alter, owner, [Change("set", name, value)])
     try:
         yield
     finally:
-        alter(owner, [Change("unset", name)], target)
+        run(target, alter, owner, [Change("unset", name)])
 
 
 def log_bytes(broker: Broker) -> int:

@@ -13,6 +13,7 @@ from kafka import KafkaAdminClient
 from metadata.settings.logins import KERBEROS_MODULE, KerberosLogin
 from partitions.security.sasl.exchange import LoginFailed
 from raftlog.errors import Misconfigured
+from tests.live.conftest import command
 from tests.live.key_distribution_center import BROKER, MISSING, key_distribution_center
 from tests.live.login_broker import login_broker
 from tests.live.test_logins import only_first_handshake
@@ -66,3 +67,11 @@ def test_clients(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             client = KafkaAdminClient(bootstrap_servers=broker.closed, **KERBEROS)
             assert client.list_topics() == ["topic"]
             client.close()
+            login = ("-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=GSSAPI")
+            listing = (broker.closed.replace("127.0.0.1", "localhost"), "topic", "list", *login)
+            assert "topic" in command(*listing).out
+            (tmp_path / "tickets").unlink()
+            assert "run kinit" in command(*listing).err
+            assert (
+                "topic" in command(*listing, f"-Xsasl.kerberos.keytab={tmp_path}/alice.keytab").out
+            )

@@ -25,6 +25,7 @@ from kafka.net.sasl.oauth import AbstractTokenProvider as BlockingTokens
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.settings.logins import PLAIN_MODULE
 from partitions import wire
+from tests.cli.input.test_tokens import BEARER, SECRET, provider  # noqa: F401
 from tests.live.conftest import Result, command
 from tests.live.login_broker import LoginBroker, login_broker
 from tests.live.waiting import wait_for
@@ -302,3 +303,13 @@ def test_many_failed_logins_leave_others_alone(broker: LoginBroker) -> None:
             client.list_topics(timeout=PATIENCE_S)
         failing.result()
     assert broker.log.read_text().count("login failed") - before < FAILURES / 2
+
+
+@pytest.mark.parametrize("password", ["right", "wrong"])
+def test_a_command_with_a_token(broker: LoginBroker, provider: Any, password: str) -> None:  # noqa: F811
+    provider.body = json.dumps({"access_token": token(password)}).encode()
+    settings = [f"sasl.oauthbearer.{name}={x}" for name, x in (provider.setting | SECRET).items()]
+    options = [f"-X{each}" for each in (*BEARER.split(), *settings)]
+    result = command(broker.closed, "cluster", "quorum", *options)
+    assert (result.code == 0) == (password == "right"), result
+    assert ("does not accept the token" in result.err) == (password == "wrong")

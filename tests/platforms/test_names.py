@@ -17,10 +17,11 @@ from click.testing import CliRunner
 from structlog.testing import capture_logs
 
 import metadata
-from cli.kafka import dialing
+from cli.kafka import connecting as commands
 from cli.shared_options import Address, step_s, target_options
 from metadata.host import client_connections
 from metadata.store.errors import Unavailable
+from partitions.client import Client, dialing
 from partitions.server.host.shutdown import unless_stopped
 from raftlog import free_ports, system
 from raftlog.errors import Misconfigured
@@ -173,14 +174,17 @@ async def test_a_client_of_the_store_says_that_it_waits_for_a_name(names):
 
 def test_a_look_up_has_the_time_of_the_command_and_not_of_its_step(names, monkeypatch):
     monkeypatch.setattr(dialing, "SLOW_S", 0.01)
-    monkeypatch.setattr(dialing, "note", lambda text: names.name in text and names.answers.set())
+    monkeypatch.setattr(commands, "note", lambda text: names.name in text and names.answers.set())
     names.answers.clear()
 
     @click.command()
     @target_options
     def command(target):
-        assert dialing.resolve(names.name, 0.001)
-        dialing.dial(Address(names.name, server.getsockname()[1]), PATIENCE_S).close()
+        address = Address(names.name, server.getsockname()[1])
+        with commands.connected(target) as client:
+            found = commands.complete(commands.ask(client, address, 0.001, Client.connect))
+        assert "name server" not in str(found) and names.answers.is_set()
+        dialing.dial(address, PATIENCE_S).close()
 
     with socket.create_server(("127.0.0.1", 0)) as server:
         CliRunner().invoke(command, [f"--timeout={PATIENCE_S}"], catch_exceptions=False)

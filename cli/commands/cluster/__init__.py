@@ -13,7 +13,7 @@ import click
 
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
-from cli.exits import ExitCode
+from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.completion import complete_brokers
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
@@ -39,19 +39,12 @@ cluster.add_command(recover)
 def status(ctx: click.Context, output: str, target: Target) -> None:
     """Show brokers, the controller and missing replicas, as every broker sees them.
 
-    Every broker that a bootstrap address knows is queried directly, for at most 3 seconds, or
-    --timeout if that is less. Exits with 1 and the reasons unless all respond and agree on a
+    Every broker that a bootstrap address knows is queried directly, with 3 seconds per response,
+    or --timeout if that is less. Exits with 1 and the reasons unless all respond and agree on a
     controller, and every partition has a leader and all its replicas. The column DRAINING appears
     while a broker is drained (`broker drain`), which is not a failure.
     """
-    from cli.kafka.connection import nobody_answers
-    from cli.kafka.health import summarize
-    from cli.kafka.survey import ASK_S, View, survey
-
-    found = survey(target.bootstrap, target.step_s(ASK_S))
-    if not any(isinstance(answer, View) for answer in found.values()):
-        raise nobody_answers(found)
-    summary = summarize(found)
+    summary = _summary(target)
     if output == "json":
         emit_json(summary)
     else:
@@ -72,18 +65,16 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     partition or the brokers' store has no leader; 3 or 4 when no broker responds at all. `cluster
     status` shows details.
     """
-    from cli.kafka.connection import nobody_answers
-    from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, summarize, verdict
-    from cli.kafka.survey import ASK_S, View, survey
+    from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, verdict
 
-    found = survey(target.bootstrap, target.step_s(ASK_S))
-    code, reasons, word, store = ExitCode.OK, [], UNAVAILABLE, None
-    if any(isinstance(answer, View) for answer in found.values()):
-        summary = summarize(found)
+    word, store = UNAVAILABLE, None
+    try:
+        summary = _summary(target)
         word, reasons, store = verdict(summary), summary["reasons"], summary["store"]
         code = {OK: ExitCode.OK, DEGRADED: ExitCode.FAILED}.get(word, ExitCode.UNAVAILABLE)
-    else:
-        failure = nobody_answers(found)
+    except CommandFailed as failure:
+        if failure.exit_code == ExitCode.USAGE:
+            raise
         code, reasons = ExitCode(failure.exit_code), [failure.message]
     if output == "json":
         emit_json({"verdict": word, "reasons": reasons, "store": store})
@@ -104,10 +95,10 @@ def quorum(output: str, target: Target) -> None:
     member, CAUGHT UP the time since that member last had the whole log. `-` means unknown: the
     leader has heard nothing since its election, or the member is still behind.
     """
-    from cli.kafka.connection import first_answer
+    from cli.kafka.connecting import run
     from cli.kafka.quorum import describe
 
-    found = first_answer(target, describe)
+    found = run(target, describe)
     if output == "json":
         emit_json(found)
     else:
@@ -129,9 +120,10 @@ def voters() -> None:
 @target_options
 def add(broker: int, output: str, target: Target) -> None:
     """Give a running broker a vote."""
+    from cli.kafka.connecting import run
     from cli.kafka.voters import change
 
-    change(broker, target, vote=True)
+    run(target, change, broker, vote=True)
     emit_record(output, {"broker": broker, "votes": True})
 
 
@@ -145,10 +137,11 @@ def remove(broker: int, wait_s: float, output: str, target: Target) -> None:
 
     Exits with 4 if the brokers' store still needs it after --wait: keep it running then.
     """
+    from cli.kafka.connecting import run
     from cli.kafka.voters import change, wait_for_store
 
-    change(broker, target, vote=False)
-    wait_for_store(broker, target, wait_s)
+    run(target, change, broker, vote=False)
+    run(target, wait_for_store, broker, wait_s)
     emit_record(output, {"broker": broker, "votes": False})
 
 
@@ -162,12 +155,10 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
     Until then, the cluster works as in the earlier release, and brokers can return to that one.
     Afterwards they cannot. It is refused as long as a broker of the earlier release is registered.
     """
-    from functools import partial
-
     from cli.kafka.cluster_description import raise_level
-    from cli.kafka.connection import first_answer
+    from cli.kafka.connecting import run
 
-    found = first_answer(target, partial(raise_level, validate_only=dry_run))
+    found = run(target, raise_level, validate_only=dry_run)
     if output == "json":
         present = found.present if dry_run else found.highest
         emit_json({"feature_level": {"present": present, "highest": found.highest}})
@@ -177,6 +168,18 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
         echo(f"all brokers are ready for feature level {found.highest}")
     else:
         echo(f"the cluster is at feature level {found.highest} now, before {found.present}")
+
+
+def _summary(target: Target) -> dict[str, Any]:
+    """What all brokers say. CommandFailed if none responds."""
+    from cli.kafka.connecting import complete, connected
+    from cli.kafka.health import summarize
+    from cli.kafka.survey import require_view, survey
+
+    with connected(target) as client:
+        found = complete(survey(client))
+    require_view(found)
+    return summarize(found)
 
 
 def _emit_quorum(found: dict[str, Any]) -> None:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -11,12 +10,7 @@ from cli.commands.reassign import until_moved
 from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from metadata.cluster.decisions.balance import Place
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 
 
 @click.command(epilog="Example: quorate cluster balance --sample 10 --dry-run")
@@ -51,13 +45,14 @@ def balance(
     Exits with 0 when everything has moved, and with 4 when something has not after --wait: run it
     again then.
     """
+    from cli.kafka.connecting import run
     from cli.kafka.reassignments import balance as balancing
 
-    plan = balancing.plan(target, sample_s)
+    plan = run(target, balancing.plan, sample_s)
     document = plan.document()
     if output != "json":
         _emit_plan(document, with_traffic=bool(sample_s))
-    moved = 0 if dry_run else _carry_out(plan.changes, batch, wait_s, target)
+    moved = 0 if dry_run else run(target, balancing.carry_out, plan, batch, wait_s)
     if output == "json":
         emit_json(document if dry_run else {**document, "partitions_changed": moved})
     if not dry_run and moved < len(plan.changes):
@@ -66,27 +61,6 @@ def balance(
             f"{wait_s:g} s",
             ExitCode.TIMED_OUT,
         )
-
-
-def _carry_out(
-    changes: Mapping[Place, Sequence[int]], batch: int, wait_s: float, target: Target
-) -> int:
-    """Change some partitions after the others until the time is up; how many have changed."""
-    from cli.kafka import reassignments
-
-    due, places, moved = time.monotonic() + wait_s, sorted(changes), 0
-    while moved < len(places):
-        some = places[moved : moved + batch]
-        if len(places) > batch:
-            note(f"quorate: partitions {moved + 1} to {moved + len(some)} of {len(places)}")
-        reassignments.reassign({place: changes[place] for place in some}, target)
-        left = reassignments.wait(set(some), target, max(0, due - time.monotonic()))
-        moved += len(some) - len(left)
-        if left:
-            return moved
-    if places:
-        reassignments.elect_preferred(target)
-    return moved
 
 
 def _emit_plan(document: dict[str, Any], *, with_traffic: bool) -> None:

@@ -6,7 +6,6 @@ import click
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
-from cli.kafka import clients
 from cli.shared_options import Setting, Target, output_option, partitions_option, target_options
 from cli.terminal.completion import complete_assignments, complete_settings, complete_topics
 from cli.terminal.output import emit_rows
@@ -68,15 +67,10 @@ def add_partitions(name: str, total: int, output: str, target: Target) -> None:
     Records with the same key may go to another partition than before. Clients see new partitions
     when they next refresh their metadata (metadata.max.age.ms, five minutes by default).
     """
-    from confluent_kafka.admin import NewPartitions
+    from cli.kafka.connecting import run
+    from cli.kafka.topics import grow
 
-    client = clients.admin(target)
-    future = client.create_partitions(
-        [NewPartitions(name, total)],
-        request_timeout=target.timeout_s,
-        operation_timeout=target.timeout_s,
-    )[name]
-    clients.result_of(future, target, f"adding partitions to topic {name!r}")
+    run(target, grow, name, total)
     rows = [{"topic": name, "partitions": total}]
     emit_rows(output, rows, {"topic": "TOPIC", "partitions": "PARTITIONS"})
 
@@ -100,31 +94,21 @@ def trim(
 
     Each partition's outcome is reported, also when others fail.
     """
-    from confluent_kafka import OFFSET_END, TopicPartition
-
-    from cli.commands.topic import failed_of, partition_rows
+    from cli.kafka import topics
+    from cli.kafka.connecting import failed_of, failure, run
+    from cli.kafka.topic_partitions import PartitionSelection
 
     if (before is None) is not everything:
         raise CommandFailed("give --before OFFSET, or --everything", ExitCode.USAGE)
-    client = clients.admin(target)
-    there = [row["partition"] for row in partition_rows(client, [name], target)]
-    for number in partitions:
-        if number not in there:
-            raise clients.no_partition(name, number, len(there))
-    offset = OFFSET_END if before is None else before
-    wanted = [TopicPartition(name, number, offset) for number in partitions or there]
-    futures = client.delete_records(
-        wanted, request_timeout=target.timeout_s, operation_timeout=target.timeout_s
-    )
+    found = run(target, topics.trim, PartitionSelection(name, partitions), before)
     rows, failures = [], []
-    for place, future in sorted(futures.items(), key=lambda item: item[0].partition):
-        row = {"topic": name, "partition": place.partition, "first_offset": None, "error": None}
-        doing = f"trimming {name} {place.partition}"
-        try:
-            row["first_offset"] = clients.result_of(future, target, doing).low_watermark
-        except CommandFailed as error:
-            failures.append(error)
-            row["error"] = error.message
+    for (_, number), first in sorted(found.items()):
+        row = {"topic": name, "partition": number, "first_offset": None, "error": None}
+        if isinstance(first, int):
+            row["first_offset"] = first
+        else:
+            failures.append(failure(first, f"trimming {name} {number}"))
+            row["error"] = failures[-1].message
         rows.append(row)
     columns = {"topic": "TOPIC", "partition": "PARTITION", "first_offset": "FIRST"}
     if failures and len(rows) > 1:

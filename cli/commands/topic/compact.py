@@ -42,17 +42,19 @@ def compact(name: str, now: bool, wait_s: float, output: str, target: Target) ->
     With --now, exits with 0 when all replicas are compacted, with 1 when one cannot be compacted,
     and with 4 when they are not ready after --wait. They continue then.
     """
-    from cli.commands.topic import partition_rows
-    from cli.kafka import clients
+    from cli.kafka.broker_metrics import admin_ports
     from cli.kafka.compaction import Watch, request
+    from cli.kafka.connecting import run, security
+    from cli.kafka.topics import partition_rows
 
-    parts = partition_rows(clients.admin(target), [name], target)
+    parts = run(target, partition_rows, [name])
     replicas = [(row["partition"], node) for row in parts for node in row["replicas"]]
-    watch = Watch(name, replicas, target)
+    brokers = run(target, admin_ports, {node for _, node in replicas})
+    watch = Watch(name, replicas, brokers, target.timeout_s, security(target).tls)
     states = watch.look()
     requested_ms = 0
     if now:
-        requested_ms = request(name, states, target)
+        requested_ms = run(target, request, name, states)
         states = watch.wait(requested_ms, wait_s)
     emit_rows(output, [state.row() for state in states], COLUMNS)
     if now:

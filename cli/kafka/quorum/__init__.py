@@ -7,26 +7,27 @@ without a leader can be described too.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from cli.kafka.connection import refused
-from partitions.client_connection import Connection, describe_quorum
+from partitions import wire
+from partitions.client import ANY, Client, ClientError, Destination
+from partitions.client.cluster import describe_quorum
 from partitions.errors import ErrorCode
 from raftlog.addresses import join
 
 _UNKNOWN = -1
 
 
-def describe(connection: Connection) -> dict[str, Any]:
-    """The quorum, as one broker describes it; raises Unavailable."""
-    answer = describe_quorum(connection)
+async def describe(client: Client, to: Destination = ANY) -> dict[str, Any]:
+    """The quorum, as one broker describes it."""
+    answer = await describe_quorum(client, to)
     partitions = [part for topic in answer.topics for part in topic.partitions]
     codes = [answer.error_code, *(part.error_code for part in partitions)]
     if any(codes) or not partitions:
         error = next((code for code in codes if code), ErrorCode.UNKNOWN_SERVER_ERROR)
         text = answer.error_message or "the quorum cannot be described"
-        raise refused(error, text)
+        raise ClientError.of(error, text)
     return summarize(partitions[0], addresses(answer.nodes))
 
 
@@ -35,7 +36,7 @@ def voters(description: Mapping[str, Any]) -> set[int]:
     return {each["id"] for each in description["members"] if each["role"] != "observer"}
 
 
-def addresses(nodes: Any) -> dict[int, str]:
+def addresses(nodes: Iterable[wire.describe_quorum.Node]) -> dict[int, str]:
     """`host:port` of the first listener of each node."""
     return {
         node.node_id: join(node.listeners[0].host, node.listeners[0].port)
@@ -44,10 +45,15 @@ def addresses(nodes: Any) -> dict[int, str]:
     }
 
 
-def summarize(partition: Any, places: Mapping[int, str]) -> dict[str, Any]:
+def summarize(
+    partition: wire.describe_quorum.ResponsePartitionData, places: Mapping[int, str]
+) -> dict[str, Any]:
     """The quorum as one document. Times and ages are both by the leader's clock."""
     leader = partition.leader_id
-    own = next((each for each in partition.current_voters if each.replica_id == leader), None)
+    unknown = wire.describe_quorum.ReplicaState(
+        log_end_offset=_UNKNOWN, last_fetch_timestamp=_UNKNOWN, last_caught_up_timestamp=_UNKNOWN
+    )
+    own = next((each for each in partition.current_voters if each.replica_id == leader), unknown)
     members = [(each, "voter") for each in partition.current_voters]
     members += [(each, "observer") for each in partition.observers]
     return {
@@ -59,12 +65,10 @@ def summarize(partition: Any, places: Mapping[int, str]) -> dict[str, Any]:
                 "id": each.replica_id,
                 "role": "leader" if each.replica_id == leader else role,
                 "log_end": _known(each.log_end_offset),
-                "lag": _behind(own and own.log_end_offset, each.log_end_offset),
-                "heard_ms_ago": _behind(
-                    own and own.last_fetch_timestamp, each.last_fetch_timestamp
-                ),
+                "lag": _behind(own.log_end_offset, each.log_end_offset),
+                "heard_ms_ago": _behind(own.last_fetch_timestamp, each.last_fetch_timestamp),
                 "caught_up_ms_ago": _behind(
-                    own and own.last_caught_up_timestamp, each.last_caught_up_timestamp
+                    own.last_caught_up_timestamp, each.last_caught_up_timestamp
                 ),
                 "address": places.get(each.replica_id),
                 "directory": bytes(each.replica_directory_id).hex(),
@@ -78,7 +82,5 @@ def _known(number: int) -> int | None:
     return None if number == _UNKNOWN else number
 
 
-def _behind(leader: int | None, follower: int) -> int | None:
-    if leader is None or _UNKNOWN in (leader, follower):
-        return None
-    return max(0, leader - follower)
+def _behind(leader: int, follower: int) -> int | None:
+    return None if _UNKNOWN in (leader, follower) else max(0, leader - follower)

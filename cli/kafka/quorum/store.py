@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from partitions.client_connection import STORE_TOPIC, Connection, describe_quorum
+from partitions.client import Address, Client
+from partitions.client.cluster import STORE_TOPIC, describe_quorum
 from partitions.errors import ErrorCode
 
 RECOVER: Final = "docs/operate/recovery.md#the-brokers-store"
@@ -26,15 +27,12 @@ class StoreView(NamedTuple):
     """Why its own copy is out of service."""
 
 
-def describe(connection: Connection) -> StoreView | None:
+async def describe(client: Client, address: Address) -> StoreView | None:
     """None if the broker has nothing to do with a store, or cannot tell."""
-    try:
-        answer = describe_quorum(connection, STORE_TOPIC)
-    except ConnectionError:
-        return None
+    answer = await describe_quorum(client, address, STORE_TOPIC)
     part = next((part for topic in answer.topics for part in topic.partitions), None)
     if part is not None and part.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
-        return StoreView(damage=part.error_message)
+        return StoreView(damage=part.error_message or "its log says how")
     if part is None or part.error_code or answer.error_code:
         return None
     members = [*part.current_voters, *part.observers]

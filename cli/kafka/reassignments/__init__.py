@@ -8,9 +8,7 @@ the one plan with two steps, because a damaged replica has to leave before a new
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
-from functools import partial
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -18,14 +16,13 @@ from cli.exits import CommandFailed, ExitCode
 from cli.kafka import log_dirs
 from cli.kafka.cluster_description import brokers, describe, metadata
 from cli.kafka.configs import no_broker
-from cli.kafka.connection import NoAnswer, attempt, first_answer, refused
+from cli.kafka.connecting import doing
 from cli.kafka.reassignments.progress import Sample, in_words, leaders, pace, sample
-from cli.shared_options import Target
 from cli.terminal.output import note
 from metadata.cluster.decisions import Location
 from metadata.cluster.decisions.balance import Place
 from partitions import wire
-from partitions.client_connection import Connection
+from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
 
 LOOK_S = 0.5
 PROGRESS_S = 5.0
@@ -33,7 +30,6 @@ PROGRESS_S = 5.0
 RATE_S = 1.0
 """Time between two looks at the bytes, for a rate."""
 PER_REQUEST_MAX = 1_000
-_ALTER, _LIST = wire.ApiKey.ALTER_PARTITION_REASSIGNMENTS, wire.ApiKey.LIST_PARTITION_REASSIGNMENTS
 
 
 class Node(NamedTuple):
@@ -58,48 +54,34 @@ class Layout(NamedTuple):
         return {place for place, nodes in self.leaving.items() if broker in nodes}
 
 
-def layout(target: Target) -> Layout:
+async def layout(client: Client) -> Layout:
     """All brokers, and all partitions with the brokers that they have or will have."""
+    nodes = (await describe(client)).brokers
+    moving = await topics.reassignments(client)
+    leaving: dict[Place, frozenset[int]] = {
+        place: frozenset(part.removing_replicas) for place, part in moving.items()
+    }
+    replicas = {
+        (topic.name or "", part.partition_index): part.replica_nodes
+        for topic in (await metadata(client)).topics
+        for part in topic.partitions
+    }
+    return Layout(
+        {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in nodes},
+        {
+            place: tuple([node for node in nodes if node not in leaving.get(place, ())])
+            for place, nodes in replicas.items()
+        },
+        leaving,
+    )
 
-    def ask(connection: Connection) -> Layout:
-        brokers = describe(connection).brokers
-        leaving = {p: frozenset(part.removing_replicas) for p, part in _moving(connection)}
-        replicas = {
-            (topic.name, part.partition_index): tuple(part.replica_nodes)
-            for topic in metadata(connection).topics
-            for part in topic.partitions
-        }
-        return Layout(
-            {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in brokers},
-            {
-                place: tuple([node for node in nodes if node not in leaving.get(place, ())])
-                for place, nodes in replicas.items()
-            },
-            leaving,
-        )
 
-    return first_answer(target, ask)
-
-
-def layout_with(broker: int, target: Target) -> Layout:
+async def layout_with(client: Client, broker: int) -> Layout:
     """The same; CommandFailed if the broker is not registered."""
-    found = layout(target)
+    found = await layout(client)
     if broker not in found.nodes:
         raise no_broker(broker, found.nodes)
     return found
-
-
-def _moving(connection: Connection) -> list[tuple[Place, Any]]:
-    """The reassignments in progress. Raises Unavailable."""
-    question = wire.messages(_LIST).ListPartitionReassignmentsRequest(topics=None)
-    answer = connection.call(_LIST, 0, question)
-    if answer.error_code:
-        raise refused(answer.error_code, answer.error_message)
-    return [
-        ((topic.name, part.partition_index), part)
-        for topic in answer.topics
-        for part in topic.partitions
-    ]
 
 
 def locations(there: Layout, *, without: int) -> dict[int, Location]:
@@ -133,91 +115,69 @@ def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[in
     }
 
 
-def reassign(plan: Mapping[Place, Sequence[int] | None], target: Target) -> None:
-    """Start to move partitions to these nodes; None cancels. CommandFailed has the first error."""
+async def reassign(client: Client, plan: Mapping[Place, Sequence[int] | None]) -> None:
+    """Start to move partitions to these nodes; None cancels. Raises the first error."""
     places = sorted(plan)
     for start in range(0, len(places), PER_REQUEST_MAX):
-        some = {place: plan[place] for place in places[start : start + PER_REQUEST_MAX]}
-        first_answer(target, partial(_alter, some, target))
+        some = {TopicPartition(*p): plan[p] for p in places[start : start + PER_REQUEST_MAX]}
+        response = await topics.reassign(client, some, accept=ALL_ERRORS)
+        if response.error_code:
+            raise ClientError.of(response.error_code, response.error_message)
+        for topic in response.responses:
+            for part in topic.partitions:
+                if part.error_code:
+                    text = f"{topic.name}-{part.partition_index}: {part.error_message}"
+                    raise ClientError.of(part.error_code, text)
 
 
-def _alter(
-    plan: Mapping[Place, Sequence[int] | None], target: Target, connection: Connection
-) -> None:
-    m = wire.messages(_ALTER)
-    topics: dict[str, list[Any]] = {}
-    for (topic, number), nodes in plan.items():
-        part = m.ReassignablePartition(
-            partition_index=number, replicas=None if nodes is None else list(nodes)
-        )
-        topics.setdefault(topic, []).append(part)
-    question = m.AlterPartitionReassignmentsRequest(
-        timeout=round(target.timeout_s * 1000),
-        topics=[m.ReassignableTopic(name=name, partitions=each) for name, each in topics.items()],
-    )
-    answer = connection.call(_ALTER, 1, question)
-    if answer.error_code:
-        raise refused(answer.error_code, answer.error_message)
-    for topic in answer.responses:
-        for part in topic.partitions:
-            if part.error_code:
-                name = f"{topic.name}-{part.partition_index}"
-                raise refused(part.error_code, f"{name}: {part.error_message}")
-
-
-def wait(places: set[Place], target: Target, wait_s: float) -> set[Place]:
+async def wait(client: Client, places: set[Place], wait_s: float) -> set[Place]:
     """Wait until these partitions have moved, or `wait_s` have passed; returns those that have not.
 
     Progress is printed on stderr.
     """
-    due, told = time.monotonic() + wait_s, -1
+    due, told = client.network.now_s() + wait_s, -1
     last: Sample | None = None
     while True:
-        moving = {place: part for place, part in first_answer(target, _moving) if place in places}
+        moving = await _adding(client, places)
         words = [f"{len(places) - len(moving)} of {len(places)} partitions have moved"]
-        adding = _adding(moving)
-        is_time = last is None or time.monotonic() >= last.at_s + PROGRESS_S
-        if any(adding.values()) and is_time:
-            now = sample(adding, target)
+        is_time = last is None or client.network.now_s() >= last.at_s + PROGRESS_S
+        if any(moving.values()) and is_time:
+            now = await sample(client, moving)
             words.append(in_words(pace(last, now, places)))
             last = now
         if len(moving) != told or len(words) > 1:
             told = len(moving)
             note(f"quorate: {', '.join(words)}")
-        if not moving or time.monotonic() >= due:
+        if not moving or client.network.now_s() >= due:
             return set(moving)
-        time.sleep(LOOK_S)
+        await client.network.sleep(LOOK_S)
 
 
-def elect_preferred(target: Target) -> None:
+async def elect_preferred(client: Client) -> None:
     """Move leaderships to the preferred replicas, where these can lead now."""
-    key = wire.ApiKey.ELECT_LEADERS
-    timeout_ms = round(target.timeout_s * 1000 / 2)
-    question = wire.messages(key).ElectLeadersRequest(
-        election_type=0, topic_partitions=None, timeout=timeout_ms
+    request = wire.elect_leaders.ElectLeadersRequest(
+        election_type=0, topic_partitions=None, timeout=client.broker_timeout_ms
     )
-
-    def ask(connection: Connection) -> None:
-        answer = connection.call(key, 2, question)
-        if answer.error_code:
-            raise refused(answer.error_code, "the leaders were not changed")
-
-    first_answer(target, ask)
+    if code := (await client.send(CONTROLLER, request)).error_code:
+        raise ClientError.of(code, "the leaders were not changed")
 
 
-def _adding(moving: Mapping[Place, Any]) -> dict[Place, list[int]]:
-    return {place: list(part.adding_replicas) for place, part in moving.items()}
+async def _adding(client: Client, places: set[Place]) -> dict[Place, Sequence[int]]:
+    """The new brokers of those of these partitions that are moving."""
+    moving = await topics.reassignments(client)
+    return {place: part.adding_replicas for place, part in moving.items() if place in places}
 
 
-def list_moving(target: Target, places: set[Place] | None = None) -> list[dict[str, Any]]:
-    """The partitions that move now, of `places` or all, and how far they are. Takes a second."""
-    found = first_answer(target, _moving)
-    moving = {place: part for place, part in found if places is None or place in places}
+async def list_moving(client: Client, places: set[Place]) -> list[dict[str, Any]]:
+    """Those of these partitions that move now, and how far they are. Takes a second."""
+    found = await topics.reassignments(client)
+    moving = {place: part for place, part in found.items() if place in places}
     if not moving:
         return []
-    before = sample(_adding(moving), target)
-    time.sleep(RATE_S)
-    now = sample(_adding(moving), target)
+    adding: dict[Place, Sequence[int]] = {p: part.adding_replicas for p, part in moving.items()}
+    before = await sample(client, adding)
+    await client.network.sleep(RATE_S)
+    now = await sample(client, adding)
     return [
         {
             "topic": place[0],
@@ -230,18 +190,17 @@ def list_moving(target: Target, places: set[Place] | None = None) -> list[dict[s
     ]
 
 
-def offline_on(broker: int, target: Target) -> set[Place]:
+async def offline_on(client: Client, broker: int) -> set[Place]:
     """The partitions whose replica on this broker is offline. CommandFailed without an answer."""
-    address = first_answer(target, brokers)[broker]
-    answer = attempt(address, target.timeout_s, log_dirs.ask)
-    if isinstance(answer, NoAnswer):
-        raise answer.failure(f"broker {broker} at {address}")
+    address = (await brokers(client))[broker]
+    with doing(f"broker {broker}", takes="this broker"):
+        answer = await log_dirs.ask(client, address)
     copies = log_dirs.row(broker, address, answer, set())["partitions"]
     return {(each["topic"], each["partition"]) for each in copies if each["offline"]}
 
 
-def remove_offline(
-    broker: int, there: Mapping[Place, Sequence[int]], target: Target, wait_s: float
+async def remove_offline(
+    client: Client, broker: int, there: Mapping[Place, Sequence[int]], wait_s: float
 ) -> None:
     """Remove the offline replicas of a broker from their partitions, and begin to add new ones.
 
@@ -249,10 +208,11 @@ def remove_offline(
     its partition has one replica less, but needs as many of the others as before: the offline one
     did not answer either.
     """
-    damaged = {place for place in offline_on(broker, target) if broker in there.get(place, ())}
+    offline = await offline_on(client, broker)
+    damaged = {place for place in offline if broker in there.get(place, ())}
     if not damaged:
         return
-    led = first_answer(target, leaders)
+    led = await leaders(client)
     for topic, number in sorted(damaged):
         if led.get((topic, number), -1) < 0:
             raise CommandFailed(
@@ -260,13 +220,13 @@ def remove_offline(
                 "docs/operate/recovery.md"
             )
     note(f"quorate: offline replicas to remove from broker {broker}: {len(damaged)}")
-    reassign(
-        {place: [node for node in there[place] if node != broker] for place in damaged}, target
+    await reassign(
+        client, {place: [node for node in there[place] if node != broker] for place in damaged}
     )
     try:
-        left = wait(damaged, target, wait_s)
+        left = await wait(client, damaged, wait_s)
     finally:  # also when the user interrupts this
-        reassign({place: there[place] for place in damaged}, target)
+        await reassign(client, {place: there[place] for place in damaged})
     if left:
         raise CommandFailed(
             f"{len(left)} offline replicas could not be removed after {wait_s:g} s: run this again "
@@ -275,14 +235,7 @@ def remove_offline(
         )
 
 
-def unregister(broker: int, target: Target) -> None:
+async def unregister(client: Client, broker: int) -> None:
     """Remove a stopped broker from the cluster."""
-    key = wire.ApiKey.UNREGISTER_BROKER
-
-    def ask(connection: Connection) -> None:
-        question = wire.messages(key).UnregisterBrokerRequest(broker_id=broker)
-        answer = connection.call(key, 0, question)
-        if answer.error_code:
-            raise refused(answer.error_code, answer.error_message)
-
-    first_answer(target, ask)
+    request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=broker)
+    await client.request(CONTROLLER, request)

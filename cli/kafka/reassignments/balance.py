@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from cli.exits import CommandFailed
 from cli.kafka import log_dirs, reassignments
 from cli.kafka.cluster_description import brokers
-from cli.kafka.connection import NoAnswer, attempt_all, first_answer
+from cli.kafka.connecting import ask_each
 from cli.kafka.reassignments import Layout
 from cli.kafka.survey import ASK_S, DRAINING, own_settings
-from cli.shared_options import Target
+from cli.shared_options import step_s
+from cli.terminal.output import note
 from metadata.cluster.decisions.balance import (
     Load,
     Member,
@@ -23,7 +23,7 @@ from metadata.cluster.decisions.balance import (
     evacuate,
     has_majority,
 )
-from partitions.client_connection import Connection
+from partitions.client import Address, Client, ClientError
 
 _MEASURES = ("replicas", "bytes", "leaders", "traffic")
 
@@ -40,14 +40,6 @@ class Seen(NamedTuple):
 
     is_draining: bool
     sizes: Mapping[Place, int]
-
-
-def look(target: Target, sample_s: float) -> Situation:
-    """Ask all brokers, twice if `sample_s` is given: traffic is how much partitions grow."""
-    before = ask_all(target) if sample_s else {}
-    time.sleep(sample_s)
-    seen = ask_all(target)
-    return situation(reassignments.layout(target), seen, before, sample_s)
 
 
 def situation(
@@ -93,16 +85,17 @@ def _members(there: Layout, seen: Mapping[int, Seen]) -> Iterator[Member]:
         yield Member(node, each.host, each.rack, Share.FAIR if is_fair else Share.PRESENT)
 
 
-def ask_all(target: Target) -> dict[int, Seen]:
+async def ask_all(client: Client) -> dict[int, Seen]:
     """The brokers that answer."""
-    places = first_answer(target, brokers)
+    addresses = await brokers(client)
 
-    def ask(node: int, connection: Connection) -> Seen:
-        sizes = log_dirs.sizes(log_dirs.ask(connection))
-        return Seen(own_settings(connection, [node]).get(DRAINING) == "true", sizes)
+    async def ask(single: Client, address: Address) -> Seen:
+        sizes = log_dirs.sizes(await log_dirs.ask(single, address))
+        own = await own_settings(single, address, [n for n in addresses if addresses[n] == address])
+        return Seen(own.get(DRAINING) == "true", sizes)
 
-    answers = attempt_all(places, target.step_s(ASK_S), ask)
-    return {node: each for node, each in answers.items() if not isinstance(each, NoAnswer)}
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
+    return {node: each for node, each in answers.items() if not isinstance(each, ClientError)}
 
 
 def _sizes(seen: Mapping[int, Seen]) -> dict[Place, int]:
@@ -157,7 +150,29 @@ class Plan(NamedTuple):
         return found
 
 
-def plan(target: Target, sample_s: float) -> Plan:
-    """How to balance the cluster."""
-    found = look(target, sample_s)
+async def plan(client: Client, sample_s: float) -> Plan:
+    """How to balance the cluster. With `sample_s`, brokers are asked twice: traffic is how much
+    partitions grow."""
+    before = await ask_all(client) if sample_s else {}
+    await client.network.sleep(sample_s)
+    seen = await ask_all(client)
+    found = situation(await reassignments.layout(client), seen, before, sample_s)
     return Plan(found, balance(found.members, found.partitions))
+
+
+async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> int:
+    """Change some partitions after the others until the time is up; how many have changed."""
+    now_s = client.network.now_s
+    due, places, moved = now_s() + wait_s, sorted(plan.changes), 0
+    while moved < len(places):
+        some = places[moved : moved + batch]
+        if len(places) > batch:
+            note(f"quorate: partitions {moved + 1} to {moved + len(some)} of {len(places)}")
+        await reassignments.reassign(client, {place: plan.changes[place] for place in some})
+        left = await reassignments.wait(client, set(some), max(0, due - now_s()))
+        moved += len(some) - len(left)
+        if left:
+            return moved
+    if places:
+        await reassignments.elect_preferred(client)
+    return moved

@@ -6,16 +6,15 @@ partitions have different sizes on different brokers, so their numbers are estim
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from cli.kafka import log_dirs
 from cli.kafka.cluster_description import brokers, metadata
-from cli.kafka.connection import attempt_all, first_answer
-from cli.shared_options import Target
+from cli.kafka.connecting import ask_each
+from cli.shared_options import step_s
 from metadata.cluster.decisions.balance import Place
-from partitions.client_connection import Connection
+from partitions.client import Client
 
 ASK_S = 5.0
 
@@ -75,23 +74,21 @@ def pace(before: Sample | None, now: Sample, places: Iterable[Place]) -> Pace:
     return Pace(left, round(came / took_s), seconds)
 
 
-def leaders(connection: Connection) -> dict[Place, int]:
+async def leaders(client: Client) -> dict[Place, int]:
     """The leader of each partition, or -1."""
     return {
-        (topic.name, part.partition_index): part.leader_id
-        for topic in metadata(connection).topics
+        (topic.name or "", part.partition_index): part.leader_id
+        for topic in (await metadata(client)).topics
         for part in topic.partitions
     }
 
 
-def sample(adding: Mapping[Place, Iterable[int]], target: Target) -> Sample:
+async def sample(client: Client, adding: Mapping[Place, Iterable[int]]) -> Sample:
     """Ask the brokers. Those that do not answer have nothing."""
-    limit_s = target.step_s(ASK_S)
-    places = first_answer(target, brokers)
-    led = first_answer(target, leaders)
-    answers = attempt_all(places, limit_s, lambda _, connection: log_dirs.ask(connection))
+    addresses, led = await brokers(client), await leaders(client)
+    answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), log_dirs.ask)
     sizes = {node: log_dirs.sizes(answer) for node, answer in answers.items()}
-    return compare(time.monotonic(), adding, led, sizes)
+    return compare(client.network.now_s(), adding, led, sizes)
 
 
 def in_words(found: Pace) -> str:

@@ -5,15 +5,17 @@ from __future__ import annotations
 import time
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from cli.debug_bundle import brokers
 from cli.debug_bundle.collector import BROKERS_MAX, BundleRequest, collect
 from cli.debug_bundle.contents import Contents
-from cli.kafka.connection import NoAnswer
 from cli.kafka.survey import View, survey
 from cli.shared_options import Address, Target
+from partitions.client import Client, ClientError, Failure
+from partitions.client.sockets import Sockets, run
 
 FIRST = Address("10.0.0.1", 9092)
 NAMED = 1_000
@@ -30,16 +32,15 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
     """Whom the survey asked, of a cluster without an end."""
     addresses: list[Address] = []
 
-    def ask(address: Address, limit_s: float) -> View:
+    async def ask(client: Client, address: Address) -> View:
         addresses.append(address)
         return naming(address)
 
-    def silent(*_: Any) -> NoAnswer:
-        return NoAnswer("gone", connected=False)
+    async def silent(*_: Any) -> None:
+        raise ClientError("gone", Failure.UNREACHABLE)
 
-    monkeypatch.setattr("cli.kafka.survey.ask", ask)
-    monkeypatch.setattr("cli.debug_bundle.brokers.attempt", silent)
-    monkeypatch.setattr("cli.debug_bundle.collector.attempt", silent)
+    monkeypatch.setattr("cli.kafka.survey.view_of", ask)
+    monkeypatch.setattr("partitions.client.sockets._Connection.open", silent)
     monkeypatch.setattr(
         "cli.debug_bundle.groups.collect", lambda *_: pytest.fail("asked for groups")
     )
@@ -71,9 +72,10 @@ def test_nobody_is_asked_when_the_time_for_all_is_over(
     monkeypatch: pytest.MonkeyPatch, asked: list[Address]
 ) -> None:
     now = time.monotonic()
-    assert survey([FIRST], 10, BROKERS_MAX, now - 1) == {}
+    client = Client(Sockets("test"), [FIRST])
+    assert run(survey(client, [FIRST], BROKERS_MAX, now - 1)) == {}
     assert asked == []
-    (answers,) = brokers.ask_all({FIRST: naming(FIRST)}, 10, now - 1)
+    (answers,) = run(brokers.ask_all(client, {FIRST: naming(FIRST)}, now - 1))
     assert set(answers.missing.values()) == {"not queried: the time for all brokers is over"}
     assert answers.missing.keys() == brokers.QUERIES.keys()
 
@@ -83,8 +85,10 @@ def test_a_fenced_broker_is_asked_though_nobody_names_it(
 ) -> None:
     fenced = Address("10.0.0.2", 9092)
     monkeypatch.setattr("tests.cli.debug_bundle.test_bounds.NAMED", 1)
-    monkeypatch.setattr("cli.debug_bundle.collector.attempt", lambda *_: {0: FIRST, 1: fenced})
-    monkeypatch.setattr("cli.debug_bundle.groups.collect", lambda *_: [])
+    monkeypatch.setattr(
+        "cli.kafka.cluster_description.brokers", AsyncMock(return_value={0: FIRST, 1: fenced})
+    )
+    monkeypatch.setattr("cli.debug_bundle.groups.collect", AsyncMock(return_value=[]))
     missing = bundled(tmp_path, monkeypatch, 10)
     assert asked == [FIRST, fenced]
     assert not [what for what in missing if "more" in what]

@@ -15,26 +15,18 @@ import trustme
 
 from cli.debug_bundle import brokers, groups, metrics
 from cli.exits import CommandFailed
-from cli.kafka.configs import BROKER, TOPIC, Owner, given
-from cli.kafka.connection import Unavailable
-from cli.kafka.security import client_settings
+from cli.input.security import parse
+from cli.kafka.configs import BROKER, TOPIC, given
 from cli.kafka.survey import View
 from cli.shared_options import Address, Target
 from partitions import wire
+from partitions.client import ANY, ClientError
+from partitions.client.sockets import run
 from partitions.errors import ErrorCode
+from tests.cli.conftest import answering
 
 D = wire.messages(wire.ApiKey.DESCRIBE_CONFIGS)
 M = wire.messages(wire.ApiKey.METADATA)
-
-
-class Answering:
-    """A connection whose broker says the same always."""
-
-    def __init__(self, *results: Any) -> None:
-        self.results = list(results)
-
-    def call(self, key: wire.ApiKey, version: int, question: Any) -> Any:
-        return D.DescribeConfigsResponse(results=self.results)
 
 
 def settings_of(name: str, kind: int, code: int, **values: int) -> Any:
@@ -51,18 +43,17 @@ def settings_of(name: str, kind: int, code: int, **values: int) -> Any:
 
 
 def test_only_settings_that_are_no_defaults_are_given() -> None:
-    owners = [Owner(BROKER, "1"), Owner(TOPIC, "t"), Owner(TOPIC, "gone")]
-    connection: Any = Answering(
+    def asked(*results: Any) -> Any:
+        client = answering(D.DescribeConfigsResponse(results=results))
+        return run(given(client, TOPIC, [each.resource_name for each in results], ANY))
+
+    assert asked(
         settings_of("1", BROKER, 0, a=4, b=5),
         settings_of("t", TOPIC, 0, c=5),
         settings_of("gone", TOPIC, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
-    )
-    found = given(connection, owners)
-    assert found[owners[0]] == [{"name": "a", "value": "v", "source": "file"}]
-    assert found[owners[1]] == found[owners[2]] == []
-    refused: Any = Answering(settings_of("1", BROKER, ErrorCode.CLUSTER_AUTHORIZATION_FAILED))
-    with pytest.raises(Unavailable, match="CLUSTER_AUTHORIZATION_FAILED"):
-        given(refused, owners)
+    ) == {"1": [{"name": "a", "value": "v", "source": "file"}], "t": [], "gone": []}
+    with pytest.raises(ClientError, match="CLUSTER_AUTHORIZATION_FAILED"):
+        asked(settings_of("1", BROKER, ErrorCode.CLUSTER_AUTHORIZATION_FAILED))
 
 
 def test_groups_are_described_while_there_is_time(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -125,7 +116,7 @@ def server(
 
 def test_an_admin_port_that_is_not_ready_is_an_answer() -> None:
     with server(b"HTTP/1.1 503 Service Unavailable\r\nA: b\r\n\r\nnot", b" ready") as address:
-        pages = list(metrics.scrape([address], 10))
+        pages = list(metrics.scrape([address], 10, None))
     assert [page.path for page in pages] == ["livez", "readyz", "metrics"]
     assert {page.text for page in pages} == {b"HTTP/1.1 503 Service Unavailable\n\nnot ready"}
 
@@ -136,9 +127,8 @@ def test_an_admin_port_with_tls(tmp_path: Path) -> None:
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
     settings = (("security.protocol", "SSL"), ("ssl.ca.location", str(tmp_path / "ca.pem")))
     with server(b"HTTP/1.1 200 OK\r\n\r\nready", tls=context) as address:
-        assert None not in {page.why for page in metrics.scrape([address], 10)}
-        with client_settings(settings):
-            pages = list(metrics.scrape([address], 10))
+        assert None not in {page.why for page in metrics.scrape([address], 10, None)}
+        pages = list(metrics.scrape([address], 10, parse(dict(settings), 1).tls))
     assert {page.text for page in pages} == {b"HTTP/1.1 200 OK\n\nready"}
 
 
@@ -146,14 +136,14 @@ def test_what_an_admin_port_shows_has_no_secrets() -> None:
     with server(
         b'HTTP/1.1 200 OK\r\n\r\nx{to="http://me:hunt,er2@h"} 1\nPwd: hunt,er2\n'
     ) as address:
-        pages = list(metrics.scrape([address], 10))
+        pages = list(metrics.scrape([address], 10, None))
     for page in pages:
         assert b"er2" not in page.text
         assert b'@h"} 1' in page.text
 
 
 def test_an_admin_port_of_an_impossible_name_is_missing() -> None:
-    (why,) = {page.why for page in metrics.scrape([Address("a..b", 1)], 10)}
+    (why,) = {page.why for page in metrics.scrape([Address("a..b", 1)], 10, None)}
     assert why is not None
     assert "invalid host name" in why
 
@@ -175,9 +165,9 @@ def test_an_error_that_only_another_release_knows_is_a_row() -> None:
 
 def test_an_admin_port_that_is_none_or_never_ends_is_missing() -> None:
     with server(b"\0\0garbage") as address:
-        assert {page.why for page in metrics.scrape([address], 10)} == {
+        assert {page.why for page in metrics.scrape([address], 10, None)} == {
             "the port does not respond in http"
         }
     with server(b"HTTP/1.1 200 OK\r\n\r\n", pause=threading.Event()) as address:
-        pages = list(metrics.scrape([address], 0.2))
+        pages = list(metrics.scrape([address], 0.2, None))
     assert {page.why for page in pages} == {"no response within 0.2 s"}

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 
 from cli.exits import CommandFailed
-from cli.kafka.security.settings import parse
+from cli.input.security import parse
 from tests.cli.input.test_destination import decided
 from tests.cli.kafka.test_security import PATIENCE_S, server
 
@@ -71,9 +71,7 @@ def test_both_kinds_of_clients_trust_the_server_and_show_their_certificate(form)
     settings = settings_of(form())
     with server(serve) as address, socket.create_connection(("127.0.0.1", address.port)) as plain:
         plain.settimeout(PATIENCE_S)
-        with parse(tuple(settings.items())).tls.wrap_socket(
-            plain, server_hostname="localhost"
-        ) as s:
+        with parse(settings, 1).tls.wrap_socket(plain, server_hostname="localhost") as s:
             s.recv(1)
     with server(serve) as address:
         quiet = {"log_level": 0, "broker.address.family": "v4"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -77,14 +78,15 @@ def test_batches_follow_each_other_until_one_does_not_end(
     )
     asked: list[int] = []
 
-    def wait(places: Collection[tuple[str, int]], *rest: Any) -> list[Any]:
+    async def wait(client: Any, places: Collection[tuple[str, int]], wait_s: float) -> list[Any]:
         return [place for place in places if place[1] == stuck]
 
     plan = Plan(found, dict.fromkeys(places, (2,)))
-    monkeypatch.setattr(balance, "plan", lambda *rest: plan)
-    monkeypatch.setattr(reassignments, "reassign", lambda some, target: asked.append(len(some)))
+    monkeypatch.setattr(balance, "plan", AsyncMock(return_value=plan))
+    reassign = AsyncMock(side_effect=lambda client, some: asked.append(len(some)))
+    monkeypatch.setattr(reassignments, "reassign", reassign)
     monkeypatch.setattr(reassignments, "wait", wait)
-    monkeypatch.setattr(reassignments, "elect_preferred", lambda target: None)
+    monkeypatch.setattr(reassignments, "elect_preferred", AsyncMock())
     result = quorate("cluster", "balance", "--batch", "2")
     assert (result.code, asked) == (code, begun), result
     assert ("2 of 5 partitions have not moved" in result.err) == bool(code)

@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 from confluent_kafka import KafkaError
 
-from cli.commands import topic
 from cli.commands.produce import Tally, send_all
 from cli.exits import CommandFailed, ExitCode
+from cli.kafka import topics
 from cli.kafka.clients import told
 from cli.kafka.topic_partitions import Place, Positions
 from cli.records.parsing import Outgoing
-from cli.shared_options import Target
+from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import BROKERS, PARTITIONS, MockCluster
@@ -194,12 +194,10 @@ def test_a_client_setting_that_does_not_exist_is_a_usage_error(
         assert "no.such" in result.err
 
 
-def test_an_admin_request_without_answer_times_out(quorate: Runner, mock: MockCluster) -> None:
-    """The mock brokers have no controller that creates topics."""
-    result = quorate("topic", "create", "t", "-b", mock.bootstrap, "--timeout", "0.2")
-    assert result.code == ExitCode.TIMED_OUT
-    assert "creating topic 't'" in result.err
-    assert "it may still be applied" in result.err
+def test_an_api_that_the_broker_lacks_is_named(quorate: Runner, mock: MockCluster) -> None:
+    result = quorate("quota", "list", "-b", mock.bootstrap)
+    assert result.code == ExitCode.FAILED
+    assert "the broker lacks DescribeClientQuotas" in result.err
 
 
 @pytest.mark.parametrize(
@@ -238,14 +236,14 @@ def test_a_leader_that_does_not_answer_is_asked_once(monkeypatch: pytest.MonkeyP
     asked: list[set[Place]] = []
     silent = ("t", 1)
 
-    def answers(client: Any, specs: Mapping[Place, Any], target: Target) -> Positions:
+    async def answers(client: Any, specs: Mapping[Place, Any]) -> Positions:
         asked.append(set(specs))
         failures = {silent: CommandFailed("t 1: silent")} if silent in specs else {}
         return Positions({place: 5 for place in specs if place != silent}, set(), failures)
 
-    monkeypatch.setattr(topic, "positions", answers)
+    monkeypatch.setattr(topics, "positions", answers)
     rows = [{"topic": "t", "partition": number} for number in (0, 1)]
     anyone: Any = None
-    assert topic._add_offsets(anyone, rows, anyone) == ["t 1: silent"]
+    assert run(topics.add_offsets(anyone, rows)) == ["t 1: silent"]
     assert asked == [{("t", 0), silent}, {("t", 0)}]
     assert [(row["first_offset"], row["next_offset"]) for row in rows] == [(5, 5), (None, None)]

@@ -2,55 +2,49 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterator
 
 import pytest
 
 from cli.exits import ExitCode
 from cli.kafka.draining import Leaderships, look, wait_until_drained
 from partitions import wire
-from tests.cli.conftest import Runner
+from partitions.client.sockets import Sockets, run
+from tests.cli.conftest import Runner, answering
 
-M, Q = wire.messages(wire.ApiKey.METADATA), wire.messages(wire.ApiKey.DESCRIBE_QUORUM)
-
-
-class Asked:
-    """A connection whose other end says this."""
-
-    def call(self, key: wire.ApiKey, version: int, question: Any) -> Any:
-        if key is wire.ApiKey.DESCRIBE_QUORUM:
-            part = Q.ResponsePartitionData(leader_id=3, current_voters=[], observers=[])
-            return Q.DescribeQuorumResponse(topics=[Q.ResponseTopicData(partitions=[part])])
-        assert question.topics is None
-        assert not question.allow_auto_topic_creation
-        partitions = [
-            M.MetadataResponsePartition(
-                partition_index=number, leader_id=leader, leader_epoch=1, replica_nodes=replicas
-            )
-            for number, (leader, replicas) in enumerate(
-                [(1, [1, 2]), (2, [2, 1]), (-1, [3]), (2, [2])]
-            )
-        ]
-        return M.MetadataResponse(
-            brokers=[M.MetadataResponseBroker(node_id=node) for node in (3, 2, 1)],
-            controller_id=1,
-            topics=[M.MetadataResponseTopic(name="t", partitions=partitions)],
-        )
+M, Q = wire.metadata, wire.describe_quorum
 
 
 def test_what_a_broker_leads() -> None:
-    connection: Any = Asked()
-    assert look(connection, 2) == Leaderships((1, 2, 3), False, ("t-1", "t-3"), ("t-3",))
-    third = look(connection, 3)
+    part = Q.ResponsePartitionData(leader_id=3, current_voters=[], observers=[])
+    partitions = [
+        M.MetadataResponsePartition(
+            partition_index=number, leader_id=leader, leader_epoch=1, replica_nodes=replicas
+        )
+        for number, (leader, replicas) in enumerate([(1, [1, 2]), (2, [2, 1]), (-1, [3]), (2, [2])])
+    ]
+    client = answering(
+        Q.DescribeQuorumResponse(topics=[Q.ResponseTopicData(partitions=[part])]),
+        M.MetadataResponse(topics=[M.MetadataResponseTopic(name="t", partitions=partitions)]),
+    )
+    assert run(look(client, 2)) == Leaderships(False, ("t-1", "t-3"), ("t-3",))
+    third = run(look(client, 3))
     assert (str(third), third.nothing) == ("0 partitions and the metadata quorum", False)
-    assert look(connection, 7).nothing
+    assert run(look(client, 7)).nothing
+
+
+def waited(answers: Iterator[Leaderships], wait_s: float) -> Leaderships:
+    async def ask() -> Leaderships:
+        return next(answers)
+
+    return run(wait_until_drained(Sockets("test"), 2, ask, wait_s))
 
 
 def test_progress_is_told_once_per_change(capsys: pytest.CaptureFixture[str]) -> None:
-    some = Leaderships((1, 2), True, ("t-0", "t-1"))
-    fewer = Leaderships((1, 2), False, ("t-0",))
-    answers = iter([some, some, fewer, fewer, Leaderships((1, 2), False, ())])
-    assert wait_until_drained(2, lambda: next(answers), 60).nothing
+    some = Leaderships(True, ("t-0", "t-1"))
+    fewer = Leaderships(False, ("t-0",))
+    answers = iter([some, some, fewer, fewer, Leaderships(False, ())])
+    assert waited(answers, 60).nothing
     assert capsys.readouterr().err.splitlines() == [
         "quorate: broker 2 leads 2 partitions and the metadata quorum",
         "quorate: broker 2 leads 1 partition",
@@ -58,18 +52,18 @@ def test_progress_is_told_once_per_change(capsys: pytest.CaptureFixture[str]) ->
 
 
 def test_the_wait_ends() -> None:
-    left = Leaderships((1, 2), False, ("alone-0",))
-    assert wait_until_drained(2, lambda: left, 0) is left
+    left = Leaderships(False, ("alone-0",))
+    assert waited(iter([left]), 0) is left
 
 
 def test_what_has_no_other_replica_is_not_waited_for() -> None:
     """They were waited for to the end of --wait, without a word of why."""
-    some = Leaderships((1, 2), False, ("alone-0", "t-0"), ("alone-0",))
-    controller = Leaderships((1, 2), True, ("alone-0",), ("alone-0",))
-    stuck = Leaderships((1, 2), False, ("alone-0",), ("alone-0",))
+    some = Leaderships(False, ("alone-0", "t-0"), ("alone-0",))
+    controller = Leaderships(True, ("alone-0",), ("alone-0",))
+    stuck = Leaderships(False, ("alone-0",), ("alone-0",))
     answers = iter([some, controller, stuck])
-    assert wait_until_drained(2, lambda: next(answers), 60) is stuck
-    assert not Leaderships((1, 2), False, ()).stuck
+    assert waited(answers, 60) is stuck
+    assert not Leaderships(False, ()).stuck
 
 
 def test_without_a_cluster_it_says_so(quorate: Runner) -> None:

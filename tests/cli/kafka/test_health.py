@@ -6,23 +6,24 @@ import json
 import socket
 from collections.abc import Iterator
 from dataclasses import replace
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from cli.exits import ExitCode
 from cli.kafka.cluster_description import Levels
-from cli.kafka.connection import NoAnswer, Unavailable
+from cli.kafka.draining import set_draining
 from cli.kafka.health import summarize, verdict
-from cli.kafka.survey import View, ask, survey
+from cli.kafka.survey import VOTERS, View, survey, view_of
 from cli.shared_options import Address
 from partitions import wire
-from tests.cli.conftest import Runner
+from partitions.client import Client, ClientError, Failure
+from partitions.client.sockets import Sockets, run
+from tests.cli.conftest import Runner, answering
 
 AT = {node: Address("host", 9000 + node) for node in (1, 2, 3)}
-REFUSED = NoAnswer("connection refused", connected=False)
-SLOW = NoAnswer("no response within 3 s", connected=True)
+REFUSED = ClientError("connection refused", Failure.UNREACHABLE)
+SLOW = ClientError("no response within 3 s", Failure.NO_RESPONSE)
 _M = wire.messages(wire.ApiKey.METADATA)
 
 
@@ -39,8 +40,17 @@ def topic(*leaders: int, live: tuple[int, ...] = (1, 2, 3)) -> Any:
 WELL = View("c", 2, AT, (topic(1, 2, 3),), (1, 2, 3))
 
 
-def asked(*answers: View | NoAnswer) -> dict[Address, View | NoAnswer]:
+def asked(*answers: View | ClientError) -> dict[Address, View | ClientError]:
     return dict(zip(AT.values(), answers, strict=True))
+
+
+def finds(monkeypatch: pytest.MonkeyPatch, name: str, result: object) -> None:
+    """Replace an operation of cli.kafka."""
+
+    async def operation(*_: object, **__: object) -> object:
+        return result
+
+    monkeypatch.setattr(f"cli.kafka.{name}", operation)
 
 
 def test_a_cluster_whose_brokers_agree_is_healthy() -> None:
@@ -120,7 +130,7 @@ def test_without_a_controller_the_reachable_voters_are_counted(
 def test_an_observer_is_no_voter() -> None:
     places = {**AT, 4: Address("host", 9004)}
     view = replace(WELL, brokers=places, controller=None)
-    answers: list[View | NoAnswer] = [REFUSED, view, REFUSED, view]
+    answers: list[View | ClientError] = [REFUSED, view, REFUSED, view]
     found = summarize(dict(zip(places.values(), answers, strict=True)))
     assert found["reasons"][0].startswith("no controller: 1 of 3 voters")
 
@@ -150,14 +160,12 @@ def test_a_broker_that_is_drained_is_shown_and_is_healthy(
 ) -> None:
     answers = asked(replace(WELL, draining=False), replace(WELL, draining=True), REFUSED)
     assert [row["draining"] for row in summarize(answers)["brokers"]] == [False, True, None]
-    monkeypatch.setattr("cli.kafka.survey.survey", lambda bootstrap, limit_s: answers)
+    finds(monkeypatch, "survey.survey", answers)
     shown = quorate("cluster", "status").out
     assert "DRAINING" in shown
     well = asked(WELL, replace(WELL, draining=True), WELL)
     assert summarize(well)["healthy"]
-    monkeypatch.setattr(
-        "cli.kafka.survey.survey", lambda bootstrap, limit_s: asked(WELL, WELL, WELL)
-    )
+    finds(monkeypatch, "survey.survey", asked(WELL, WELL, WELL))
     assert "DRAINING" not in quorate("cluster", "status").out
 
 
@@ -166,7 +174,7 @@ def test_a_level_that_can_be_raised_is_shown(
 ) -> None:
     for present, shown in ((1, True), (2, False)):
         view = replace(WELL, levels=Levels(present, 2))
-        monkeypatch.setattr("cli.kafka.survey.survey", lambda *_, view=view: asked(*[view] * 3))
+        finds(monkeypatch, "survey.survey", asked(*[view] * 3))
         assert (
             "`quorate cluster upgrade` raises it to 2" in quorate("cluster", "status").out
         ) is shown
@@ -176,7 +184,7 @@ def test_a_level_that_can_be_raised_is_shown(
 def test_an_upgrade_tells_programs_the_level(
     monkeypatch: pytest.MonkeyPatch, quorate: Runner, options: tuple[str, ...], present: int
 ) -> None:
-    monkeypatch.setattr("cli.kafka.connection.first_answer", lambda *_: Levels(1, 2))
+    finds(monkeypatch, "cluster_description.raise_level", Levels(1, 2))
     told = json.loads(quorate("cluster", "upgrade", "-o", "json", *options).out)
     assert told == {"feature_level": {"present": present, "highest": 2}}
 
@@ -187,43 +195,26 @@ def test_voters_are_known_from_a_broker_that_is_listed_elsewhere() -> None:
     assert found["voters"] == [1, 2, 3]
 
 
-class Telling:
-    """A connection to broker 3, which answers for itself only."""
-
-    def __init__(self, listed: tuple[int, ...]) -> None:
-        self._listed = listed
-
-    def call(self, key: wire.ApiKey, version: int, question: Any) -> Any:
-        if key is wire.ApiKey.METADATA:
-            brokers = [SimpleNamespace(node_id=n, host="host", port=1) for n in self._listed]
-            return SimpleNamespace(brokers=brokers, cluster_id="c", controller_id=-1, topics=[])
-        if key is wire.ApiKey.DESCRIBE_CLUSTER:
-            brokers = [SimpleNamespace(broker_id=n, host="host", port=n) for n in (1, 2, 3)]
-            return SimpleNamespace(brokers=brokers, error_code=0)
-        if key is wire.ApiKey.DESCRIBE_QUORUM:
-            raise Unavailable("no quorum")
-        if key is wire.ApiKey.API_VERSIONS:
-            raise ConnectionResetError("no features")
-        own = {"controller.quorum.voters": "1@a:1:aa,3@b:1:bb", "broker.drain.enable": "true"}
-        configs = [SimpleNamespace(name=name, value=value) for name, value in own.items()]
-        return SimpleNamespace(
-            results=[
-                SimpleNamespace(configs=configs if each.resource_name == "3" else [])
-                for each in question.resources
-            ]
-        )
-
-
 @pytest.mark.parametrize("listed", [(1, 2, 3), (1, 2), ()])
-def test_a_broker_tells_of_itself_though_nobody_lists_it(
-    monkeypatch: pytest.MonkeyPatch, listed: tuple[int, ...]
-) -> None:
-    monkeypatch.setattr(
-        "cli.kafka.survey.attempt", lambda address, limit_s, work: work(Telling(listed))
+def test_a_broker_tells_of_itself_though_nobody_lists_it(simulated, monkeypatch, listed) -> None:
+    async def metadata(*_: object) -> object:
+        return _M.MetadataResponse(brokers=[_M.MetadataResponseBroker(node_id=n) for n in listed])
+
+    monkeypatch.setattr("cli.kafka.survey.metadata", metadata)
+    client = Client(simulated.network(), simulated.bootstrap)
+    simulated.run(set_draining(client, 3))
+    assert simulated.run(view_of(client, simulated.bootstrap[2])).draining
+
+
+def test_the_voters_of_apache_kafka_need_not_be_brokers() -> None:
+    configs = wire.describe_configs
+    voters = configs.DescribeConfigsResourceResult(name=VOTERS, value="1@a:1,3000@b:1")
+    client = answering(
+        _M.MetadataResponse(brokers=[_M.MetadataResponseBroker(node_id=1)], controller_id=1),
+        configs.DescribeConfigsResponse(results=[configs.DescribeConfigsResult(configs=[voters])]),
     )
-    view = ask(AT[3], 1.0)
-    assert isinstance(view, View)
-    assert (view.voters, view.draining) == ((1, 3), True)
+    view = run(view_of(client, AT[1]))
+    assert (view.controller, view.voters) == (1, (1,))
 
 
 def test_leaderless_partitions_are_no_health() -> None:
@@ -244,15 +235,15 @@ def mute() -> Iterator[Address]:
 
 
 def test_a_broker_that_does_not_answer_costs_a_bounded_time(mute: Address) -> None:
-    answer = ask(mute, 0.2)
-    assert answer == NoAnswer("no response within 0.2 s", connected=True)
+    answer = run(survey(Client(Sockets("test"), [mute], timeout_s=0.2)))[mute]
+    assert (answer.reason, answer.failure) == ("no response within 0.2 s", Failure.NO_RESPONSE)
 
 
 def test_a_closed_port_is_refused_at_once() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address = Address(*listener.getsockname())
-    assert ask(address, 60) == REFUSED
-    assert survey([address, address], 60) == {address: REFUSED}
+    (answer,) = run(survey(Client(Sockets("test"), [address, address], timeout_s=60))).values()
+    assert (answer.reason, answer.failure) == (REFUSED.reason, REFUSED.failure)
 
 
 def test_no_answer_at_all_says_how_it_failed(quorate: Runner, mute: Address) -> None:
@@ -287,11 +278,11 @@ def test_a_silent_address_beside_a_good_one_is_shown(
 def test_the_verdict_and_its_exit_code(
     quorate: Runner,
     monkeypatch: pytest.MonkeyPatch,
-    answers: tuple[View | NoAnswer, ...],
+    answers: tuple[View | ClientError, ...],
     word: str,
     code: ExitCode,
 ) -> None:
-    monkeypatch.setattr("cli.kafka.survey.survey", lambda bootstrap, limit_s: asked(*answers))
+    finds(monkeypatch, "survey.survey", asked(*answers))
     result = quorate("cluster", "health", "-o", "json")
     found = json.loads(result.out)
     assert (found["verdict"], result.code) == (word, code)

@@ -1,4 +1,4 @@
-"""TLS and logins of the commands' own connections; tests/live has them with real brokers."""
+"""TLS and logins of the commands; tests/live has them with real brokers."""
 
 from __future__ import annotations
 
@@ -12,13 +12,16 @@ from typing import Any
 
 import pytest
 import trustme
+from confluent_kafka import KafkaException, Producer
 
 from cli.exits import CommandFailed
+from cli.input import client_files
+from cli.input.security import parse
+from cli.kafka import connecting
 from cli.kafka.cluster_description import running
-from cli.kafka.connection import NoAnswer, attempt
-from cli.kafka.security import client_settings
-from cli.kafka.security.settings import Login, parse
-from cli.shared_options import Address
+from cli.shared_options import Address, Target
+from partitions.client import Failure
+from partitions.client.security.logins import Password
 
 PATIENCE_S = 20.0
 AUTHORITY = trustme.CA()
@@ -44,10 +47,9 @@ def server(serve: Callable[[socket.socket], object]) -> Iterator[Address]:
 def why_not(address: Address, **settings: str) -> str:
     """The reason why there is no connection with these settings."""
     given = {name.replace("_", "."): value for name, value in settings.items()}
-    with client_settings(tuple(given.items())):
-        found = attempt(address, PATIENCE_S, running)
-    assert isinstance(found, NoAnswer)
-    assert found.refused, found
+    with connecting.connected(Target((address,), PATIENCE_S, tuple(given.items()))) as client:
+        found = connecting.complete(connecting.ask(client, address, PATIENCE_S, running))
+    assert found.failure is Failure.SETTINGS, found
     return found.reason
 
 
@@ -100,7 +102,10 @@ def test_certificates(tmp_path: Path) -> None:
     ("settings", "said"),
     [
         ({"security.protocol": "tls"}, "'tls' is none of plaintext, ssl"),
-        ({"ssl.crl.location": "x"}, "ssl.crl.location"),
+        ({"ssl.engine.id": "x"}, "ssl.engine.id: only `produce` and `consume`"),
+        ({"no.such": "x"}, "no.such: there is no such setting"),
+        ({"security.protocol": "ssl", "ssl.crl.location": "/none"}, "ssl.crl.location"),
+        ({"security.protocol": "ssl", "ssl.cipher.suites": "none"}, "ssl.cipher.suites"),
         ({"security.protocol": "ssl", "ssl.ca.location": "/none"}, "/none"),
         ({"security.protocol": "ssl", "ssl.certificate.location": __file__}, "not in PEM format"),
         ({"security.protocol": "ssl", "ssl.ca.location": __file__}, "not in PEM format"),
@@ -110,12 +115,20 @@ def test_certificates(tmp_path: Path) -> None:
 )
 def test_wrong_settings(settings: dict[str, str], said: str) -> None:
     with pytest.raises(CommandFailed) as caught:
-        parse(tuple(settings.items()))
+        parse(settings, 1)
     assert said in caught.value.message
 
 
 def test_settings_of_librdkafka() -> None:
-    login = (("sasl.mechanisms", "plain"), ("sasl.username", "a"), ("sasl.password", "b"))
-    found = parse((("security.protocol", "SASL_PLAINTEXT"), ("linger.ms", "5"), *login))
-    assert found == (None, Login("PLAIN", "a", "b"))
-    assert parse(login) == (None, None)
+    login = {"sasl.mechanisms": "plain", "sasl.username": "a", "sasl.password": "b"}
+    found = parse({"security.protocol": "SASL_PLAINTEXT", "linger.ms": "5", **login}, 1)
+    assert found == (None, Password("PLAIN", "a", "b"))
+    assert parse(login, 1) == (None, None)
+
+
+def test_librdkafka_has_the_settings_that_are_listed() -> None:
+    """It checks settings in their order, so the second one keeps it from making a client."""
+    for name in client_files._known():
+        with pytest.raises(KafkaException) as caught:
+            Producer({name: "", "-": ""})
+        assert f'No such configuration property: "{name}"' not in caught.value.args[0].str()

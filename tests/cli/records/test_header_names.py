@@ -3,36 +3,34 @@
 from __future__ import annotations
 
 import json
+from unittest.mock import AsyncMock
 
 from cli.commands.queue.dead_letters import Reviver
 from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
 from cli.kafka import fetching
-from cli.kafka.connection import attempt
+from cli.kafka.connecting import run
 from cli.records.parsing import Outgoing
 from cli.records.rendering import headers_of
-from partitions import wire
+from cli.shared_options import Target
+from partitions.client import TopicPartition
+from partitions.client.records import produce
 from partitions.records import Record, build_batch
 from tests.cli.records.test_parsing import Shown
 
 
 def store(mock, topic, names=("caf?", "plain", "caf?")):
-    """Mock brokers check no CRC. Only the leader takes the batch."""
+    """Mock brokers check no CRC."""
     records = [Record(value=b"v", headers=((name, b"1"), ("b", None))) for name in names]
     batch = bytes(build_batch(records, base_timestamp=1)).replace(b"caf?", b"caf\xe9")
-    types = wire.messages(wire.ApiKey.PRODUCE)
-    part = types.PartitionProduceData(index=0, records=batch)
-    data = [types.TopicProduceData(name=topic, partition_data=[part])]
-    request = types.ProduceRequest(acks=-1, timeout=10_000, topic_data=data)
     mock.create(topic)
-    for address in parse_addresses(mock.bootstrap, 0):
-        attempt(address, 10, lambda connection: connection.call(wire.ApiKey.PRODUCE, 7, request))
+    run(Target(parse_addresses(mock.bootstrap, 0), 10), produce, TopicPartition(topic, 0), batch)
 
 
 def test_they_are_printed_exactly(quorate, mock, monkeypatch):
     store(mock, "odd")
     fetches, fetch = [], fetching.fetch
-    monkeypatch.setattr(fetching, "fetch", lambda *given: fetches.append(1) or fetch(*given))
+    monkeypatch.setattr(fetching, "fetch", lambda *a, **k: fetches.append(1) or fetch(*a, **k))
     result = quorate("consume", "odd", "-p", "0", "-e", "-o", "json", "-b", mock.bootstrap)
     names = ({"base64": "Y2Fm6Q=="}, "plain", {"base64": "Y2Fm6Q=="})
     found = [json.loads(line)["headers"] for line in result.out.splitlines()]
@@ -50,7 +48,7 @@ def test_also_after_python_has_optimized_the_call(quorate, mock):
 
 def test_a_record_that_is_gone_is_named(quorate, mock, monkeypatch):
     store(mock, "gone")
-    monkeypatch.setattr(fetching, "_headers_from", lambda *given: {})
+    monkeypatch.setattr(fetching, "_headers_from", AsyncMock(return_value={}))
     result = quorate("consume", "gone", "-p", "0", "-e", "-o", "json", "-b", mock.bootstrap)
     assert result.code == ExitCode.FAILED and "offset 0 of gone partition 0" in result.err
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 import socket
 import time
-from typing import Any
 
 import pytest
 from click.shell_completion import BashComplete
 
 from cli.main import COMMANDS, VARIABLE, cli
-from cli.shared_options import Address
 from cli.terminal import completion
+from partitions.client import Client, Coordinator, TopicPartition, offsets, topics
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import MockCluster
 
@@ -59,17 +58,13 @@ def test_ids_of_brokers_are_those_of_the_cluster(mock: MockCluster) -> None:
     assert complete("broker", "drain", *at, "2") == ["2"]
 
 
-def test_groups_are_asked_of_every_broker(monkeypatch: pytest.MonkeyPatch) -> None:
-    known = {Address("a", 1): ["alpha", "beta"], Address("b", 2): ["alps"]}
-
-    def view(address: Address, limit_s: float) -> Any:
-        from cli.kafka.survey import View
-
-        return View("c", 1, dict(enumerate(known)), (), None)
-
-    monkeypatch.setattr("cli.kafka.survey.ask", view)
-    monkeypatch.setattr("cli.kafka.connection.attempt", lambda address, *_: known[address])
-    assert complete("group", "describe", "al") == ["alpha", "alps"]
+def test_groups_are_asked_of_every_broker(simulated) -> None:
+    client, names = Client(simulated.network(), simulated.bootstrap), [f"al{n}" for n in range(9)]
+    simulated.run(topics.create(client, "t"))
+    for group in ("beta", *names):
+        simulated.run(offsets.commit(client, group, {TopicPartition("t", 0): 0}))
+    assert len({simulated.run(client.coordinator(Coordinator(each))) for each in names}) > 1
+    assert complete("group", "describe", "al") == names
 
 
 @pytest.mark.parametrize("listening", [False, True])

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from cli.kafka.connection import NoAnswer, attempt
-from cli.kafka.dialing import dial
-from cli.shared_options import Address
+from partitions.client import Address, Client, ClientError, Failure
+from partitions.client.dialing import dial
+from partitions.client.sockets import Sockets, run
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def stuck(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         return lookup(*question)
 
     monkeypatch.setattr("socket.getaddrinfo", getaddrinfo)
-    monkeypatch.setattr("cli.kafka.dialing._lookups", {})
+    monkeypatch.setattr("partitions.client.dialing._lookups", {})
     yield
     released.set()
 
@@ -34,8 +34,9 @@ def stuck(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 @pytest.mark.usefixtures("stuck")
 def test_a_name_that_is_not_found_out_is_given_up() -> None:
     began = time.monotonic()
-    answer = attempt(Address("localhost", 9092), 0.2, lambda connection: None)
-    assert answer == NoAnswer("the name server does not answer within 0.2 s", connected=False)
+    with pytest.raises(ClientError, match=r"name server does not answer within 0\.2 s") as caught:
+        run(Client(Sockets("test"), [Address("localhost", 9092)], timeout_s=0.2).brokers())
+    assert caught.value.failure is Failure.UNREACHABLE
     assert time.monotonic() - began < 30
 
 

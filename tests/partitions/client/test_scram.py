@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cli.kafka.security.scram import FalseServer, log_in
 from metadata.cluster.scram_credentials import Mechanism
+from partitions.client.security.scram import FalseServer, log_in
 from tests.partitions.security.sasl.test_scram import CHALLENGE, FINAL, FIRST, SIGNATURE
 
 NONCE = "rOprNGfwEbeRWgbNEkqO"

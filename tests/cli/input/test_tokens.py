@@ -1,0 +1,117 @@
+"""The settings of OAUTHBEARER, with an identity provider on loopback."""
+
+from __future__ import annotations
+
+import json
+import threading
+from base64 import urlsafe_b64decode
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from urllib.parse import parse_qsl
+
+import pytest
+from joserfc import jwk, jwt
+
+from cli.exits import CommandFailed
+from cli.input.security import GRANTS, parse
+from partitions.client import ClientError
+from tests.cli.input.test_destination import decided
+
+BEARER = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n"
+SECRET = {"method": "oidc", "client.id": "me", "client.secret": "secret"}
+
+
+class Endpoint(BaseHTTPRequestHandler):
+    def do_POST(self):
+        form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+        self.server.requests.append((self.headers["Authorization"], form))
+        self.send_response(self.server.status)
+        self.end_headers()
+        self.wfile.write(self.server.body)
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def provider():
+    with HTTPServer(("127.0.0.1", 0), Endpoint) as server:
+        server.requests, server.status, server.body = [], 200, b'{"access_token": "T"}'
+        server.setting = {"token.endpoint.url": f"http://127.0.0.1:{server.server_port}/token"}
+        thread = threading.Thread(target=server.serve_forever, args=[0.01])
+        thread.start()
+        yield server
+        server.shutdown()
+        thread.join()
+
+
+def login(settings, more=""):
+    lines = "".join(f"sasl.oauthbearer.{name}={value}\n" for name, value in settings.items())
+    Path("c").write_text(BEARER + lines + more)
+    return parse(decided("--client-config", "c").settings, 20).login
+
+
+def test_javas_client_credentials(provider):
+    options = 'clientId="me" clientSecret="secret" scope="a b" extension_x="1"'
+    found = login(
+        provider.setting, f"sasl.jaas.config=a.OAuthBearerLoginModule required {options};"
+    )
+    assert {next(found.exchange(host)) for host in "ab"} == {b"n,,\1auth=Bearer T\1x=1\1\1"}
+    form = {"grant_type": "client_credentials", "scope": "a b"}
+    assert provider.requests == [("Basic bWU6c2VjcmV0", form)]
+
+
+def test_assertions(provider):
+    key, grant = jwk.ECKey.generate_key(), {"method": "oidc", "grant.type": GRANTS[1]}
+    Path("key").write_bytes(key.as_pem(private=True, password="word"))
+    Path("given").write_text("a.b.c\n")
+    Path("template").write_text('{"header": {"kid": "k"}, "payload": {"aud": "idp"}}')
+    own = {"private.key.file": "key", "private.key.passphrase": "word", "algorithm": "ES256"}
+    for each in ({"file": "given"}, {**own, "claim.sub": "me", "jwt.template.file": "template"}):
+        settings = {f"assertion.{name}": value for name, value in each.items()}
+        next(login(provider.setting | grant | settings).exchange("a"))
+    given, signed = [form["assertion"] for _, form in provider.requests]
+    token = jwt.decode(signed, key)
+    assert given == "a.b.c"
+    assert (token.header["kid"], token.claims["aud"], token.claims["sub"]) == ("k", "idp", "me")
+
+
+def test_a_token_without_signature_and_kafkas_refusal():
+    found = login(
+        {"config": "principal=ann scope=a,b"}, "enable.sasl.oauthbearer.unsecure.jwt=true"
+    )
+    exchange = found.exchange("a")
+    claims = json.loads(urlsafe_b64decode(next(exchange).split(b".")[1] + b"=="))
+    assert (claims["sub"], claims["scope"]) == ("ann", ["a", "b"])
+    with pytest.raises(ClientError, match="does not accept the token"):
+        exchange.send(b'{"status":"invalid_token"}')
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "error"),
+    [
+        (401, b"", ClientError),
+        (200, b"<html>", ClientError),
+        (200, b'{"access_token": 1}', ClientError),
+        (503, b"", OSError),
+    ],
+)
+def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error):
+    provider.status, provider.body = status, body
+    with pytest.raises(error, match="no token from http://127"):
+        next(login(provider.setting | SECRET).exchange("a"))
+
+
+@pytest.mark.parametrize(
+    ("settings", "said"),
+    [
+        ({"method": "default"}, "set it to oidc"),
+        ({"client.secret": ""}, "client.secret: client_credentials needs it"),
+        ({"token.endpoint.url": "id.example"}, "no URL"),
+        ({"extensions": "x"}, "not a list of name=value"),
+        ({"grant.type": GRANTS[1], "assertion.private.key.pem": "x"}, "no assertion can be signed"),
+    ],
+)
+def test_wrong_settings(provider, settings, said):
+    with pytest.raises(CommandFailed, match=said):
+        login(provider.setting | SECRET | settings)
