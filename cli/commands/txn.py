@@ -4,22 +4,33 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Awaitable, Callable, Mapping
+from datetime import UTC, datetime
+from typing import Any, TypeVar
 
 import click
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Seconds
-from cli.shared_options import Address, Target, output_option, target_options
+from cli.kafka.cluster_description import brokers
+from cli.kafka.connecting import doing, run, silent, told
+from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics, complete_transactional_ids
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint, printable
+from partitions.client import (
+    NO_RETRY,
+    Client,
+    ClientError,
+    Node,
+    TopicPartition,
+    configs,
+    transactions,
+)
+from partitions.client.transactions import OpenTransaction, Transaction
+from partitions.errors import ErrorCode
 
-if TYPE_CHECKING:
-    from cli.kafka.transactions.coordinators import Transaction
-    from cli.kafka.transactions.partitions import Leaders, OpenTransaction
-
+MAX_TIMEOUT = "transaction.max.timeout.ms"
 T = TypeVar("T")
 STATES = (
     *("Empty", "Ongoing", "PrepareCommit", "PrepareAbort"),
@@ -90,53 +101,89 @@ def list_transactions(
     if hanging:
         if states:
             raise CommandFailed("--hanging and --state exclude each other", ExitCode.USAGE)
-        failures = _list_hanging(longer_than_s, output, target)
+        failures = run(target, _list_hanging, longer_than_s, output)
     else:
-        from cli.kafka.transactions.coordinators import collect
-
-        limit_s = -1.0 if longer_than_s is None else longer_than_s
-        rows, failures = collect(_brokers(target), states, limit_s, target.timeout_s)
-        emit_rows(output, rows, _LIST)
+        failures = run(target, _list, states, longer_than_s, output)
     for failure in failures:
         note(f"quorate: the list is not complete: {failure}")
     if failures:
         ctx.exit(ExitCode.FAILED)
 
 
-def _list_hanging(longer_than_s: float | None, output: str, target: Target) -> list[str]:
-    from cli.kafka.transactions.hanging import find
+async def _list(
+    client: Client, states: tuple[str, ...], longer_than_s: float | None, output: str
+) -> list[str]:
+    client.retry = NO_RETRY  # what does not respond is named at once
+    addresses = await brokers(client)
+    answers = await transactions.list_transactions(client, addresses, set(states))
+    found = [each for some in answers.values() if isinstance(some, list) for each in some]
+    rows = [
+        {key: document[key] for key in _LIST}
+        for document in map(_document, sorted(found, key=lambda each: each.transactional_id))
+        if longer_than_s is None or (document["open_s"] or 0) > longer_than_s
+    ]
+    emit_rows(output, rows, _LIST)
+    return silent(addresses, answers)
 
-    leaders = _leaders(target)
-    found, coordinated, failures = find(leaders, leaders.nodes, target.timeout_s)
+
+async def _list_hanging(client: Client, longer_than_s: float | None, output: str) -> list[str]:
+    client.retry = NO_RETRY
+    hanging = await transactions.find_hanging(client)
     if longer_than_s is None:
-        longer_than_s = coordinated.max_timeout_ms / 1000
-    rows = [row for row in map(_hanging, found) if row["last_record_s_ago"] > longer_than_s]
+        nodes = hanging.coordinators if hanging.found else []
+        longer_than_s = max([await _max_timeout_s(client, node) for node in nodes], default=0)
+    rows = [row for row in map(_hanging, hanging.found) if row["last_record_s_ago"] > longer_than_s]
     emit_rows(output, rows, _HANGING)
     if rows:
         first = rows[0]
         start = f"--start-offset {first['start_offset']:d}"
         abort = hint("quorate txn abort", first["topic"], first["partition"], options=start)
         note(f"quorate: {abort} ends the first")
-    return failures
+    return _unsearched(client, hanging.failures)
+
+
+async def _max_timeout_s(client: Client, node: int) -> float:
+    """A transaction cannot be open for longer, if its coordinator knows it."""
+    kind, name = configs.ResourceType.BROKER, str(node)
+    with doing(f"asking broker {node} for {MAX_TIMEOUT}", "this broker"):
+        found = await configs.describe(client, kind, [name], [MAX_TIMEOUT], Node(node))
+    return int(found[name][MAX_TIMEOUT].value or 0) / 1000
+
+
+def _unsearched(client: Client, failures: Mapping[TopicPartition, ClientError]) -> list[str]:
+    """A broker that does not respond is named once."""
+    nodes = {address: node for node, address in client.routes.brokers.items()}
+    reasons = [
+        f"broker {nodes[error.address]} at {error.address}: {told(error)}"
+        if error.address in nodes
+        else f"{topic} {number}: {told(error)}"
+        for (topic, number), error in sorted(failures.items())
+    ]
+    return list(dict.fromkeys(reasons))
+
+
+def _seconds_since(time_ms: int) -> int:
+    return max(0, round(time.time() - time_ms / 1000))
 
 
 def _hanging(found: OpenTransaction) -> dict[str, Any]:
-    ago_s = max(0, round(time.time() - found.last_ms / 1000))
-    return {**found._asdict(), "last_record_s_ago": ago_s}
+    ago = {"last_record_s_ago": _seconds_since(found.last_ms)}
+    return {"topic": found.partition.topic} | found._asdict() | found.partition._asdict() | ago
 
 
-def _brokers(target: Target) -> dict[int, Address]:
-    from cli.kafka.cluster_description import brokers
-    from cli.kafka.connection import first_answer
-
-    return first_answer(target, brokers)
-
-
-def _leaders(target: Target) -> Leaders:
-    from cli.kafka.connection import first_answer
-    from cli.kafka.transactions.partitions import ask_leaders
-
-    return first_answer(target, ask_leaders)
+def _document(found: Transaction) -> dict[str, Any]:
+    at_ms = found.started_ms
+    started = None if at_ms is None else datetime.fromtimestamp(at_ms / 1000, UTC)
+    return {
+        "transactional_id": found.transactional_id,
+        "state": found.state,
+        "coordinator": found.coordinator,
+        "producer_id": found.producer_id,
+        "producer_epoch": found.producer_epoch,
+        "timeout_ms": found.timeout_ms,
+        "started": started and started.isoformat(timespec="seconds"),
+        "open_s": None if at_ms is None else _seconds_since(at_ms),
+    }
 
 
 @txn.command(epilog="Example: quorate txn describe billing-1")
@@ -154,12 +201,7 @@ def describe(ctx: click.Context, names: tuple[str, ...], output: str, target: Ta
     means that nothing waits: there is no record yet, or the partition already knows the end. Exits
     with 1 when an id does not exist, or when a partition's leader does not respond.
     """
-    from cli.kafka.transactions.coordinators import describe as described
-
-    answers = described(_brokers(target), list(dict.fromkeys(names)), target.timeout_s)
-    failures = [each for each in answers.values() if isinstance(each, CommandFailed)]
-    known = [each for each in answers.values() if not isinstance(each, CommandFailed)]
-    documents, unknown = _with_offsets(known, target)
+    documents, failures, unknown = run(target, _describe, list(dict.fromkeys(names)))
     if output == "json":
         emit_json(documents)
     else:
@@ -183,37 +225,39 @@ def _emit(document: dict[str, Any]) -> None:
         echo()
 
 
-def _with_offsets(
-    found: list[Transaction], target: Target
-) -> tuple[list[dict[str, Any]], list[str]]:
-    """A document for each id, and the partitions whose leader does not respond."""
-    from cli.kafka.transactions.partitions import collect
+async def _describe(
+    client: Client, names: list[str]
+) -> tuple[list[dict[str, Any]], list[CommandFailed], list[str]]:
+    """A document for each id, the ids without one, and the partitions that did not respond."""
+    client.retry = NO_RETRY
+    answers = await _find(client, names)
+    known = [each for each in answers if isinstance(each, Transaction)]
+    partitions = {partition for each in known for partition in each.partitions}
+    there, unknown = await transactions.open_transactions(client, partitions)
+    starts = {(each.producer_id, each.partition): each.start_offset for each in there}
+    documents = [_document(each) for each in known]
+    for document, each in zip(documents, known, strict=True):
+        document["partitions"] = [
+            at._asdict() | {"start_offset": starts.get((each.producer_id, at))}
+            for at in each.partitions
+        ]
+    failures = [each for each in answers if isinstance(each, CommandFailed)]
+    return documents, failures, _unsearched(client, unknown)
 
-    places = {place for each in found for place in each.partitions}
-    there, unknown = collect(_leaders(target), places, target.timeout_s) if places else ([], [])
-    starts = {(each.producer_id, each.place): each.start_offset for each in there}
-    documents = [
-        {
-            "transactional_id": each.transactional_id,
-            "state": each.state,
-            "coordinator": each.coordinator,
-            "producer_id": each.producer_id,
-            "producer_epoch": each.producer_epoch,
-            "timeout_ms": each.timeout_ms,
-            "started": each.started,
-            "open_s": each.open_s,
-            "partitions": [
-                {
-                    "topic": place[0],
-                    "partition": place[1],
-                    "start_offset": starts.get((each.producer_id, place)),
-                }
-                for place in sorted(each.partitions)
-            ],
-        }
-        for each in found
-    ]
-    return documents, unknown
+
+async def _find(client: Client, names: list[str]) -> list[Transaction | CommandFailed]:
+    addresses = await brokers(client)
+    found: list[Transaction | CommandFailed] = []
+    for name, said in (await transactions.describe(client, addresses, names)).items():
+        if isinstance(said, Transaction):
+            found.append(said)
+        elif said:
+            reasons = ", ".join(silent(addresses, said))
+            found.append(CommandFailed(f"the coordinator of {name!r} does not respond: {reasons}"))
+        else:
+            text = f"there is no transactional id {name!r}; `quorate txn list` lists them"
+            found.append(CommandFailed(text))
+    return found
 
 
 @txn.command(
@@ -257,9 +301,9 @@ def abort(
     one.
     """
     if name is not None and (topic, partition, start_offset) == (None, None, None):
-        row = _abort_id(name, yes, target)
+        row = run(target, _abort_id, name, yes)
     elif name is None and topic and partition is not None and start_offset is not None:
-        row = _abort_hanging((topic, partition), start_offset, yes, target)
+        row = run(target, _abort_hanging, TopicPartition(topic, partition), start_offset, yes)
     else:
         raise CommandFailed(
             "give TOPIC, PARTITION and --start-offset, or --id; `quorate txn list --hanging` and "
@@ -269,58 +313,66 @@ def abort(
     emit_rows(output, [row], {key: key.upper().replace("_", " ") for key in row})
 
 
-def _abort_id(name: str, yes: bool, target: Target) -> dict[str, Any]:
-    from cli.kafka.transactions.coordinators import ONGOING, exclude_producer
-    from cli.kafka.transactions.coordinators import describe as described
-
-    places = _brokers(target)
-
-    def find() -> Transaction:
-        found = described(places, [name], target.timeout_s)[name]
+async def _abort_id(client: Client, name: str, yes: bool) -> dict[str, Any]:
+    async def find() -> Transaction:
+        (found,) = await _find(client, [name])
         if isinstance(found, CommandFailed):
             raise found
-        if found.state != ONGOING:
+        if found.state != transactions.ONGOING:
             raise CommandFailed(
                 f"{name!r} has no transaction to abort: its state is {found.state}; "
                 f"{hint('quorate txn describe', name)} shows what it waits for"
             )
         return found._replace(partitions=())  # it may get more meanwhile
 
-    found = _confirmed(
+    found = await _confirmed(
         find,
         lambda found: (
-            f"Abort the transaction of {name!r}, open for {found.open_s} s, and exclude "
-            f"its producer {found.producer_id}?"
+            f"Abort the transaction of {name!r}, open for {_seconds_since(found.started_ms or 0)} "
+            f"s, and exclude its producer {found.producer_id}?"
         ),
         yes,
     )
-    exclude_producer(places[found.coordinator], found, target.timeout_s)
+    text = f"aborting the transaction of {name!r}"
+    with doing(text, "its coordinator and the leaders of its partitions"):
+        try:
+            await transactions.fence_producer(client, found)
+        except ClientError as error:
+            if error.code is not ErrorCode.CONCURRENT_TRANSACTIONS:
+                raise
+            raise CommandFailed(
+                f"{text}: it has begun, and is not complete after {client.timeout_s:g} s: "
+                f"{hint('quorate txn describe', name)} shows which partitions it waits for",
+                ExitCode.TIMED_OUT,
+            ) from error
     return {"transactional_id": name, "outcome": "aborted"}
 
 
-def _abort_hanging(
-    place: tuple[str, int], start_offset: int, yes: bool, target: Target
+async def _abort_hanging(
+    client: Client, place: TopicPartition, start_offset: int, yes: bool
 ) -> dict[str, Any]:
-    from cli.kafka.transactions import partitions
-    from cli.kafka.transactions.hanging import find as find_hanging
+    client.retry = NO_RETRY
 
-    leaders = _leaders(target)
-    address = leaders.address(place)
-
-    def find() -> OpenTransaction:
-        found, coordinated, failures = find_hanging(leaders, [place], target.timeout_s)
-        if failures:
-            raise CommandFailed(f"nothing was aborted: {failures[0]}")
-        for each in found:
+    async def find() -> OpenTransaction:
+        hanging = await transactions.find_hanging(client, [place])
+        if error := hanging.failures.get(place):
+            if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                text = f"there is no partition {place.partition} of {place.topic}"
+                raise CommandFailed(
+                    f"{text}; `quorate topic list` lists the topics", ExitCode.USAGE
+                )
+            (reason,) = _unsearched(client, hanging.failures)
+            raise CommandFailed(f"nothing was aborted: {reason}; see `quorate cluster status`")
+        for each in hanging.found:
             if each.start_offset == start_offset:
                 return each
-        known = sorted({name for (_, where), name in coordinated.owners.items() if where == place})
+        known = sorted({x.transactional_id for x in hanging.coordinated if place in x.partitions})
         raise CommandFailed(
             f"no transaction that hangs begins at offset {start_offset} of {place[0]} {place[1]}"
             + (f"; coordinators know those of {', '.join(known)}: see --id" if known else "")
         )
 
-    found = _confirmed(
+    found = await _confirmed(
         find,
         lambda found: (
             f"Abort the transaction of producer {found.producer_id} in {place[0]} "
@@ -328,18 +380,16 @@ def _abort_hanging(
         ),
         yes,
     )
-    partitions.abort(address, found, target.timeout_s)
-    return {
-        "topic": place[0],
-        "partition": place[1],
-        "start_offset": start_offset,
-        "outcome": "aborted",
-    }
+    with doing(f"aborting the transaction in {place.topic} {place.partition}", "its leader"):
+        await transactions.abort_hanging(client, found)
+    return place._asdict() | {"start_offset": start_offset, "outcome": "aborted"}
 
 
-def _confirmed(find: Callable[[], T], question: Callable[[T], str], yes: bool) -> T:
+async def _confirmed(
+    find: Callable[[], Awaitable[T]], question: Callable[[T], str], yes: bool
+) -> T:
     """What `find` returns, if the user wants it aborted and it is the same afterwards."""
-    found = find()
+    found = await find()
     if yes:
         return found
     try:
@@ -352,6 +402,6 @@ def _confirmed(find: Callable[[], T], question: Callable[[T], str], yes: bool) -
         ) from error
     if not wanted:
         raise CommandFailed("nothing was aborted")
-    if find() != found:
+    if await find() != found:
         raise CommandFailed("nothing was aborted: the transaction has changed in the meantime")
     return found

@@ -1,259 +1,203 @@
-"""Groups of all kinds: members, offsets and lag."""
+"""What `quorate group` and the debug bundle show of groups: a document for each."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
-from enum import Enum
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any
 
 from cli.exits import CommandFailed
-from cli.kafka import clients
-from cli.kafka.cluster_description import running_brokers
-from cli.kafka.connection import NoAnswer, attempt_all, first_answer, refused, silent
-from cli.kafka.group_coordinator import ask_coordinator
-from cli.kafka.group_lists import SHARE, STREAMS, Listed, ask
-from cli.kafka.topic_partitions import Place, positions
-from cli.shared_options import Target
-from cli.terminal.output import note
-from metadata.input.text import hint
+from cli.kafka.broker_metrics import admin_ports, samples
+from cli.kafka.connecting import doing, failure, silent
+from cli.shared_options import step_s
 from partitions import wire
-from partitions.client_connection import Connection
+from partitions.client import Client, ClientError, Leader, TopicPartition, by_topic
+from partitions.client.groups import descriptions
+from partitions.client.groups.descriptions import Group, Kind, Listed, Member, sources_of
+from partitions.client.groups.progress import Progress, progress
+from partitions.client.sockets import Sockets
 
-if TYPE_CHECKING:
-    from confluent_kafka.admin import AdminClient, ConsumerGroupDescription
+Document = dict[str, Any]
 
-DEAD = "Dead"
-"""The state of a group that does not exist."""
-INACTIVE = ("Empty", DEAD)
-"""States without members: offsets may be changed then."""
-UNKNOWN = "Unknown"
-"""librdkafka does not know the states of groups whose partitions the broker assigns."""
-_STATES = {
-    "PREPARING_REBALANCING": "PreparingRebalance",
-    "COMPLETING_REBALANCING": "CompletingRebalance",
-}
+LOCKED, REDELIVERED = "locked", "redelivered"
+METRICS_S = 3.0
+"""Time limit of one admin port."""
+COORDINATOR = "its coordinator and the leaders of its partitions"
+"""What a response about a group takes."""
 
 
-def state_name(state: Enum) -> str:
-    """Kafka's name of a state."""
-    return _STATES.get(state.name, state.name.capitalize())
+async def listing(client: Client) -> tuple[list[Listed], list[str]]:
+    """All groups by name, and the brokers that did not answer, with the reasons."""
+    found, failures = await descriptions.list_groups(client)
+    return found, silent(client.routes.brokers, failures)
 
 
-def listing(target: Target) -> tuple[list[dict[str, Any]], list[str]]:
-    """A row per group, by name, and the brokers that did not answer, with the reasons."""
-    places = first_answer(target, running_brokers)
-    answers = attempt_all(places, target.timeout_s, lambda _, connection: ask(connection))
-    found = {
-        listed.group: listed
-        for some in answers.values()
-        if not isinstance(some, NoAnswer)
-        for listed in some
-    }
-    return [found[group]._asdict() for group in sorted(found)], silent(places, answers)
-
-
-def find(group: str, target: Target) -> Listed | None:
-    """The group's kind and state, if it exists."""
-    doing = f"looking for group {group!r}"
-    found = ask_coordinator(group, target, doing, ask)
-    return next((each for each in found if each.group == group), None)
-
-
-def description(client: AdminClient, group: str, target: Target) -> ConsumerGroupDescription:
-    """Its state and members; state Dead when there is no such group."""
-    future = client.describe_consumer_groups([group], request_timeout=target.timeout_s)[group]
-    found: ConsumerGroupDescription = clients.result_of(
-        future, target, f"describing group {group!r}", changes=False
-    )
-    return found
-
-
-def committed(client: AdminClient, group: str, target: Target) -> dict[Place, int]:
-    """Every offset that the group has committed.
-
-    Without their metadata strings: the client library reads those beyond their end.
-    """
-    from confluent_kafka import ConsumerGroupTopicPartitions
-
-    doing = f"asking for the offsets of group {group!r}"
-    future = client.list_consumer_group_offsets(
-        [ConsumerGroupTopicPartitions(group)], request_timeout=target.timeout_s
-    )[group]
-    answer = clients.result_of(future, target, doing, changes=False)
-    found: dict[Place, int] = {}
-    for each in answer.topic_partitions or ():
-        if each.error is not None:
-            clients.fail(each.error, target, f"{doing}, {each.topic} {each.partition}")
-        if each.offset >= 0:  # librdkafka's -1001: no committed offset
-            found[each.topic, each.partition] = each.offset
-    return found
-
-
-def describe(client: AdminClient, group: str, target: Target) -> dict[str, Any]:
-    """The whole of one group of any kind as a document; CommandFailed when it does not exist.
+async def describe(client: Client, name: str) -> Document:
+    """The whole of one group of any kind; CommandFailed when it does not exist.
 
     `failures` has the partitions whose end offset is unknown, with the reasons.
     """
-    about = description(client, group, target)
-    state, node = state_name(about.state), cast("Any", about.coordinator)
-    coordinator = None if node is None else node.id
-    if state in (DEAD, UNKNOWN):
-        listed = find(group, target)
-        if listed is None:
-            raise no_group(group)
-        if listed.type in _DESCRIBED:
-            return _DESCRIBED[listed.type](client, group, coordinator, target)
-        state = listed.state
-    members = [_member_row(member) for member in about.members]
-    owners = {
-        (topic, number): member
-        for member in members
-        for topic, numbers in member["assignment"].items()
-        for number in numbers
-    }
-    return {
-        "group": group,
-        "type": about.type.name.capitalize(),
-        "state": state,
-        "assignor": about.partition_assignor or None,
-        "coordinator": coordinator,
-        **progress(client, committed(client, group, target), owners, target, group),
-        "members": members,
-    }
-
-
-def _describe_share_group(
-    client: AdminClient, group: str, coordinator: int | None, target: Target
-) -> dict[str, Any]:
-    from cli.kafka.share_groups.description import describe
-
-    return describe(client, group, coordinator, target)
-
-
-def _describe_streams_group(
-    client: AdminClient, group: str, coordinator: int | None, target: Target
-) -> dict[str, Any]:
-    from cli.kafka.streams_groups.description import describe
-
-    return describe(client, group, coordinator, target)
-
-
-_DESCRIBED = {SHARE: _describe_share_group, STREAMS: _describe_streams_group}
-"""How groups are described that the client library does not know, by type."""
-
-
-def progress(
-    client: AdminClient,
-    places: Mapping[Place, int],
-    owners: Mapping[Place, Mapping[str, Any] | None],
-    target: Target,
-    group: str,
-) -> dict[str, Any]:
-    """Offsets and lag for a description. `places` are the committed offsets; `owners` has the
-    members' rows, and None for partitions that no member reads now."""
-    from confluent_kafka.admin import OffsetSpec
-
-    wanted = sorted({*places, *owners})
-    ends = positions(client, dict.fromkeys(wanted, OffsetSpec.latest()), target)
-    texts = _metadata(group, target) if places else {}
-    rows = [
-        _offset_row(place, places.get(place), ends.offsets.get(place), owners.get(place))
-        | {"metadata": texts.get(place)}
-        for place in wanted
-    ]
-    return {
-        "lag": total_lag(rows, ends.failures.keys() & places.keys()),
-        "offsets": rows,
-        "failures": [failure.message for failure in ends.failures.values()],
-    }
-
-
-def _metadata(group: str, target: Target) -> dict[Place, str | None]:
-    """The strings that were committed with the offsets; see `committed`."""
-    types = wire.messages(wire.ApiKey.OFFSET_FETCH)
-    question = types.OffsetFetchRequest(group_id=group, topics=None)
-
-    def fetch(connection: Connection) -> dict[Place, str | None]:
-        answer = connection.call(wire.ApiKey.OFFSET_FETCH, 5, question)
-        if answer.error_code:
-            raise refused(answer.error_code, "the request was refused")
+    with doing(f"describing group {name!r}", COORDINATOR):
+        group = await descriptions.describe(client, name)
+        if group is None:
+            raise CommandFailed(f"no such group: {name}; `quorate group list` lists the groups")
+        head = {"group": name, "type": group.kind.value, "state": group.state}
+        if group.streams is not None:
+            return head | await _of_streams(client, group, group.streams)
+        found = await progress(client, group)
+        offsets = _offset_rows(group, found)
+        if group.kind is Kind.SHARE:
+            offsets = await _share_rows(client, group, found)
         return {
-            (topic.name, each.partition_index): each.metadata or None
-            for topic in answer.topics
-            for each in topic.partitions
+            **head,
+            "assignor": group.assignor or None,
+            "coordinator": group.coordinator,
+            **_progress(found, offsets),
+            "members": [_member_row(member) for member in group.members],
         }
 
-    doing = f"asking for the metadata of the offsets of group {group!r}"
+
+def offsets_failure(partition: TopicPartition, error: ClientError) -> CommandFailed:
+    """For a partition whose leader does not tell its offsets."""
+    return failure(error, f"asking for offsets of {partition.topic} {partition.partition}")
+
+
+def _progress(found: Progress, offsets: list[Document]) -> Document:
+    failures = [offsets_failure(*each).message for each in found.failures.items()]
+    return {"lag": found.lag, "offsets": offsets, "failures": failures}
+
+
+def _offset_rows(group: Group, found: Progress) -> list[Document]:
+    owners = {
+        partition: {"member": member.id, "client_id": member.client_id, "host": member.host}
+        for member in group.members
+        for partition in member.assignment
+    }
+    nobody = dict.fromkeys(("member", "client_id", "host"))
+    return [
+        partition._asdict()
+        | {"offset": each.offset, "end": each.end, "lag": each.lag}
+        | {**owners.get(partition, nobody), "metadata": each.metadata}
+        for partition, each in found.partitions.items()
+    ]
+
+
+def _identity(member: Member) -> Document:
+    return {
+        "member": member.id,
+        "instance_id": member.instance_id or None,
+        "client_id": member.client_id,
+        "host": member.host,
+    }
+
+
+def _member_row(member: Member) -> Document:
+    assignment = by_topic(sorted(member.assignment))
+    return _identity(member) | {"partitions": len(member.assignment), "assignment": assignment}
+
+
+# --- share groups
+
+
+async def _share_rows(client: Client, group: Group, found: Progress) -> list[Document]:
+    """`locked` and `redelivered` are None if the leader's admin port does not tell them."""
+    counts = await record_counts(client, group.name, found.partitions) if group.members else {}
+    return [
+        partition._asdict()
+        | {"offset": each.offset, "end": each.end, "lag": each.lag}
+        | {LOCKED: None if group.members else 0, REDELIVERED: None}
+        | counts.get(partition, {})
+        for partition, each in found.partitions.items()
+    ]
+
+
+async def record_counts(
+    client: Client, group: str, partitions: Iterable[TopicPartition]
+) -> dict[TopicPartition, dict[str, int]]:
+    """How many records are locked and redelivered, from the metrics of the leaders that have just
+    told the partitions' offsets, as far as they answer."""
+    leaders = filter(None, [client.routes.known.get(Leader(*each)) for each in partitions])
+    found: dict[TopicPartition, dict[str, int]] = {}
     try:
-        return ask_coordinator(group, target, doing, fetch)
-    except CommandFailed as error:  # The offsets themselves are known.
-        note(f"quorate: {error}")
-        return {}
-
-
-def _offset_row(
-    place: Place, current: int | None, end: int | None, owner: Mapping[str, Any] | None
-) -> dict[str, Any]:
-    return {
-        "topic": place[0],
-        "partition": place[1],
-        "offset": current,
-        "end": end,
-        # The end was read after the offset, but a recreated topic may end earlier.
-        "lag": None if current is None or end is None else max(0, end - current),
-        **{key: None if owner is None else owner[key] for key in ("member", "client_id", "host")},
-    }
-
-
-def total_lag(rows: Iterable[dict[str, Any]], unknown: Collection[Place]) -> int | None:
-    """The sum over all partitions; None if it would miss some."""
-    lags = [row["lag"] for row in rows if row["lag"] is not None]
-    return sum(lags) if lags and not unknown else None
-
-
-def _member_row(member: Any) -> dict[str, Any]:
-    topics: dict[str, list[int]] = {}
-    for each in member.assignment.topic_partitions or ():
-        topics.setdefault(each.topic, []).append(each.partition)
-    names = member.member_id, member.group_instance_id or None, member.client_id, member.host
-    return member_row(*names, topics)
-
-
-def member_row(
-    member: str, instance_id: str | None, client_id: str, host: str, topics: dict[str, list[int]]
-) -> dict[str, Any]:
-    """A member with the partitions that it reads."""
-    return {
-        "member": member,
-        "instance_id": instance_id,
-        "client_id": client_id,
-        "host": host,
-        "partitions": sum(map(len, topics.values())),
-        "assignment": {topic: sorted(numbers) for topic, numbers in sorted(topics.items())},
-    }
-
-
-def require_inactive(client: AdminClient, group: str, target: Target) -> Listed | None:
-    """The group, None if it does not exist; CommandFailed if it has members.
-
-    A member's next commit would overwrite the new offsets.
-    """
-    about = description(client, group, target)
-    state, count = state_name(about.state), len(about.members)
-    found: Listed | None = Listed(group, state, about.type.name.capitalize(), simple=False)
-    if state == DEAD:
-        found = find(group, target)
-    if found is None or found.state in INACTIVE:
+        ports = await admin_ports(client, {leader.node for leader in leaders})
+    except (CommandFailed, ClientError):  # the client may not ask for brokers' settings
         return found
-    members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
-    users = "the instances of the application" if found.type == STREAMS else "its consumers"
-    raise CommandFailed(
-        f"group {group!r} is {found.state}{members}: its offsets can be reset only while it has no "
-        f"members. Stop {users} first; "
-        f"{hint('quorate group describe', group, options='--members')} shows them"
-    )
+    tls = client.network.security.tls if isinstance(client.network, Sockets) else None
+    names = {f"quorate_share_group_{name}_records": name for name in (LOCKED, REDELIVERED)}
+    for address, _ in ports.values():
+        try:
+            told = samples(address, step_s(METRICS_S, client.timeout_s), tls) if address else ()
+        except OSError:
+            continue
+        for metric, labels, value in told:
+            if metric in names and labels["group"] == group:
+                partition = TopicPartition(labels["topic"], int(labels["partition"]))
+                found.setdefault(partition, {})[names[metric]] = int(value)
+    return found
 
 
-def no_group(group: str) -> CommandFailed:
-    """The error for an unknown group."""
-    return CommandFailed(f"no such group: {group}; `quorate group list` lists the groups")
+# --- streams groups
+
+
+async def _of_streams(
+    client: Client, group: Group, about: wire.streams_group_describe.DescribedGroup
+) -> Document:
+    """Members have tasks in place of partitions."""
+    sources = {topic for part in group.subtopologies for topic in sources_of(part)}
+    changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
+    topics = (await client.metadata(sorted(sources | changelogs))).topics
+    sizes = {topic.name: len(topic.partitions) for topic in topics}
+    missing = {topic for topic in sources | changelogs if not sizes.get(topic)}
+    read = [TopicPartition(topic, n) for topic in sources for n in range(sizes.get(topic, 0))]
+    found = await progress(client, group, read)
+    return {
+        "problem": "; ".join(_problems(group, about, missing)) or None,
+        "epoch": about.group_epoch,
+        "assignment_epoch": about.assignment_epoch,
+        "topology_epoch": None if about.topology is None else about.topology.epoch,
+        "coordinator": group.coordinator,
+        **_progress(found, _offset_rows(group, found)),
+        "members": list(map(_worker_row, group.members, about.members)),
+        "topology": [_subtopology_row(part) for part in group.subtopologies],
+    }
+
+
+def _problems(
+    group: Group, about: wire.streams_group_describe.DescribedGroup, missing: Collection[str]
+) -> Iterator[str]:
+    """What an operator has to change. Only members get the broker's own words, and they stop soon
+    without source topics."""
+    if sources := group.source_topics.intersection(missing):
+        yield f"missing source topics: {', '.join(sorted(sources))}"
+    elif group.state == "NotReady" and missing:
+        yield f"missing internal topics: {', '.join(sorted(missing))}"
+    elif group.state == "NotReady":
+        yield "numbers of partitions do not match: the application's log says of which topics"
+    epochs = [each.topology_epoch for each in about.members]
+    if old := [epoch for epoch in epochs if about.topology and epoch < about.topology.epoch]:
+        yield f"{len(old)} of {len(about.members)} members have an old topology: restart them"
+
+
+def _subtopology_row(part: wire.streams_group_describe.Subtopology) -> Document:
+    return {
+        "subtopology": part.subtopology_id,
+        "source_topics": list(part.source_topics),
+        "repartition_sources": [topic.name for topic in part.repartition_source_topics],
+        "repartition_sinks": list(part.repartition_sink_topics),
+        "changelogs": [topic.name for topic in part.state_changelog_topics],
+    }
+
+
+def _worker_row(member: Member, about: wire.streams_group_describe.Member) -> Document:
+    return _identity(member) | {
+        "process": about.process_id,
+        "epoch": about.member_epoch,
+        "active": _by_subtopology(about.assignment.active_tasks),
+        "standby": _by_subtopology(about.assignment.standby_tasks),
+        "warmup": _by_subtopology(about.assignment.warmup_tasks),
+    }
+
+
+def _by_subtopology(
+    tasks: Sequence[wire.streams_group_describe.TaskIds],
+) -> Mapping[str, list[int]]:
+    return {each.subtopology_id: sorted(each.partitions) for each in tasks}

@@ -14,6 +14,7 @@ from partitions import wire
 from partitions.client import NO_RETRY, Address, Client
 from partitions.client.sockets import Sockets
 from partitions.testing import SimCluster
+from partitions.testing.logs import quiet_logs
 from tests.cli.mock_cluster import MockCluster, mock_cluster
 
 
@@ -57,18 +58,30 @@ def mock() -> Iterator[MockCluster]:
 
 
 @pytest.fixture
+def quiet() -> Iterator[None]:
+    """Simulated brokers would log into the output of commands."""
+    with quiet_logs():
+        yield
+
+
+@pytest.fixture
 def simulated(
-    request: pytest.FixtureRequest, quorate: Runner, monkeypatch: pytest.MonkeyPatch
+    request: pytest.FixtureRequest, quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch
 ) -> SimCluster:
     """Three simulated brokers, to which the commands of the test go. Their time passes only
     while a command runs. An indirect parameter gives further settings."""
     cluster = SimCluster(seed=1, settings=getattr(request, "param", None))
     cluster.start()
     cluster.run(cluster.all_alive())
+    send_commands_to(cluster, monkeypatch)
+    return cluster
+
+
+def send_commands_to(cluster: SimCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """For the rest of a test."""
     monkeypatch.setenv("QUORATE_BOOTSTRAP", ",".join(map(str, cluster.bootstrap)))
     monkeypatch.setattr("cli.kafka.connecting.network", lambda target: cluster.network())
     monkeypatch.setattr("partitions.client.sockets.run", cluster.run)
-    return cluster
 
 
 def answering(*responses: wire.Response) -> Client:

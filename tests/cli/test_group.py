@@ -1,4 +1,4 @@
-"""`quorate group`, against an AdminClient with groups of the test's."""
+"""`quorate group`, against a simulated broker."""
 
 from __future__ import annotations
 
@@ -6,102 +6,103 @@ import json
 from typing import Any
 
 import pytest
-from confluent_kafka import ConsumerGroupState, KafkaError
 
-from cli.exits import CommandFailed, ExitCode
+from cli.exits import ExitCode
 from cli.input.values import Duration, Moment
-from cli.kafka import clients, group_coordinator, groups
-from cli.kafka.connection import NoAnswer
-from cli.kafka.group_lists import Listed
-from cli.kafka.offsets.resets import Goal, Move, move
-from cli.shared_options import Address
+from partitions import wire
+from partitions.client.groups import resets
+from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.resets import Goal, Move, move
+from partitions.client.groups.share_consumer import JOINS, LEAVES, heartbeat
 from partitions.errors import ErrorCode
+from partitions.testing import SimCluster
+from partitions.wire import ApiKey
 from tests.cli.conftest import Runner
-from tests.cli.fake_groups import FakeAdmin, member
+from tests.cli.simulated_groups import T0, T1, Broker
 
-EMPTY, STABLE = ConsumerGroupState.EMPTY, ConsumerGroupState.STABLE
-
-
-@pytest.fixture
-def fake(monkeypatch: pytest.MonkeyPatch) -> FakeAdmin:
-    fake = FakeAdmin()
-    monkeypatch.setattr(clients, "admin", lambda target: fake)
-    fake.groups = {"idle": (EMPTY, []), "busy": (STABLE, [member("c1", ("t", 0), ("t", 1))])}
-    fake.commits = {"idle": {("t", 0): 40, ("t", 1): 5}, "busy": {("t", 0): 90}}
-    monkeypatch.setattr(groups, "find", lambda group, target: fake.others.get(group))
-    return fake
+IDLE = {T0: 40, T1: 5}
+SOON = ("--timeout", "0.5")
+LATER = 9_999
+"""An error code of a release that is newer than the command."""
 
 
 @pytest.fixture
-def lists(monkeypatch: pytest.MonkeyPatch) -> dict[int, Any]:
-    """What each broker answers."""
-    found: dict[int, Any] = {
-        2: [Listed("jobs", "Empty", "Share", simple=False)],
-        3: [
-            Listed("idle", "Empty", "Classic", simple=False),
-            Listed("busy", "Reconciling", "Consumer", simple=False),
-        ],
-    }
-    places = {node: Address("b", node) for node in found}
-    monkeypatch.setattr(groups, "first_answer", lambda *_: places)
-    monkeypatch.setattr(groups, "attempt_all", lambda *_: found)
+def broker(quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch) -> Broker:
+    broker = Broker(monkeypatch)
+    broker.commit("idle", IDLE)
+    broker.commit("busy", {T0: 90})
+    broker.join("busy")
+    return broker
+
+
+def described(quorate: Runner, group: str) -> Any:
+    (found,) = json.loads(quorate("group", "describe", group, "-o", "json").out)
     return found
 
 
-def test_groups_are_listed_by_name_state_and_type(quorate: Runner, lists: dict[int, Any]) -> None:
-    listed = json.loads(quorate("group", "list", "-o", "json").out)
-    assert [(row["group"], row["state"]) for row in listed] == [
-        ("busy", "Reconciling"),
-        ("idle", "Empty"),
-        ("jobs", "Empty"),
+def test_groups_are_listed_by_name_state_and_type(quorate: Runner, broker: Broker) -> None:
+    broker.run(resets.set_offsets(broker.client, "jobs", Kind.SHARE, {T0: 10}))
+    assert json.loads(quorate("group", "list", "-o", "json").out) == [
+        {"group": "busy", "state": "Stable", "type": "Classic", "simple": False},
+        {"group": "idle", "state": "Empty", "type": "Classic", "simple": True},
+        {"group": "jobs", "state": "Empty", "type": "Share", "simple": False},
     ]
     assert quorate("group", "list", "--state", "empty", "--type", "share").out.split() == [
         "GROUP", "STATE", "TYPE", "jobs", "Empty", "Share",
     ]  # fmt: skip
 
 
-def test_a_broker_whose_groups_are_missing_is_named(quorate: Runner, lists: dict[int, Any]) -> None:
-    lists[3] = NoAnswer("connection refused", connected=False)
-    result = quorate("group", "list")
+def test_a_broker_whose_groups_are_missing_is_named(quorate: Runner, simulated: SimCluster) -> None:
+    simulated.brokers[3].crash()
+    result = quorate("group", "list", *SOON)
     assert result.code == ExitCode.FAILED
-    assert "jobs" in result.out
-    missing = "quorate: groups of a broker are missing: broker 3 at b:3: connection refused\n"
-    assert result.err == missing
+    assert result.err.startswith("quorate: groups of a broker are missing: broker 3 at broker3:")
+    assert result.err.count("\n") == 1
 
 
-def test_a_group_with_its_lag_and_owners(quorate: Runner, fake: FakeAdmin) -> None:
-    (found,) = json.loads(quorate("group", "describe", "busy", "-o", "json").out)
-    assert (found["state"], found["coordinator"], found["lag"]) == ("Stable", 2, 10)
+def test_a_group_with_its_lag_and_owners(quorate: Runner, broker: Broker) -> None:
+    found = described(quorate, "busy")
+    assert (found["state"], found["coordinator"], found["lag"]) == ("Stable", 1, 10)
+    assert (found["type"], found["assignor"]) == ("Classic", "range")
     assert [(r["partition"], r["offset"], r["end"], r["lag"]) for r in found["offsets"]] == [
         (0, 90, 100, 10),
         (1, None, 50, None),
     ]
-    assert {row["member"] for row in found["offsets"]} == {"c1-id"}
+    assert {row["member"] for row in found["offsets"]} == {found["members"][0]["member"]}
     assert found["members"][0]["assignment"] == {"t": [0, 1]}
     assert "t:0,1" in quorate("group", "describe", "busy", "--members").out
 
 
-def test_states_that_the_client_library_does_not_know(quorate: Runner, fake: FakeAdmin) -> None:
-    fake.groups["busy"] = (ConsumerGroupState.UNKNOWN, [member("c1", ("t", 0))])
-    fake.others["busy"] = Listed("busy", "Reconciling", "Consumer", simple=False)
-    (found,) = json.loads(quorate("group", "describe", "busy", "-o", "json").out)
-    assert (found["state"], len(found["members"])) == ("Reconciling", 1)
+def test_a_group_whose_partitions_the_broker_assigns(quorate: Runner, broker: Broker) -> None:
+    for member in "ab":
+        request = wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
+            group_id="new",
+            member_id=member,
+            rebalance_timeout=60_000,
+            subscribed_topic_names=["t"],
+            topic_partitions=[],
+        )
+        broker.ask(request)
+    found = described(quorate, "new")
+    assert (found["type"], found["state"]) == ("Consumer", "Reconciling")
+    assert [each["assignment"] for each in found["members"]] == [{"t": [0, 1]}, {}]
 
 
-def test_partitions_that_are_gone_have_no_lag_and_silent_leaders_are_a_failure(
-    quorate: Runner, fake: FakeAdmin
-) -> None:
-    fake.commits["idle"]["old", 0] = 3
+def test_an_assignment_that_cannot_be_read_is_none(quorate: Runner, broker: Broker) -> None:
+    broker.join("odd", b"\0\0\x7f")
+    assert [each["assignment"] for each in described(quorate, "odd")["members"]] == [{}]
+
+
+def test_partitions_that_are_gone_have_no_lag(quorate: Runner, broker: Broker) -> None:
+    broker.refuse(ApiKey.LIST_OFFSETS, T1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     result = quorate("group", "describe", "idle", "-o", "json")
     (found,) = json.loads(result.out)
-    assert (result.code, found["lag"], found["failures"]) == (0, 60 + 45, [])
-    fake.refused["t", 0] = KafkaError.NOT_LEADER_FOR_PARTITION
-    result = quorate("group", "describe", "idle")
-    assert result.code == ExitCode.FAILED
-    assert "offsets of t 0" in result.err
+    assert (result.code, found["lag"], found["failures"]) == (0, 60, [])
+    reset = quorate("group", "reset-offsets", "idle", "--all-topics", "--to-latest")
+    assert "t has no partition 1 any more" in reset.err
 
 
-def test_a_group_that_does_not_exist(quorate: Runner, fake: FakeAdmin) -> None:
+def test_a_group_that_does_not_exist(quorate: Runner, broker: Broker) -> None:
     result = quorate("group", "describe", "nobody")
     assert result.code == ExitCode.FAILED
     assert "no such group: nobody" in result.err
@@ -118,34 +119,33 @@ def test_a_group_that_does_not_exist(quorate: Runner, fake: FakeAdmin) -> None:
         (["--to-current"], {0: 40, 1: 5}),
         (["--to-offset", "70"], {0: 70, 1: 50}),
         (["--shift-by", "-20"], {0: 20, 1: 0}),
-        (["--to-datetime", "2026-11-28T00:00:00+01:00"], {0: 33, 1: 50}),
+        (["--to-datetime", "2020-11-28T00:00:00+01:00"], {0: 33, 1: 50}),
+        (["--by-duration", "PT1H"], {0: 100, 1: 50}),
     ],
 )
 def test_offsets_are_moved(
-    quorate: Runner, fake: FakeAdmin, goal: list[str], expected: dict[int, int]
+    quorate: Runner, broker: Broker, goal: list[str], expected: dict[int, int]
 ) -> None:
-    fake.at_time = {("t", 0): 33, ("t", 1): -1}
     command = ("group", "reset-offsets", "idle", "--all-topics", *goal)
     shown = quorate(*command, "-o", "json")
     assert {row["partition"]: row["new"] for row in json.loads(shown.out)} == expected
-    assert not fake.altered
+    assert broker.committed("idle") == IDLE
     assert "nothing was changed" in shown.err
     assert quorate(*command, "--execute").code == 0
-    assert {number: offset for (_, number), offset in fake.altered.items()} == expected
-    assert fake.asked_ms in (set(), {1795820400000})
+    assert {number: offset for (_, number), offset in broker.committed("idle").items()} == expected
 
 
-def test_only_named_partitions_are_moved(quorate: Runner, fake: FakeAdmin) -> None:
+def test_only_named_partitions_are_moved(quorate: Runner, broker: Broker) -> None:
     reset = ("group", "reset-offsets", "idle", "--to-latest", "--execute")
     assert quorate(*reset, "--topic", "t:1").code == 0
-    assert fake.altered == {("t", 1): 50}
+    assert broker.committed("idle") == {T0: 40, T1: 50}
     assert quorate(*reset, "--topic", "t:7").code == ExitCode.USAGE
     assert quorate(*reset, "--topic", "t:x").code == ExitCode.USAGE
     assert "no such topic: u" in quorate(*reset, "--topic", "u").err
-    assert fake.altered == {("t", 1): 50}
+    assert broker.committed("idle") == {T0: 40, T1: 50}
 
 
-def test_a_group_that_a_reset_makes_is_said_to_be_new(quorate: Runner, fake: FakeAdmin) -> None:
+def test_a_group_that_a_reset_makes_is_said_to_be_new(quorate: Runner, broker: Broker) -> None:
     reset = ("group", "reset-offsets", "nobody", "--topic", "t", "--to-latest", "-o", "json")
     shown = quorate(*reset)
     assert "group 'nobody' does not exist: it would be created" in shown.err
@@ -156,11 +156,11 @@ def test_a_group_that_a_reset_makes_is_said_to_be_new(quorate: Runner, fake: Fak
     assert not any(row["new_group"] for row in json.loads(known.out))
 
 
-def test_a_group_with_members_is_left_alone(quorate: Runner, fake: FakeAdmin) -> None:
+def test_a_group_with_members_is_left_alone(quorate: Runner, broker: Broker) -> None:
     result = quorate("group", "reset-offsets", "busy", "--topic", "t", "--to-latest", "--execute")
     assert result.code == ExitCode.FAILED
     assert "Stable, with 1 member" in result.err
-    assert not fake.altered
+    assert broker.committed("busy") == {T0: 90}
 
 
 @pytest.mark.parametrize(
@@ -174,48 +174,41 @@ def test_a_group_with_members_is_left_alone(quorate: Runner, fake: FakeAdmin) ->
         ["--topic", "t", "--to-datetime", "some day"],
     ],
 )
-def test_what_makes_no_sense_is_refused(
-    quorate: Runner, fake: FakeAdmin, arguments: list[str]
-) -> None:
+def test_what_makes_no_sense_is_refused(quorate: Runner, arguments: list[str]) -> None:
     assert quorate("group", "reset-offsets", "idle", *arguments).code == ExitCode.USAGE
 
 
-def test_refused_commits_and_leaders_that_are_away(quorate: Runner, fake: FakeAdmin) -> None:
-    reset = ("group", "reset-offsets", "idle", "--all-topics", "--to-latest", "--execute")
-    fake.refused_commits["t", 0] = KafkaError.UNKNOWN_TOPIC_OR_PART
-    result = quorate(*reset)
+def test_refused_commits(quorate: Runner, broker: Broker) -> None:
+    broker.refuse(ApiKey.OFFSET_COMMIT, T0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    result = quorate("group", "reset-offsets", "idle", "--all-topics", "--to-latest", "--execute")
     assert result.code == ExitCode.FAILED
     assert "1 of 2 failed" in result.err
     assert "[UNKNOWN_TOPIC_OR_PARTITION]" in result.out
-    fake.altered.clear()
-    fake.refused["t", 1] = KafkaError.NOT_LEADER_FOR_PARTITION
-    assert quorate(*reset).code == ExitCode.FAILED
-    assert not fake.altered
 
 
-def test_an_end_that_librdkafka_does_not_know_is_no_offset(
-    quorate: Runner, fake: FakeAdmin
-) -> None:
-    """Where a leader does not answer it gives -1001, and no error."""
-    fake.logs["t", 0] = (-1001, -1001)
-    described = quorate("group", "describe", "idle", "-o", "json")
-    assert described.code == ExitCode.FAILED
-    assert "t 0: its leader does not respond" in described.err
-    (found,) = json.loads(described.out)
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [
+        (ErrorCode.NOT_LEADER_OR_FOLLOWER, ExitCode.FAILED),
+        (ErrorCode.LEADER_NOT_AVAILABLE, ExitCode.TIMED_OUT),
+    ],
+)
+def test_leaders_that_are_away(quorate: Runner, broker: Broker, error: int, code: int) -> None:
+    broker.refuse(ApiKey.LIST_OFFSETS, T0, error)
+    result = quorate("group", "describe", "idle", "-o", "json", *SOON)
+    assert result.code == ExitCode.FAILED
+    assert "offsets of t 0" in result.err
+    (found,) = json.loads(result.out)
     assert [row["end"] for row in found["offsets"]] == [None, 50]
     assert found["lag"] is None, "a part of it is not known"
-    reset = quorate("group", "reset-offsets", "idle", "--all-topics", "--to-latest", "--execute")
-    assert reset.code == ExitCode.TIMED_OUT
-    assert not fake.altered
+    reset = ("group", "reset-offsets", "idle", "--all-topics", "--to-latest", "--execute")
+    assert quorate(*reset, *SOON).code == code
+    assert broker.committed("idle") == IDLE
 
 
-def test_offsets_of_a_topic_are_shown_where_leaders_answer(
-    quorate: Runner, fake: FakeAdmin, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    rows = [{"topic": "t", "partition": n, "leader": 1} for n in (0, 1)]
-    monkeypatch.setattr("cli.commands.topic.partition_rows", lambda *_: rows)
-    fake.refused["t", 0] = KafkaError.NOT_LEADER_FOR_PARTITION
-    result = quorate("topic", "describe", "t", "--offsets", "-o", "json")
+def test_offsets_of_a_topic_are_shown_where_leaders_answer(quorate: Runner, broker: Broker) -> None:
+    broker.refuse(ApiKey.LIST_OFFSETS, T0, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    result = quorate("topic", "describe", "t", "--offsets", "-o", "json", *SOON)
     assert result.code == ExitCode.FAILED
     assert "[NOT_LEADER_OR_FOLLOWER]" in result.err
     assert [(row["first_offset"], row["next_offset"]) for row in json.loads(result.out)] == [
@@ -224,13 +217,11 @@ def test_offsets_of_a_topic_are_shown_where_leaders_answer(
     ]
 
 
-def test_a_shift_needs_something_to_shift() -> None:
-    with pytest.raises(CommandFailed, match="there is no committed offset"):
-        move(Goal("shift", 1), ("t", 0), None, (0, 9), -1)
-    assert move(Goal("current"), ("t", 0), None, (0, 9), -1).new == 9
-    assert move(Goal("offset", 3), ("t", 0), 5, (4, 9), -1) == Move(
-        5, 4, "3 is below the first offset"
-    )
+def test_a_shift_needs_something_to_shift(quorate: Runner, broker: Broker) -> None:
+    result = quorate("group", "reset-offsets", "nobody", "--topic", "t", "--shift-by", "1")
+    assert "t 0: there is no committed offset" in result.err
+    assert move(Goal("current"), None, 0, 9) == Move(None, 9, "no committed offset: the end")
+    assert move(Goal("offset", 3), 5, 4, 9) == Move(5, 4, "3 is below the first offset")
 
 
 def test_times_and_durations() -> None:
@@ -242,15 +233,15 @@ def test_times_and_durations() -> None:
     assert duration("PT30M", None, None) == 1_800_000
 
 
-def test_groups_are_deleted_one_by_one(quorate: Runner, fake: FakeAdmin) -> None:
+def test_groups_are_deleted_one_by_one(quorate: Runner, broker: Broker) -> None:
     result = quorate("group", "delete", "idle", "busy", "nobody", "-o", "json")
     assert result.code == ExitCode.FAILED
     assert [row["outcome"] for row in json.loads(result.out)] == ["deleted", "failed", "failed"]
-    assert fake.deleted == ["idle"]
+    assert (broker.committed("idle"), broker.committed("busy")) == ({}, {T0: 90})
     assert quorate("group", "delete", "nobody", "--if-exists").code == 0
 
 
-def test_a_group_that_cannot_be_deleted_says_what_to_do(quorate: Runner, fake: FakeAdmin) -> None:
+def test_a_group_that_cannot_be_deleted_says_what_to_do(quorate: Runner, broker: Broker) -> None:
     result = quorate("group", "delete", "busy")
     assert "stop its consumers first" in result.err
     assert "session.timeout.ms" in result.err, "one may have stopped them, and they count still"
@@ -260,34 +251,54 @@ def test_a_group_that_cannot_be_deleted_says_what_to_do(quorate: Runner, fake: F
 
 
 def test_offsets_of_a_whole_topic_are_deleted_where_there_are_some(
-    quorate: Runner, fake: FakeAdmin, monkeypatch: pytest.MonkeyPatch
+    quorate: Runner, broker: Broker
 ) -> None:
-    asked: list[Any] = []
-    codes = {("t", 0): ErrorCode.NONE, ("t", 1): ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC}
-
-    def delete(connection: Any, group: str, places: Any) -> Any:
-        asked.append((group, list(places)))
-        return {place: codes[place] for place in places}
-
-    monkeypatch.setattr(group_coordinator, "ask_coordinator", lambda *given: given[-1](None))
-    monkeypatch.setattr("cli.kafka.offsets.deletion.delete", delete)
     command = ("group", "delete-offsets", "idle")
     assert quorate(*command, "--topic", "t:0").code == 0
-    result = quorate(*command, "--topic", "t")
+    assert broker.committed("idle") == {T1: 5}
+    assert "committed nothing for u" in quorate(*command, "--topic", "u").err
+    rows = json.loads(quorate(*command, "--topic", "t", "-o", "json").out)
+    assert rows == [{"topic": "t", "partition": 1, "outcome": "deleted", "error": None}]
+    result = quorate("group", "delete-offsets", "busy", "--topic", "t")
     assert result.code == ExitCode.FAILED
     assert "stop the consumers" in result.err
-    assert asked == [("idle", [("t", 0)]), ("idle", [("t", 0), ("t", 1)])]
-    assert "committed nothing for u" in quorate(*command, "--topic", "u").err
 
 
-def test_groups_of_other_kinds(quorate: Runner, fake: FakeAdmin) -> None:
-    fake.others = {
-        "app": Listed("app", "Stable", "Streams", simple=False),
-        "jobs": Listed("jobs", "Empty", "Share", simple=False),
-    }
-    reset = quorate("group", "reset-offsets", "app", "--topic", "t", "--to-latest", "--execute")
-    assert reset.code == ExitCode.FAILED
-    assert "group 'app' is Stable: its offsets can be reset only" in reset.err
+def test_a_share_group_has_the_same_commands(quorate: Runner, broker: Broker) -> None:
+    broker.run(heartbeat(broker.client, "jobs", "one", JOINS, ["t"]))
+    reset = ("group", "reset-offsets", "jobs", "--topic", "t", "--to-offset", "30", "--execute")
+    assert "only while it has no members" in quorate(*reset).err
+    broker.run(heartbeat(broker.client, "jobs", "one", LEAVES, []))
+    assert quorate(*reset).code == 0
+    found = described(quorate, "jobs")
+    assert (found["type"], found["state"], found["lag"]) == ("Share", "Empty", 70 + 20)
+    assert [(row["offset"], row["locked"]) for row in found["offsets"]] == [(30, 0), (30, 0)]
     part = quorate("group", "delete-offsets", "jobs", "--topic", "t:0")
     assert part.code == ExitCode.USAGE
     assert "only forgets whole topics" in part.err
+    assert quorate("group", "delete-offsets", "jobs", "--topic", "t").code == 0
+    assert described(quorate, "jobs")["offsets"] == []
+
+
+@pytest.mark.parametrize(
+    ("key", "command"),
+    [
+        (ApiKey.LIST_GROUPS, "list"),
+        (ApiKey.OFFSET_DELETE, "delete-offsets idle --topic t"),
+        (ApiKey.ALTER_SHARE_GROUP_OFFSETS, "reset-offsets jobs --topic t --to-latest --execute"),
+        (ApiKey.DELETE_SHARE_GROUP_OFFSETS, "delete-offsets jobs --topic t"),
+    ],
+)
+def test_an_unknown_error_code_is_shown_by_number(
+    quorate: Runner, broker: Broker, key: ApiKey, command: str
+) -> None:
+    broker.run(resets.set_offsets(broker.client, "jobs", Kind.SHARE, {T0: 10}))
+    broker.tamper(key, lambda response: setattr(response, "error_code", LATER))
+    result = quorate("group", *command.split())
+    assert (result.code, "error 9999" in result.err) == (ExitCode.FAILED, True), result
+
+
+def test_an_unknown_error_code_of_a_partition(quorate: Runner, broker: Broker) -> None:
+    broker.refuse(ApiKey.OFFSET_DELETE, T0, LATER)
+    result = quorate("group", "delete-offsets", "idle", "--topic", "t:0")
+    assert (result.code, "failed   error 9999" in result.out) == (ExitCode.FAILED, True), result

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event, Thread
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,10 +15,19 @@ from cli.commands.queue.commands import CommandRunner, environment
 from cli.commands.queue.starting import CannotStart
 from cli.commands.queue.worker import Worker
 from cli.exits import ExitCode
-from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, UNUSED, Message, ShareSession
-from partitions.records.batch import build_batch
+from partitions.client import TopicPartition
+from partitions.client.groups.share_consumer import (
+    ACCEPT,
+    REJECT,
+    RELEASE,
+    RENEW,
+    UNUSED,
+    Message,
+    PartitionId,
+)
 from partitions.records.record import Record
 from tests.cli.conftest import Runner
+from tests.cli.simulated_groups import Broker
 
 DELIVERIES = 3
 PATIENCE_S = 30.0
@@ -27,7 +36,7 @@ NOWHERE: Any = None
 
 def message(offset: int = 0, deliveries: int = 1, **fields: Any) -> Message:
     record = Record(offset=offset, timestamp=5, **{"value": b"text", **fields})
-    return Message((bytes(16), 0), record, deliveries, NOWHERE)
+    return Message(PartitionId(bytes(16), 0), record, deliveries, NOWHERE)
 
 
 @pytest.mark.parametrize(
@@ -77,20 +86,19 @@ class FakeMember:
         self.renewed = Event()
         self.acknowledged: list[int] = []
 
-    def keep(self) -> None:
+    async def keep(self) -> None:
         pass
 
-    def fetch(self, count: int, wait_s: float) -> list[Message]:
+    async def fetch(self, count: int, wait_s: float) -> list[Message]:
         found, self.waiting = self.waiting[:count], self.waiting[count:]
         self.locked |= {each.record.offset for each in found}
         self.locked_max = max(self.locked_max, len(self.locked))
         return found
 
-    def renew(self, each: Message) -> bool:
-        self.renewed.set()
-        return True
-
-    def acknowledge(self, each: Message, kind: int) -> None:
+    async def acknowledge(self, each: Message, kind: int) -> None:
+        if kind == RENEW:
+            self.renewed.set()
+            return
         self.locked.remove(each.record.offset)
         if kind == UNUSED:
             self.unused.append(each.record.offset)
@@ -187,15 +195,6 @@ def test_any_message_reaches_a_command_that_does_not_read(fields) -> None:
     assert CommandRunner(["true"], lambda: DELIVERIES).run(message(**fields)) == ACCEPT
 
 
-def test_a_header_whose_name_is_not_utf8_does_not_hold_up_its_batch() -> None:
-    records = [Record(0, 5, None, b"a", (("grX", b"1"),)), Record(1, 5, None, b"b")]
-    batch = bytes(build_batch(records, base_timestamp=5)).replace(b"grX", b"gr\xfc")
-    acquired = SimpleNamespace(first_offset=0, last_offset=1, delivery_count=1)
-    part = SimpleNamespace(records=batch, acquired_records=[acquired])
-    first, second = ShareSession._messages(NOWHERE, NOWHERE, part)
-    assert (first.record.headers, second.record.value) == ((("gr\ufffd", b"1"),), b"b")
-
-
 def test_a_large_message_arrives_whole() -> None:
     runner = CommandRunner(["sh", "-c", "[ $(wc -c) = 5000000 ]"], lambda: DELIVERIES)
     assert runner.run(message(value=bytes(5_000_000))) == ACCEPT
@@ -214,3 +213,20 @@ def test_an_unknown_command_is_a_usage_error(quorate: Runner) -> None:
         ExitCode.USAGE,
         "quorate: there is no command no-such-command\n",
     )
+
+
+def test_a_queue_is_created_and_counted(
+    quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    broker = Broker(monkeypatch)
+    assert "no such queue: jobs" in quorate("queue", "stats", "jobs").err
+    assert "there is a topic t already" in quorate("queue", "create", "t").err
+    assert "not a queue" in quorate("queue", "work", "t", "--", "true").err
+    assert "created" in quorate("queue", "create", "jobs").out
+    assert "there is a queue jobs already" in quorate("queue", "create", "jobs").err
+    assert "settings changed" in quorate("queue", "create", "t", "--if-not-exists").out
+    broker.write(TopicPartition("dlq.t", 0), [1, 1])
+    assert json.loads(quorate("queue", "stats", "-o", "json").out) == [
+        {"queue": "jobs", "open": 0, "locked": 0, "done": 0, "dead": 0, "workers": 0},
+        {"queue": "t", "open": 140, "locked": 0, "done": 10, "dead": 2, "workers": 0},
+    ]

@@ -4,26 +4,20 @@ knows."""
 from __future__ import annotations
 
 import json
-from contextlib import nullcontext
-from threading import Lock
-from typing import Any
 
 import pytest
 
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.transactions.hanging import ask_coordinators
-from cli.kafka.transactions.partitions import Leaders
-from cli.shared_options import Address
+from cli.exits import ExitCode
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.records import parse_header
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimCluster
 from partitions.testing.tasks import Promise
-from partitions.wire import ApiKey
-from tests.cli.conftest import Runner
+from tests.cli.conftest import Runner, send_commands_to
 from tests.partitions.kit import TIME_MS, batch_of
-from tests.partitions.sim.test_offline import ask
+
+pytestmark = pytest.mark.usefixtures("quiet")
 
 TOPIC, LOST = "orders", 999
 SETTINGS = {
@@ -38,20 +32,17 @@ def records(producer_id: int, epoch: int) -> bytes:
 
 
 class Cluster:
-    """One broker and its clients, in the place of `partitions.client_connection.Connection`."""
+    """Brokers and their clients."""
 
-    def __init__(self) -> None:
-        self.simulation = SimCluster(1, 1, settings=SETTINGS)
+    def __init__(self, nodes: int = 1) -> None:
+        self.simulation = SimCluster(1, nodes, settings=SETTINGS)
         self.simulation.start()
-        self.simulation.run(self.simulation.client().create_topic(TOPIC, 2, 1))
-        self._turn = Lock()
-
-    def call(self, key: ApiKey, version: int, question: Any) -> Any:
-        with self._turn:  # commands ask several brokers at once
-            return self.simulation.run(ask(self.simulation, 1, key, version, question))
+        self.simulation.run(self.simulation.all_alive())
+        self.simulation.run(self.simulation.client().create_topic(TOPIC, 2, nodes))
 
     def replica(self, partition: int) -> PartitionReplica:
-        return self.simulation.replicas(TOPIC, partition)[1]
+        leader = self.simulation.leader(TOPIC, partition)
+        return self.simulation.replicas(TOPIC, partition)[leader.node]
 
     def begin(self, name: str) -> int:
         """A producer writes to partition 0 in a transaction; its id."""
@@ -83,11 +74,9 @@ def shared() -> Cluster:
 
 
 @pytest.fixture
-def cluster(shared: Cluster, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+def cluster(quorate: Runner, shared: Cluster, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """Tests use transactional ids and partitions of their own."""
-    monkeypatch.setattr("cli.kafka.connection.dial", lambda address, limit_s: nullcontext())
-    monkeypatch.setattr("cli.kafka.connection.resolve", lambda host, limit_s: [])
-    monkeypatch.setattr("cli.kafka.connection.Connection", lambda *_: shared)
+    send_commands_to(shared.simulation, monkeypatch)
     return shared
 
 
@@ -131,6 +120,7 @@ def test_a_transaction_that_nobody_will_end_is_found_and_aborted(
     assert json.loads(young.out) == []
 
     command = ("txn", "abort", TOPIC, "1", "--start-offset", "0")
+    assert quorate("txn", "abort", TOPIC, "7", "--start-offset", "0").code == ExitCode.USAGE
     assert quorate(*command).code == ExitCode.USAGE, "nobody is there to answer"
     assert quorate(*command, stdin=b"n\n").code == ExitCode.FAILED
     assert cluster.replica(1).last_stable_offset == 0
@@ -139,10 +129,20 @@ def test_a_transaction_that_nobody_will_end_is_found_and_aborted(
     assert "no transaction that hangs begins at offset 0" in quorate(*command, "--yes").err
 
 
-def test_nothing_is_said_to_hang_while_a_coordinator_is_away() -> None:
-    leaders = Leaders({1: Address("a", 1)}, {(TRANSACTION_STATE, 0): -1})
-    with pytest.raises(CommandFailed, match="unknown what hangs"):
-        ask_coordinators(leaders, {LOST}, 1)
+def test_nothing_is_said_to_hang_while_a_coordinator_is_away(
+    quorate: Runner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster = Cluster(3)
+    simulation = cluster.simulation
+    send_commands_to(simulation, monkeypatch)
+    cluster.begin("billing")
+    simulation.leader(TRANSACTION_STATE, 0).crash()  # it has the only replica
+    simulation.run(simulation.network().sleep(5))
+    for command in (("list", "--hanging"), ("abort", TOPIC, "0", "--start-offset", "0", "--yes")):
+        result = quorate("txn", *command)
+        assert (result.code, "unknown what hangs" in result.err) == (ExitCode.FAILED, True), result
+    assert "coordinator of 'billing' does not respond" in quorate("txn", "describe", "billing").err
+    assert cluster.replica(0).last_stable_offset == 0
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 """`quorate group`: groups of all kinds, their members, offsets and lag.
 
 The commands that only read are here. `changes` deletes groups and offsets, `reset` moves the
-offsets of groups without members. What they share is in `cli.kafka.groups` and `cli.kafka.offsets`.
+offsets of groups without members. The requests are in `partitions.client.groups`.
 """
 
 from __future__ import annotations
@@ -14,10 +14,12 @@ from cli.commands.group.changes import delete, delete_offsets
 from cli.commands.group.reset import reset_offsets
 from cli.commands.group.selection import groups_argument, selected
 from cli.exits import CommandFailed, ExitCode
-from cli.kafka import clients
-from cli.kafka.group_lists import SHARE, STREAMS
+from cli.kafka import groups
+from cli.kafka.connecting import run
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+from partitions.client import Client
+from partitions.client.groups.descriptions import Kind
 
 STATES = (
     "Stable",
@@ -29,7 +31,7 @@ STATES = (
     "Reconciling",
     "NotReady",
 )
-TYPES = ("Classic", "Consumer", SHARE, STREAMS)
+TYPES = sorted(kind.value for kind in Kind)
 _PROGRESS = {
     "topic": "TOPIC",
     "partition": "PARTITION",
@@ -103,13 +105,11 @@ def list_groups(
 
     Each broker lists the groups that it coordinates. Exits with 1 when one did not respond.
     """
-    from cli.kafka.groups import listing
-
-    rows, failures = listing(target)
+    found, failures = run(target, groups.listing)
     rows = [
-        row
-        for row in rows
-        if (not states or row["state"] in states) and (not types or row["type"] in types)
+        each._asdict()
+        for each in found
+        if (not states or each.state in states) and (not types or each.type in types)
     ]
     emit_rows(output, rows, {"group": "GROUP", "state": "STATE", "type": "TYPE"})
     for failure in failures:
@@ -147,31 +147,34 @@ def describe(
     Members of a streams group have tasks: numbers of partitions by subtopology, such as `0:1,2`. A
     `problem` is what keeps the group from running.
     """
-    from cli.kafka.groups import describe as described
-
-    names = selected(names, all_groups, target)
-    client = clients.admin(target)
-    found = []
-    failures: list[CommandFailed] = []
-    for name in names:
-        try:
-            found.append(described(client, name, target))
-        except CommandFailed as failure:
-            failures.append(failure)
+    found, failures = run(target, _described, names, all_groups)
+    is_one = len(found) + len(failures) == 1
     if output == "json":
         emit_json(found)
     else:
         for document in found:
             _emit(document, members)
     notes = [text for document in found for text in document["failures"]]
-    if len(names) > 1:
+    if not is_one:
         notes += [failure.message for failure in failures]
     for text in notes:
         note(f"quorate: {text}")
-    if failures and len(names) == 1:
+    if failures and is_one:
         raise failures[0]
     if notes:
         ctx.exit(ExitCode.FAILED)
+
+
+async def _described(
+    client: Client, names: tuple[str, ...], all_groups: bool
+) -> tuple[list[dict[str, Any]], list[CommandFailed]]:
+    found, failures = [], []
+    for name in await selected(client, names, all_groups):
+        try:
+            found.append(await groups.describe(client, name))
+        except CommandFailed as failure:
+            failures.append(failure)
+    return found, failures
 
 
 def _emit(document: dict[str, Any], members: bool) -> None:
@@ -179,13 +182,13 @@ def _emit(document: dict[str, Any], members: bool) -> None:
     emit_record("table", {**record, "members": len(document["members"])})
     echo()
     if not members:
-        more = _LOCKS if document["type"] == SHARE else _OWNERS
+        more = _LOCKS if document["type"] == Kind.SHARE else _OWNERS
         emit_rows("table", document["offsets"], _PROGRESS | more)
     else:
         rows = [_assigned(row) for row in document["members"]]
-        emit_rows("table", rows, _WORKERS if document["type"] == STREAMS else _MEMBERS)
+        emit_rows("table", rows, _WORKERS if document["type"] == Kind.STREAMS else _MEMBERS)
     echo()
-    if document["type"] == STREAMS:
+    if document["type"] == Kind.STREAMS:
         emit_rows("table", [_short(part) for part in document["topology"]], _TOPOLOGY)
         echo()
 

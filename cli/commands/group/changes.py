@@ -7,12 +7,18 @@ import click
 from cli.commands.group.selection import groups_argument, selected
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
-from cli.kafka import clients
-from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, Place
+from cli.kafka.connecting import doing, failed_of, failure, run
+from cli.kafka.error_codes import code_name
+from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.output import emit_rows
 from metadata.input.text import hint
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.groups import descriptions, resets
+from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.progress import positions
+from partitions.errors import ErrorCode
 
 _OUTCOME = {"outcome": "OUTCOME"}
 
@@ -29,31 +35,30 @@ def delete(
 
     Each group's outcome is reported, also when others fail.
     """
-    from confluent_kafka import KafkaError
-
-    from cli.commands.topic import failed_of, settle
-
-    names = selected(names, all_groups, target)
-    client = clients.admin(target)
-    limit_s = target.timeout_s
-    futures = client.delete_consumer_groups([*names], request_timeout=limit_s) if names else {}
-    ignored = KafkaError.GROUP_ID_NOT_FOUND if if_exists else None
     rows, failures = [], []
-    for name in names:
+    for name, error in run(target, _delete, names, all_groups).items():
         row: dict[str, str | None] = {"group": name, "outcome": "deleted", "error": None}
-        try:
-            if not settle(futures[name], target, f"deleting group {name!r}", ignored):
-                row["outcome"] = "did not exist"
-        except CommandFailed as failure:
-            failures.append(failure)
-            row |= {"outcome": "failed", "error": failure.message}
+        if error and if_exists and error.code is ErrorCode.GROUP_ID_NOT_FOUND:
+            row["outcome"] = "did not exist"
+        elif error:
+            failures.append(failure(error, f"deleting group {name!r}"))
+            row |= {"outcome": "failed", "error": failures[-1].message}
         rows.append(row)
     columns = (
         {"group": "GROUP"} | _OUTCOME | ({"error": "ERROR"} if failures and len(rows) > 1 else {})
     )
     emit_rows(output, rows, columns)
     if failures:
-        raise failed_of(failures, len(names))
+        raise failed_of(failures, len(rows))
+
+
+async def _delete(
+    client: Client, names: tuple[str, ...], all_groups: bool
+) -> dict[str, ClientError | None]:
+    chosen = await selected(client, names, all_groups)
+    with doing("deleting groups", "their coordinators"):
+        found = await descriptions.delete(client, chosen)
+    return {name: found[name] for name in chosen}
 
 
 @click.command(
@@ -79,17 +84,8 @@ def delete_offsets(
     The group's consumers start there as if for the first time. Each partition's outcome is
     reported, also when others fail. A share group must have no members, and forgets whole topics.
     """
-    from cli.kafka.error_codes import code_name
-    from cli.kafka.group_lists import SHARE
-    from cli.kafka.groups import find
-    from partitions.errors import ErrorCode
-
-    doing = f"deleting offsets of group {group!r}"
-    about = find(group, target)
-    if about is not None and about.type == SHARE:
-        found = _forget_topics(group, wanted, target, doing)
-    else:
-        found = _delete_committed(group, wanted, target, doing)
+    text = f"deleting offsets of group {group!r}"
+    found = run(target, _delete_offsets, group, wanted, text)
     rows = [
         {
             "topic": topic,
@@ -97,7 +93,7 @@ def delete_offsets(
             "outcome": "failed" if error else "deleted",
             "error": code_name(error) if error else None,
         }
-        for (topic, partition), error in sorted(found.items())
+        for topic, partition, error in sorted(found)
     ]
     failed = [row for row in rows if row["error"]]
     columns = {"topic": "TOPIC", "partition": "PARTITION"} | _OUTCOME
@@ -105,56 +101,40 @@ def delete_offsets(
     if failed:
         subscribed = any(row["error"] == ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC.name for row in failed)
         advice = "; stop the consumers of that topic first" if subscribed else ""
-        raise CommandFailed(f"{doing}: {len(failed)} of {len(rows)} failed{advice}")
+        raise CommandFailed(f"{text}: {len(failed)} of {len(rows)} failed{advice}")
 
 
-Outcomes = dict[tuple[str, int | None], int]
-"""Error codes, or 0, by topic and partition; None for all partitions."""
+async def _delete_offsets(
+    client: Client, group: str, wanted: tuple[PartitionSelection, ...], text: str
+) -> list[tuple[str, int | None, int]]:
+    """Topics, partitions (None for all) and error codes."""
+    with doing(text, "its coordinator"):
+        if await descriptions.describe(client, group, [Kind.SHARE]) is None:
+            found = await resets.delete_offsets(client, group, await _named(client, group, wanted))
+            return [(*partition, code) for partition, code in found.items()]
+        if any(partitions for _, partitions in wanted):
+            raise CommandFailed(
+                f"{group} is a share group, which only forgets whole topics: give --topic TOPIC, "
+                f"or set single partitions with {hint('quorate group reset-offsets', group)}",
+                ExitCode.USAGE,
+            )
+        codes = await resets.forget_topics(client, group, [topic for topic, _ in wanted])
+        return [(topic, None, code) for topic, code in codes.items()]
 
 
-def _delete_committed(
-    group: str, wanted: tuple[PartitionSelection, ...], target: Target, doing: str
-) -> Outcomes:
-    from cli.kafka.group_coordinator import ask_coordinator
-    from cli.kafka.offsets.deletion import delete
-
-    places = _places(group, wanted, target)
-    found = ask_coordinator(group, target, doing, lambda broker: delete(broker, group, places))
-    return dict(found.items())
-
-
-def _forget_topics(
-    group: str, wanted: tuple[PartitionSelection, ...], target: Target, doing: str
-) -> Outcomes:
-    from cli.kafka.group_coordinator import ask_coordinator
-    from cli.kafka.share_groups.offsets import delete
-
-    if any(partitions for _, partitions in wanted):
-        raise CommandFailed(
-            f"{group} is a share group, which only forgets whole topics: give --topic TOPIC, or "
-            f"set single partitions with {hint('quorate group reset-offsets', group)}",
-            ExitCode.USAGE,
-        )
-    topics = [topic for topic, _ in wanted]
-    found = ask_coordinator(group, target, doing, lambda broker: delete(broker, group, topics))
-    return {(topic, None): error for topic, error in found.items()}
-
-
-def _places(group: str, wanted: tuple[PartitionSelection, ...], target: Target) -> list[Place]:
+async def _named(
+    client: Client, group: str, wanted: tuple[PartitionSelection, ...]
+) -> list[TopicPartition]:
     """The given partitions; for a whole topic, those with committed offsets. The topic itself is
     not looked up: it may be deleted already.
     """
-    from cli.kafka.groups import committed
-
     whole = {topic for topic, partitions in wanted if not partitions}
-    places = {(topic, number) for topic, partitions in wanted for number in partitions}
+    found = {TopicPartition(topic, number) for topic, partitions in wanted for number in partitions}
     if whole:
-        known = committed(clients.admin(target), group, target)
-        places |= {place for place in known if place[0] in whole}
-        nothing = whole - {topic for topic, _ in places}
-        if nothing:
+        found |= {each for each in await positions(client, group) if each.topic in whole}
+        if nothing := whole - {topic for topic, _ in found}:
             raise CommandFailed(
                 f"group {group!r} has committed nothing for {', '.join(sorted(nothing))}; "
                 f"{hint('quorate group describe', group)} shows its offsets"
             )
-    return sorted(places)
+    return sorted(found)

@@ -2,29 +2,36 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from cli.commands.group.files import read_csv, to_csv
 from cli.commands.group.selection import groups_argument, require_one_choice, selected
 from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile
 from cli.input.values import Duration, Moment
-from cli.kafka import clients
-from cli.kafka.offsets.files import read_csv, to_csv
-from cli.kafka.offsets.resets import Goal, ago
-from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, Place
+from cli.kafka.connecting import doing, run, told
+from cli.kafka.error_codes import code_name
+from cli.kafka.groups import COORDINATOR, offsets_failure
+from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, existing
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
+from metadata.input.text import hint
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.groups import resets
+from partitions.client.groups.descriptions import Group, Kind, describe
+from partitions.client.groups.progress import positions
+from partitions.client.groups.resets import Goal, Move
+from partitions.errors import ErrorCode
 
-if TYPE_CHECKING:
-    from confluent_kafka.admin import AdminClient
-
-    from cli.kafka.offsets.resets import Move
+Plan = Goal | Mapping[TopicPartition, Goal]
+"""For all partitions of a group, or for each."""
 
 _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": "NEW OFFSET"}
 
@@ -108,18 +115,23 @@ def reset_offsets(
         None if to_offset is None else Goal("offset", to_offset),
         None if shift_by is None else Goal("shift", shift_by),
         None if to_datetime is None else Goal("time", to_datetime),
-        None if by_duration is None else ago(by_duration),
+        None if by_duration is None else _ago(by_duration),
     ]
     goal = _only([each for each in goals if each is not None], from_file)
     if bool(wanted) is all_topics and (wanted or from_file is None):
         raise CommandFailed("give --topic, or --all-topics", ExitCode.USAGE)
-    plans: Mapping[str, Goal | Mapping[Place, int]]
+    plans: Mapping[str, Plan]
     if isinstance(goal, Goal):
-        plans = dict.fromkeys(selected(names, all_groups, target), goal)
+        plans = dict.fromkeys(run(target, selected, names, all_groups), goal)
     else:
         plans = _from_file(goal, names, all_groups, wanted)
     several = all_groups or len(plans) > 1
-    _reset_all(plans, wanted, execute, "csv" if export else output, several, target)
+    run(target, _reset_all, plans, wanted, execute, "csv" if export else output, several)
+
+
+def _ago(duration_ms: int) -> Goal:
+    """1970 at the earliest."""
+    return Goal("time", max(0, time.time_ns() // 1_000_000 - duration_ms))
 
 
 def _only(goals: list[Goal], file: Path | None) -> Goal | Path:
@@ -134,16 +146,16 @@ def _only(goals: list[Goal], file: Path | None) -> Goal | Path:
 
 def _from_file(
     file: Path, names: tuple[str, ...], all_groups: bool, wanted: tuple[PartitionSelection, ...]
-) -> dict[str, dict[Place, int]]:
+) -> dict[str, Plan]:
     """The file's offsets of the chosen groups and partitions."""
     require_one_choice(names, all_groups)
     rows = read_csv(file)
     if None in rows and len(names) != 1:
         raise InvalidFile(file, "it has no column of groups: give one GROUP")
-    plans = {}
+    plans: dict[str, Plan] = {}
     for group in names or map(str, rows):
         offsets = {
-            (topic, number): offset
+            TopicPartition(topic, number): Goal("offset", offset)
             for (topic, number), offset in rows.get(None, rows.get(group, {})).items()
             if not wanted or any(t == topic and number in (ns or [number]) for t, ns in wanted)
         }
@@ -156,22 +168,22 @@ def _from_file(
     return plans
 
 
-def _reset_all(
-    plans: Mapping[str, Goal | Mapping[Place, int]],
+async def _reset_all(
+    client: Client,
+    plans: Mapping[str, Plan],
     wanted: tuple[PartitionSelection, ...],
     execute: bool,
     output: str,
     several: bool,
-    target: Target,
 ) -> None:
-    client = clients.admin(target)
     rows: list[dict[str, Any]] = []
     failed = 0
     for group, goal in plans.items():
         try:
             if output == "csv" and several:
                 to_csv(group, {})  # refuses its name before anything is changed
-            rows += _reset(client, group, wanted, goal, execute, target)
+            with doing(f"resetting offsets of group {group!r}", COORDINATOR):
+                rows += await _reset(client, group, wanted, goal, execute)
         except CommandFailed as failure:
             if not several:
                 raise
@@ -200,7 +212,8 @@ def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
         emit_rows(output, rows, ({"group": "GROUP"} if several else {}) | _COLUMNS | more)
         return
     for row in rows:
-        place, problem = (row["topic"], row["partition"]), row["error"] or row["remark"]
+        place = TopicPartition(row["topic"], row["partition"])
+        problem = row["error"] or row["remark"]
         if problem:
             note(f"quorate: group {row['group']!r}, {place[0]} {place[1]}: {problem}")
         if not row["error"]:
@@ -208,97 +221,69 @@ def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
             emit_bytes(text.encode())
 
 
-def _reset(
-    client: AdminClient,
-    group: str,
-    wanted: tuple[PartitionSelection, ...],
-    goal: Goal | Mapping[Place, int],
-    execute: bool,
-    target: Target,
+async def _reset(
+    client: Client, name: str, wanted: tuple[PartitionSelection, ...], plan: Plan, execute: bool
 ) -> list[dict[str, Any]]:
-    """A row for each partition of one group. `goal` is for all of them, or has their offsets."""
-    from cli.kafka.group_lists import SHARE, STREAMS
-    from cli.kafka.groups import committed, require_inactive
-    from cli.kafka.offsets.resets import moves
-    from cli.kafka.share_groups.progress import ask
-
-    about = require_inactive(client, group, target)
-    shares = about is not None and about.type == SHARE
-    current = ask(group, target).starts if shares else committed(client, group, target)
-    new = about is None and not current
-    known = _of_sources(group, current, target) if about and about.type == STREAMS else current
-    if not isinstance(goal, Goal):
-        wanted = tuple([PartitionSelection(topic, (number,)) for topic, number in goal])
-    found = moves(client, goal, _places(client, group, wanted, known, target), current, target)
-    carry_out = _alter if shares else _commit
-    failures = carry_out(client, group, found, target) if execute else {}
+    """A row for each partition of one group."""
+    group = await describe(client, name)
+    if group is not None and group.state != "Empty":
+        raise _active(group)
+    kind = Kind.CLASSIC if group is None else group.kind
+    current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
+    if isinstance(plan, Goal):
+        chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
+        plan = dict.fromkeys(chosen, plan)
+    else:
+        await existing(client, [PartitionSelection(topic, (number,)) for topic, number in plan])
+    planned = await resets.plan(client, plan, current)
+    moves = {at: _required(at, planned[at]) for at in sorted(planned)}
+    offsets = {at: move.new for at, move in moves.items()}
+    codes = await resets.set_offsets(client, name, kind, offsets) if execute else {}
+    errors = {
+        at: code_name(code) if kind is Kind.SHARE else told(ClientError.of(code))
+        for at, code in codes.items()
+        if code
+    }
+    about = {"new_group": group is None and not current, "group": name}
     return [
-        {
-            "topic": topic,
-            "partition": partition,
-            "old": move.old,
-            "new": move.new,
-            "remark": move.remark,
-            "error": failures.get((topic, partition)),
-            "new_group": new,
-            "group": group,
-        }
-        for (topic, partition), move in sorted(found.items())
+        at._asdict() | move._asdict() | {"error": errors.get(at)} | about
+        for at, move in moves.items()
     ]
 
 
-def _of_sources(group: str, current: dict[Place, int], target: Target) -> dict[Place, int]:
+def _active(group: Group) -> CommandFailed:
+    count = len(group.members)
+    members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
+    users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
+    return CommandFailed(
+        f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
+        f"has no members. Stop {users} first; "
+        f"{hint('quorate group describe', group.name, options='--members')} shows them"
+    )
+
+
+def _all_topics(
+    name: str, group: Group | None, current: Mapping[TopicPartition, int]
+) -> list[TopicPartition]:
     """Without repartition topics: what they have was made from the old offsets."""
-    from cli.kafka.streams_groups.description import ask, source_topics
-
-    sources = source_topics(ask(group, target))
-    return {place: offset for place, offset in current.items() if place[0] in sources}
-
-
-def _places(
-    client: AdminClient,
-    group: str,
-    wanted: tuple[PartitionSelection, ...],
-    current: dict[Place, int],
-    target: Target,
-) -> list[Place]:
-    from cli.kafka.topic_partitions import existing
-
-    if wanted:
-        return existing(client, wanted, target)
-    if not current:
+    sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
+    found = [each for each in current if sources is None or each.topic in sources]
+    if not found:
         raise CommandFailed(
-            f"group {group!r} has committed nothing: name a topic with --topic, or see "
+            f"group {name!r} has committed nothing: name a topic with --topic, or see "
             "`quorate group list`"
         )
-    return sorted(current)
+    return found
 
 
-def _alter(
-    client: AdminClient, group: str, found: dict[Place, Move], target: Target
-) -> dict[Place, str]:
-    """Like `_commit`, for share groups."""
-    from cli.kafka.group_coordinator import ask_coordinator
-    from cli.kafka.share_groups.offsets import alter
-
-    offsets = {place: move.new for place, move in found.items()}
-    doing = f"resetting offsets of group {group!r}"
-    return ask_coordinator(group, target, doing, lambda broker: alter(broker, group, offsets))
-
-
-def _commit(
-    client: AdminClient, group: str, found: dict[Place, Move], target: Target
-) -> dict[Place, str]:
-    """Commit the offsets; returns the refused partitions, with the reasons."""
-    from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
-
-    offsets = [TopicPartition(*place, move.new) for place, move in found.items()]
-    future = client.alter_consumer_group_offsets(
-        [ConsumerGroupTopicPartitions(group, offsets)], request_timeout=target.timeout_s
-    )[group]
-    answer = clients.result_of(future, target, f"resetting offsets of group {group!r}")
-    return {
-        (each.topic, each.partition): clients.told(each.error)
-        for each in answer.topic_partitions
-        if each.error is not None
-    }
+def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
+    if move is None:
+        raise CommandFailed(
+            f"{at.topic} {at.partition}: there is no committed offset to shift; leave the "
+            "partition out, or use --to-offset"
+        )
+    if isinstance(move, Move):
+        return move
+    if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        raise CommandFailed(f"{at.topic} has no partition {at.partition} any more")
+    raise offsets_failure(at, move)

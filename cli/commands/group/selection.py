@@ -6,8 +6,10 @@ import click
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
-from cli.shared_options import Command, Target
+from cli.kafka.groups import listing
+from cli.shared_options import Command
 from cli.terminal.completion import complete_groups
+from partitions.client import Client
 
 
 def groups_argument(command: Command) -> Command:
@@ -24,14 +26,12 @@ def require_one_choice(names: tuple[str, ...], all_groups: bool) -> None:
         raise CommandFailed("give GROUP, or --all-groups", ExitCode.USAGE)
 
 
-def selected(names: tuple[str, ...], all_groups: bool, target: Target) -> tuple[str, ...]:
+async def selected(client: Client, names: tuple[str, ...], all_groups: bool) -> list[str]:
     """Each group once. CommandFailed if all are wanted, and a broker does not list its own."""
-    from cli.kafka.groups import listing
-
     require_one_choice(names, all_groups)
     if names:
-        return tuple(dict.fromkeys(names))
-    rows, failures = listing(target)
+        return list(dict.fromkeys(names))
+    found, failures = await listing(client)
     if failures:
         raise CommandFailed(f"--all-groups: the groups of a broker are missing: {failures[0]}")
-    return tuple([row["group"] for row in rows])
+    return [each.group for each in found]

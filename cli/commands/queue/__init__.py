@@ -14,20 +14,24 @@ import click
 
 from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
-from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
+from cli.commands.queue.progress import RecordCounter, offsets
+from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender, settings_of
 from cli.commands.queue.work import work
-from cli.commands.topic import settle
 from cli.exits import CommandFailed
 from cli.input.paths import InputFile
 from cli.input.values import Seconds, Separator
-from cli.kafka import clients, configs
-from cli.kafka.share_groups.counting import RecordCounter
-from cli.kafka.share_groups.progress import progress
+from cli.kafka import configs
+from cli.kafka.connecting import doing, run
+from cli.kafka.groups import COORDINATOR, LOCKED, record_counts
 from cli.kafka.topic_partitions import positions
 from cli.records.parsing import Headers, Outgoing, Text
 from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_record, emit_rows
+from partitions.client import Client, TopicPartition, topics
+from partitions.client.groups.descriptions import Kind, describe
+from partitions.client.offsets import EARLIEST, LATEST
+from partitions.errors import ErrorCode
 
 
 @click.group()
@@ -91,46 +95,46 @@ def create(
         "share.delivery.count.limit": str(deliveries),
         "share.record.lock.duration.ms": str(round(lock_s * 1000)),
     }
-    # Before the topic: workers must not begin with the default settings.
-    changes = [configs.Change("set", key, value) for key, value in settings.items()]
-    client = clients.admin(target)
-    if not if_not_exists:
-        refuse_existing(client, name, target)
-    configs.alter(configs.Owner(configs.GROUP, name), changes, target)
-    # Dead letters stay until they are sent again or trimmed.
-    accepts = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
-    if not create_topic(client, letters, 1, accepts, target):
-        changes = [configs.Change("set", key, value) for key, value in accepts.items()]
-        configs.alter(configs.Owner(configs.TOPIC, letters), changes, target)
-    created = create_topic(client, name, partitions, {}, target)
+    created = run(target, _create, name, partitions, settings, if_not_exists)
     about = {"queue": name, "outcome": "created" if created else "settings changed"}
     emit_record(output, about | {"dead_letters": letters})
 
 
-def refuse_existing(client: Any, name: str, target: Target) -> None:
-    """CommandFailed if there is such a topic."""
-    topics = clients.metadata(client, target).topics
-    if name in topics and PREFIX + name in topics:
+async def _create(
+    client: Client, name: str, partitions: int, settings: dict[str, str], if_not_exists: bool
+) -> bool:
+    """False if its topic exists."""
+    letters = PREFIX + name
+    there = set() if if_not_exists else await require_queue(client)
+    if name in there and letters in there:
         raise CommandFailed(
             f"there is a queue {name} already; with --if-not-exists its settings are changed"
         )
-    if name in topics:
+    if name in there:
         raise CommandFailed(
             f"there is a topic {name} already; with --if-not-exists it becomes a queue"
         )
+    # Before the topic: workers must not begin with the default settings.
+    await _set(client, configs.Owner(configs.GROUP, name), settings)
+    # Dead letters stay until they are sent again or trimmed.
+    accepts = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
+    if not await _create_topic(client, letters, 1, accepts):
+        await _set(client, configs.Owner(configs.TOPIC, letters), accepts)
+    return await _create_topic(client, name, partitions, {})
 
 
-def create_topic(
-    client: Any, name: str, partitions: int, config: dict[str, str], target: Target
-) -> bool:
+async def _set(client: Client, owner: configs.Owner, values: dict[str, str]) -> None:
+    await configs.alter(client, owner, [configs.Change("set", *each) for each in values.items()])
+
+
+async def _create_topic(client: Client, name: str, partitions: int, config: dict[str, str]) -> bool:
     """False if it exists."""
-    from confluent_kafka import KafkaError
-    from confluent_kafka.admin import NewTopic
-
-    new = NewTopic(name, num_partitions=partitions, replication_factor=-1, config=config)
-    limits = {"request_timeout": target.timeout_s, "operation_timeout": target.timeout_s}
-    future = client.create_topics([new], **limits)[name]
-    return settle(future, target, f"creating topic {name!r}", KafkaError.TOPIC_ALREADY_EXISTS)
+    with doing(f"creating topic {name!r}"):
+        made = await topics.create_all(client, [name], partitions, -1, config, idempotent=True)
+        error = made[name]
+        if error is not None and error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise error
+    return error is None
 
 
 @queue.command(
@@ -177,7 +181,7 @@ def send(
     Exits with 0 only if all of them are on the disks of a majority. `quorate produce` has more
     options, and works as well.
     """
-    require_queue(name, target)
+    run(target, require_queue, name)
     how = Text(key_separator or None)
     given = [Outgoing(None, os.fsencode(each)) for each in messages]
     common: Headers = [(key, os.fsencode(value)) for key, value in headers]
@@ -198,14 +202,7 @@ def stats(names: tuple[str, ...], output: str, target: Target) -> None:
     Up to 16 MiB of a topic are read to count its messages. Beyond that, and without the right to
     read, every offset counts, also those of transaction markers and of compacted messages.
     """
-    topics = clients.metadata(clients.admin(target), target).topics
-    for name in names:
-        require_queue(name, target)
-    rows = [
-        row(name, PREFIX + name in topics, target)
-        for name in names or sorted(topics)
-        if names or PREFIX + name in topics
-    ]
+    rows = run(target, _rows, names)
     columns = {
         "open": "OPEN",
         "locked": "LOCKED",
@@ -216,36 +213,37 @@ def stats(names: tuple[str, ...], output: str, target: Target) -> None:
     emit_rows(output, rows, {"queue": "QUEUE"} | columns)
 
 
-def row(name: str, has_letters: bool, target: Target) -> dict[str, Any]:
-    """What `stats` shows of a queue."""
-    found = progress(name, name, target)
-    dead = size(PREFIX + name, target) if has_letters else None
+async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
+    there, rows = await require_queue(client, *names), []
+    for name in names or [each for each in sorted(there) if PREFIX + each in there]:
+        with doing(f"asking for the progress of group {name!r}", COORDINATOR):
+            rows.append(await _row(client, name, has_letters=PREFIX + name in there))
+    return rows
+
+
+async def _row(client: Client, name: str, *, has_letters: bool) -> dict[str, Any]:
+    """Done messages were accepted, rejected, or deleted by the topic's retention."""
+    partitions = await offsets(client, name)
+    group = await describe(client, name, [Kind.SHARE])
+    workers = 0 if group is None else len(group.members)
+    isolation = (await settings_of(client, name)).get("share.isolation.level", {}).get("value")
+    counter = RecordCounter(client, committed=isolation == "read_committed")
+    ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
+    left = sum(min(ahead[at], each.lag) for at, each in partitions.items())
+    before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
+    counts = await record_counts(client, name, partitions) if workers else {}
     return {
         "queue": name,
-        "open": found.open,
-        "locked": locked(name, target) if found.members else 0,
-        "done": found.done,
-        "dead": dead,
-        "workers": found.members,
+        "open": left,
+        "locked": sum(each[LOCKED] for each in counts.values()) if counts or not workers else None,
+        "done": sum(before) + sum(ahead.values()) - left,
+        "dead": await _size(client, TopicPartition(PREFIX + name, 0)) if has_letters else None,
+        "workers": workers,
     }
 
 
-def locked(name: str, target: Target) -> int | None:
-    """Messages that workers have now; None if no leader tells."""
-    from cli.kafka.share_groups.description import LOCKED, record_counts
-
-    client = clients.admin(target)
-    partitions = clients.metadata(client, target).topics[name].partitions
-    found = record_counts(client, name, [(name, number) for number in partitions], target)
-    return sum([each[LOCKED] for each in found.values()]) if found else None
-
-
-def size(topic: str, target: Target) -> int:
-    """The number of records in a topic with one partition."""
-    from confluent_kafka.admin import OffsetSpec
-
-    client, place = clients.admin(target), (topic, 0)
-    first = positions(client, {place: OffsetSpec.earliest()}, target).required()
-    end = positions(client, {place: OffsetSpec.latest()}, target).required()
-    counter = RecordCounter(clients.metadata(client, target), target)
-    return counter.count(place, first[place], end[place])
+async def _size(client: Client, partition: TopicPartition) -> int:
+    """The number of its records."""
+    first = (await positions(client, {partition: EARLIEST})).required()[partition]
+    end = (await positions(client, {partition: LATEST})).required()[partition]
+    return await RecordCounter(client).count(partition, first, end)

@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from cli.commands.queue.starting import CannotStart, cannot_start, obstacle
-from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE, Message
 from cli.terminal.output import note
+from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message
 
 REJECTED = 65
 """EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help."""
@@ -43,7 +43,7 @@ class CommandRunner:
         limit = self._deliveries_max()
         is_last = kind == REJECT or message.deliveries >= limit
         then = "it is not delivered again" if is_last else "it is delivered again"
-        where = f"message {message.record.offset} of partition {message.place[1]}"
+        where = f"message {message.record.offset} of partition {message.source.partition}"
         note(f"quorate: {where}: {why}, delivery {message.deliveries} of {limit}: {then}")
         return kind
 
@@ -96,7 +96,7 @@ def environment(message: Message, command: Sequence[str] = ()) -> dict[bytes, by
         for name, value in os.environb.items()
         if name != b"MESSAGE_KEY" and not name.startswith(HEADER)
     } | {
-        b"MESSAGE_PARTITION": b"%d" % message.place[1],
+        b"MESSAGE_PARTITION": b"%d" % message.source.partition,
         b"MESSAGE_OFFSET": b"%d" % record.offset,
         b"MESSAGE_TIMESTAMP_MS": b"%d" % record.timestamp,
         b"MESSAGE_DELIVERY": b"%d" % message.deliveries,

@@ -15,6 +15,7 @@ from cli.commands.produce import Tally, send_all
 from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
 from cli.exits import CommandFailed
 from cli.kafka import clients
+from cli.kafka.connecting import doing, run
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
 from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines
@@ -22,6 +23,7 @@ from cli.shared_options import Target, output_option, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.output import for_terminal, note
 from metadata.input.text import printable
+from partitions.client import Client, TopicPartition, results, topics
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
@@ -48,7 +50,7 @@ def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
     Offset and partition are those in the worker's log, which has the exit code. Control characters
     are escaped; --output json has the exact messages.
     """
-    require_queue(name, target)
+    run(target, require_queue, name)
     letters = PREFIX + name
     if replay:
         send_again(name, letters, output, target)
@@ -78,26 +80,27 @@ def line(message: Message, read_headers: HeaderReader = headers_of) -> bytes:
 
 def send_again(queue: str, letters: str, output: str, target: Target) -> None:
     """Copy first, then delete: if this fails in between, messages are delivered twice, not lost."""
-    from confluent_kafka import TopicPartition
-
     settings = {"enable.partition.eof": True, "auto.offset.reset": "error"}
     source = clients.consumer(target, **settings)
     try:
         wanted = Selection((letters,), until_end=True)
         places = places_of(clients.metadata(source, target), wanted)
         ranges = ranges_of(source, places, wanted, target)
-        copied = [TopicPartition(*place, each.stop) for place, each in ranges.items() if each]
+        copied = {TopicPartition(*place): each.stop for place, each in ranges.items() if each}
         reviver = Reviver(queue, exact_headers(target))
         found = reviver.messages(chain.from_iterable(read_ranges(source, ranges, target)))
         send_all(sender(queue, target), queue, -1, [], found, Tally(), SENT_S, output)
     finally:
         source.close()
     if copied:
-        client = clients.admin(target)
-        for future in client.delete_records(copied, request_timeout=target.timeout_s).values():
-            clients.result_of(future, target, f"deleting what was copied from {letters}")
+        run(target, _delete_copied, letters, copied)
     if reviver.missing:
         raise CommandFailed(f"{reviver.missing} dead letters had no copy of their message")
+
+
+async def _delete_copied(client: Client, letters: str, ends: dict[TopicPartition, int]) -> None:
+    with doing(f"deleting what was copied from {letters}"):
+        results(await topics.trim(client, ends))
 
 
 class Reviver:

@@ -9,29 +9,28 @@ from cli.exits import CommandFailed
 from cli.kafka import clients, configs
 from cli.shared_options import Target
 from metadata.input.text import hint
+from partitions.client import Client
 
 PREFIX = "dlq."
 """Of the topic for a queue's dead letters."""
 SENT_S = 60.0
 
 
-def require_queue(name: str, target: Target) -> None:
-    """CommandFailed if there is no such topic."""
-    if name not in clients.metadata(clients.admin(target), target).topics:
-        raise CommandFailed(
-            f"no such queue: {name}; create it with {hint('quorate queue create', name)}"
-        )
+async def require_queue(client: Client, *names: str) -> set[str]:
+    """The names of all topics. CommandFailed if one of `names` is not among them."""
+    topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
+    for name in names:
+        if name not in topics:
+            raise CommandFailed(
+                f"no such queue: {name}; create it with {hint('quorate queue create', name)}"
+            )
+    return topics
 
 
-def require_settings(name: str, target: Target) -> None:
-    """CommandFailed if the workers' group has no settings of its own: a new one would begin at the
-    topic's end, and have no dead letters."""
-    rows = configs.describe(configs.Owner(configs.GROUP, name), target)
-    if all(row["source"] != "group" for row in rows):
-        raise CommandFailed(
-            f"{name} is a topic, but not a queue; "
-            f"{hint('quorate queue create', name, options='--if-not-exists')} makes it one"
-        )
+async def settings_of(client: Client, name: str) -> dict[str, dict[str, Any]]:
+    """The settings of a queue's workers, by name."""
+    rows = await configs.describe(client, configs.Owner(configs.GROUP, name))
+    return {row["name"]: row for row in rows}
 
 
 def sender(name: str, target: Target) -> Any:

@@ -5,22 +5,24 @@ from __future__ import annotations
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from uuid import uuid4
 
 import click
 
 from cli.commands.queue.commands import CommandRunner
-from cli.commands.queue.queues import require_queue, require_settings
+from cli.commands.queue.progress import offsets
+from cli.commands.queue.queues import require_queue, settings_of
 from cli.commands.queue.starting import obstacle
-from cli.commands.queue.worker import Worker
+from cli.commands.queue.worker import QUIET_S, Worker
 from cli.exits import CommandFailed, ExitCode
-from cli.kafka import configs
-from cli.kafka.share_groups.member import ShareGroupMember
-from cli.kafka.share_groups.progress import is_done
-from cli.kafka.share_groups.session import ACCEPT, REJECT, RELEASE
+from cli.kafka.connecting import complete, connected, failure, run, told
 from cli.shared_options import Target, target_options
 from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
+from metadata.input.text import hint
+from partitions.client import Client, ClientError
+from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 
 EMPTY_S = 1.0
 """Without a message for so long, the queue may be empty."""
@@ -75,18 +77,35 @@ def work(
     """
     if reason := obstacle(command[0]):
         raise CommandFailed(reason, ExitCode.USAGE)
-    require_queue(name, target)
-    require_settings(name, target)
+    run(target, require_settings, name)
     runner = CommandRunner(command, DeliveriesMax(name, target).ask)
-    with Interrupts() as interrupts:
-        counts = run_worker(name, runner, parallel, until_end, interrupts, target)
+    with Interrupts() as interrupts, connected(target) as client:
+        member = ShareConsumer(client, name, str(uuid4()), name, Failures().tell)
+        try:
+            counts = run_worker(name, member, runner, parallel, until_end, interrupts, target)
+        except ClientError as error:
+            raise failure(error, f"group {name!r}") from error
+        finally:
+            complete(member.close())
     note(f"{counts[ACCEPT]} accepted, {counts[REJECT]} rejected, {counts[RELEASE]} failed")
     if until_end:
         interrupts.check()  # without it, a signal is the usual end
 
 
+async def require_settings(client: Client, name: str) -> None:
+    """CommandFailed if the workers' group has no settings of its own: a new one would begin at the
+    topic's end, and have no dead letters."""
+    await require_queue(client, name)
+    if all(row["source"] != "group" for row in (await settings_of(client, name)).values()):
+        raise CommandFailed(
+            f"{name} is a topic, but not a queue; "
+            f"{hint('quorate queue create', name, options='--if-not-exists')} makes it one"
+        )
+
+
 def run_worker(
     name: str,
+    member: ShareConsumer,
     runner: CommandRunner,
     parallel: int,
     until_end: bool,
@@ -94,34 +113,40 @@ def run_worker(
     target: Target,
 ) -> Counter[int]:
     """Until a signal or the end; returns the number of messages by type of acknowledgement."""
-    member = ShareGroupMember(name, name, target)
-    try:
-        with ThreadPoolExecutor(parallel) as pool:
-            worker = Worker(member, runner.run, pool, parallel)
-            is_over = AllDone(name, worker, target).look if until_end else lambda: False
-            try:
-                worker.work(lambda: not interrupts.seen and not is_over())
-            except BaseException:
-                runner.end()  # the pool waits for its threads
-                raise
-            return worker.finished
-    finally:
-        member.close()
+    with ThreadPoolExecutor(parallel) as pool:
+        worker = Worker(member, runner.run, pool, parallel)
+        is_over = AllDone(name, worker, target).look if until_end else lambda: False
+        try:
+            worker.work(lambda: not interrupts.seen and not is_over())
+        except BaseException:
+            runner.end()  # the pool waits for its threads
+            raise
+        return worker.finished
+
+
+class Failures:
+    """Says why there are no messages, but not each time."""
+
+    def __init__(self) -> None:
+        self._next_s = 0.0
+
+    def tell(self, error: ClientError) -> None:
+        if time.monotonic() >= self._next_s:
+            self._next_s = time.monotonic() + QUIET_S
+            note(f"quorate: {told(error)}; trying again")
 
 
 class DeliveriesMax:
     """How often a message of the group is delivered. It may change while a worker runs."""
 
     def __init__(self, group: str, target: Target) -> None:
-        self._owner = configs.Owner(configs.GROUP, group)
+        self._group = group
         self._target = target
         self._last = self._read()
 
     def _read(self) -> int:
-        rows = configs.describe(self._owner, self._target)
-        return int(
-            next(row["value"] for row in rows if row["name"] == "share.delivery.count.limit")
-        )
+        settings = run(self._target, settings_of, self._group)
+        return int(settings["share.delivery.count.limit"]["value"])
 
     def ask(self) -> int:
         """The last known number if no broker answers."""
@@ -147,6 +172,6 @@ class AllDone:
             return False
         self._next_s = time.monotonic() + EMPTY_S
         try:
-            return is_done(self._queue, self._queue, self._target)
+            return not any(each.lag for each in run(self._target, offsets, self._queue).values())
         except CommandFailed:
             return False  # brokers fail and come back, and the member says so

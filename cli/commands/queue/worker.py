@@ -9,14 +9,16 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 
 from cli.commands.queue.starting import CannotStart
 from cli.exits import CommandFailed
-from cli.kafka.share_groups.member import QUIET_S, ShareGroupMember
-from cli.kafka.share_groups.session import RELEASE, UNUSED, Message
+from cli.kafka.connecting import complete, told
 from cli.terminal.output import note
+from partitions.client.groups.share_consumer import RELEASE, RENEW, UNUSED, Message, ShareConsumer
 
 WAIT_S = 0.1
 """Longest time until the end of a command is noticed."""
 SHORTAGE_S = 1.0
 """Without new messages, after this machine was short of processes or memory."""
+QUIET_S = 10.0
+"""Between notes about failures."""
 RENEWALS = 3
 """In the time of a lock."""
 
@@ -27,7 +29,7 @@ class Worker:
 
     def __init__(
         self,
-        member: ShareGroupMember,
+        member: ShareConsumer,
         run: Callable[[Message], int],
         pool: ThreadPoolExecutor,
         parallel: int,
@@ -62,7 +64,7 @@ class Worker:
         room = self._parallel - len(self._running)
         if time.monotonic() - self._short_s < SHORTAGE_S:
             room = 0
-        found = self._member.fetch(room, WAIT_S) if room else []
+        found = complete(self._member.fetch(room, WAIT_S)) if room else []
         for message in found:
             self._running[self._start(message)] = message
         if self._running:
@@ -70,7 +72,7 @@ class Worker:
             self._wait(0.0 if room > len(found) else WAIT_S)
         elif not room:
             time.sleep(WAIT_S)
-            self._member.keep()
+            complete(self._member.keep())
         elif self._idle_since_s is None:
             self._idle_since_s = time.monotonic()
 
@@ -101,8 +103,8 @@ class Worker:
         if time.monotonic() - self._renewed_s > self._member.lock_s / RENEWALS:
             self._renewed_s = time.monotonic()
             for message in self._running.values():
-                self._member.renew(message)
-        self._member.keep()
+                self._acknowledge(message, RENEW)
+        complete(self._member.keep())
 
     def _finish(self, result: Future[int], message: Message) -> None:
         try:
@@ -110,18 +112,22 @@ class Worker:
         except CannotStart as error:
             self._give_back(message, error)
             return
-        lost = self._member.acknowledge(message, kind)
+        lost = self._acknowledge(message, kind)
         if lost is None:
             self.finished[kind] += 1
             return
-        where = f"message {message.record.offset} of partition {message.place[1]}"
+        where = f"message {message.record.offset} of partition {message.source.partition}"
         note(f"quorate: {where} is delivered again, because its lock is lost: {lost}")
 
+    def _acknowledge(self, message: Message, kind: int) -> str | None:
+        error = complete(self._member.acknowledge(message, kind))
+        return None if error is None else told(error)
+
     def _give_back(self, message: Message, error: CannotStart) -> None:
-        refused = self._member.acknowledge(message, UNUSED)
+        refused = self._acknowledge(message, UNUSED)
         if refused is not None:
             note(f"quorate: the delivery of message {message.record.offset} may count: {refused}")
-            self._member.acknowledge(message, RELEASE)
+            self._acknowledge(message, RELEASE)
         if refused is not None or not error.temporary:
             self._failure = error
             return

@@ -18,9 +18,10 @@ from cli.exits import CommandFailed
 from cli.input.security import parse
 from cli.kafka.configs import BROKER, TOPIC, given
 from cli.kafka.survey import View
-from cli.shared_options import Address, Target
+from cli.shared_options import Address
 from partitions import wire
 from partitions.client import ANY, ClientError
+from partitions.client.groups.descriptions import Listed
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from tests.cli.conftest import answering
@@ -57,24 +58,28 @@ def test_only_settings_that_are_no_defaults_are_given() -> None:
 
 
 def test_groups_are_described_while_there_is_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    names = ("a", "b", "c")
-    rows = [{"group": name, "state": "Empty"} for name in names]
+    listed = [Listed(name, "Empty", "Classic", simple=True) for name in "abc"]
+    rows = [each._asdict() for each in listed]
 
-    def describe(client: Any, group: str, target: Target) -> dict[str, Any]:
+    async def listing(client: Any) -> Any:
+        return listed, ["broker 3 is away"]
+
+    async def describe(client: Any, group: str) -> dict[str, Any]:
         if group == "b":
             raise CommandFailed("its coordinator is gone")
         return {"lag": 1, "offsets": [{"topic": "t"}]}
 
-    monkeypatch.setattr("cli.kafka.clients.admin", lambda target: None)
-    monkeypatch.setattr("cli.kafka.groups.listing", lambda target: (rows, ["broker 3 is away"]))
+    def collected(limit_s: float) -> Any:
+        return run(groups.collect(answering(), lambda _, why: missing.append(why), limit_s))
+
+    monkeypatch.setattr("cli.kafka.groups.listing", listing)
     monkeypatch.setattr("cli.kafka.groups.describe", describe)
     missing: list[str] = []
-    target = Target((Address("h", 1),), 1.0)
-    found = groups.collect(target, lambda what, why: missing.append(why), 10)
-    assert found[0] == {"group": "a", "state": "Empty", "lag": 1, "offsets": [{"topic": "t"}]}
+    found = collected(10)
+    assert found[0] == rows[0] | {"lag": 1, "offsets": [{"topic": "t"}]}
     assert found[1]["failures"] == ["its coordinator is gone"]
     assert missing == ["groups of a broker are missing: broker 3 is away"]
-    assert groups.collect(target, lambda what, why: missing.append(why), -1) == rows
+    assert collected(-1) == rows
     assert missing[-1] == "3 of 3 groups have only their name and state"
 
 

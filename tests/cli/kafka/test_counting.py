@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from cli.kafka.share_groups import counting
+from cli.commands.queue import progress
+from partitions.client import sockets
 from partitions.records import Record, build_batch, parse_header
 
 WIDE = 2**40
@@ -22,18 +23,19 @@ def batch(first: int, kept: Any, last: int) -> bytes:
 LOG = [batch(0, range(10), 9), batch(10, [15, 900], 999), batch(WIDE, [WIDE], WIDE)]
 
 
-class Leader:
+@pytest.fixture(autouse=True)
+def leader(monkeypatch: pytest.MonkeyPatch) -> None:
     """Answers a Fetch with one batch."""
 
-    def call(self, key: int, version: int, request: Any) -> Any:
-        offset = request.topics[0].partitions[0].fetch_offset
+    async def fetch(client: Any, partition: Any, offset: int, **_: Any) -> Any:
         found = next((each for each in LOG if parse_header(each).last_offset >= offset), b"")
-        part = SimpleNamespace(records=found, aborted_transactions=None)
-        return SimpleNamespace(responses=[SimpleNamespace(partitions=[part])])
+        return SimpleNamespace(records=found, aborted_transactions=None)
+
+    monkeypatch.setattr(progress, "fetch", fetch)
 
 
 def count(first: int, end: int) -> int:
-    return counting.RecordCounter(None, None)._count(Leader(), ("t", 0), first, end)
+    return sockets.run(progress.RecordCounter(None).count(("t", 0), first, end))
 
 
 @pytest.mark.parametrize(
@@ -46,5 +48,5 @@ def test_gaps_do_not_count(first: int, end: int, records: int) -> None:
 
 def test_offsets_that_are_not_read_count(monkeypatch: pytest.MonkeyPatch) -> None:
     assert count(WIDE, WIDE + 5) == 5
-    monkeypatch.setattr(counting, "BYTES_MAX", 1)
+    monkeypatch.setattr(progress, "BYTES_MAX", 1)
     assert count(0, 1000) == 1000

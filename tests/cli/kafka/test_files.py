@@ -10,8 +10,8 @@ import re
 
 import pytest
 
+from cli.commands.group.files import read_csv, to_csv
 from cli.exits import CommandFailed
-from cli.kafka.offsets.files import read_csv, to_csv
 from cli.kafka.reassignments.files import read_plan, to_document
 from metadata.input.files import InvalidFile
 from tests.metadata.input.saving import WAYS, saved

@@ -12,10 +12,10 @@ import re
 from collections.abc import Iterator, Mapping
 
 from cli.exits import CommandFailed
-from cli.kafka.topic_partitions import Place
 from metadata.input.files import PLAN, InvalidFile, Source, read_text
+from partitions.client import TopicPartition
 
-Offsets = dict[str | None, dict[Place, int]]
+Offsets = dict[str | None, dict[TopicPartition, int]]
 """By group; None in a file without that column."""
 
 COLUMNS = ("group", "topic", "partition", "offset")
@@ -24,7 +24,7 @@ _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 _ROWS = "a row is topic,partition,offset or group,topic,partition,offset"
 
 
-def to_csv(group: str | None, offsets: Mapping[Place, int]) -> str:
+def to_csv(group: str | None, offsets: Mapping[TopicPartition, int]) -> str:
     """The rows of one group. CommandFailed if its name would not read back the same."""
     if group is not None and _CONTROL.search(group):
         raise CommandFailed(f"group {group!r} has control characters: use --output json, not CSV")
@@ -83,14 +83,14 @@ def _is_data(row: list[str]) -> bool:
     return len(row) >= 3 and row[-1].strip().isdigit()
 
 
-def _parsed(titles: list[str], row: list[str]) -> tuple[str | None, Place, int]:
+def _parsed(titles: list[str], row: list[str]) -> tuple[str | None, TopicPartition, int]:
     if len(row) > len(titles) or not set(COLUMNS[1:]) <= set(titles[: len(row)]):
         raise ValueError(f"{len(titles)} columns are expected, not {len(row)}; {_ROWS}")
     cells = dict.fromkeys(titles, "") | dict(zip(titles, row, strict=False))
     group, topic = cells.get("group"), cells["topic"].strip()
     if group == "" or not topic:
         raise ValueError("a name is empty")
-    place = _name(topic), _number(cells, "partition", 2**31)
+    place = TopicPartition(_name(topic), _number(cells, "partition", 2**31))
     return group and _name(group), place, _number(cells, "offset", 2**63)
 
 
