@@ -10,7 +10,7 @@ operator would.
 Rules:
 
 - A command uses a cluster as any client does, through `partitions.client`
-  (`cli.kafka.connecting`). Only `produce` and `consume` use librdkafka (`cli.kafka.clients`).
+  (`cli.kafka.connecting`). librdkafka only sends and prints records (`cli.kafka.clients`).
 - `quorate meta` is separate: it connects to key-value stores, through `metadata`.
 - Results go to stdout, everything else to stderr. Every command supports `--output table|json`. The
   JSON is stable for scripts; the table is for people and may change.

@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.kafka.completion import complete_groups, complete_topics
 from cli.shared_options import Command, Target, output_option, passed_as, target_options
-from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.output import emit_rows, note
 from metadata.cluster.access_rules import (
     MATCH,

@@ -14,6 +14,7 @@ from cli.commands.reassign import decommission, refill, remove, replace
 from cli.container import variables as container_variables
 from cli.exits import CommandFailed, ExitCode, SettingsRefused
 from cli.input.paths import InputFile
+from cli.kafka.completion import complete_assignments, complete_brokers
 from cli.logs import FORMATS, configure
 from cli.meta_credentials import VARIABLES as META_VARIABLES
 from cli.shared_options import (
@@ -24,7 +25,6 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.stacks import write_on_request
-from cli.terminal.completion import complete_assignments, complete_brokers
 from cli.terminal.output import emit_record, note
 
 if TYPE_CHECKING:

@@ -11,14 +11,14 @@ import click
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile
-from cli.shared_options import Setting, Target, output_option, passed_as, target_options
-from cli.terminal.completion import (
+from cli.kafka.completion import (
     complete_assignments,
     complete_brokers,
     complete_groups,
     complete_settings,
     complete_topics,
 )
+from cli.shared_options import Setting, Target, output_option, passed_as, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
 

@@ -16,6 +16,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
 from cli.input.values import Amount, Moment, as_given
 from cli.kafka import clients
+from cli.kafka.completion import complete_groups, complete_topics
 from cli.kafka.group_reader import GroupReader, arrived
 from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
 from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
@@ -39,7 +40,6 @@ from cli.shared_options import (
     passed_as,
     target_options,
 )
-from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S, Progress, Reachability

@@ -8,8 +8,8 @@ import click
 
 from cli.commands.log_dump import dump
 from cli.exits import ExitCode
+from cli.kafka.completion import complete_topics
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.completion import complete_topics
 from cli.terminal.output import echo, emit_json, emit_rows, note
 
 _BROKERS = {

@@ -16,6 +16,7 @@ from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
+from cli.kafka.completion import complete_topics
 from cli.kafka.topic_partitions import no_partition
 from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
 from cli.records.rendering import ENCODINGS
@@ -27,7 +28,6 @@ from cli.shared_options import (
     output_option,
     target_options,
 )
-from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts, Terminated
 from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting

@@ -11,6 +11,7 @@ import click
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
+from cli.kafka.completion import complete_brokers, complete_topics
 from cli.shared_options import (
     Target,
     output_option,
@@ -18,7 +19,6 @@ from cli.shared_options import (
     target_options,
     wait_option,
 )
-from cli.terminal.completion import complete_brokers, complete_topics
 from cli.terminal.output import emit_json, emit_record, emit_rows
 
 if TYPE_CHECKING:

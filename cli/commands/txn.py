@@ -13,9 +13,9 @@ import click
 from cli.exits import CommandFailed, ExitCode
 from cli.input.values import Seconds
 from cli.kafka.cluster_description import brokers
+from cli.kafka.completion import complete_topics, complete_transactional_ids
 from cli.kafka.connecting import doing, run, silent, told
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.completion import complete_topics, complete_transactional_ids
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint, printable
 from partitions.client import (

@@ -3,5 +3,5 @@
 `connecting` gives a command its client (`partitions.client`), and turns errors into sentences.
 The other modules are operations by subject: coroutines that take this client, and also run in
 simulation. `survey` queries every broker, and `health` evaluates the answers. Only `clients` and
-`group_reader` use librdkafka, for `produce` and `consume`.
+`group_reader` use librdkafka, for records. `completion` finds names for the shell.
 """

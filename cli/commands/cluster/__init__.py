@@ -14,8 +14,8 @@ import click
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
 from cli.exits import CommandFailed, ExitCode
+from cli.kafka.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
-from cli.terminal.completion import complete_brokers
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
 SOME_PLACES = 20

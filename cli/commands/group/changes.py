@@ -7,11 +7,11 @@ import click
 from cli.commands.group.selection import groups_argument, selected
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
+from cli.kafka.completion import complete_groups, complete_topics
 from cli.kafka.connecting import doing, failed_of, failure, run
 from cli.kafka.error_codes import code_name
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.completion import complete_groups, complete_topics
 from cli.terminal.output import emit_rows
 from metadata.input.text import hint
 from partitions.client import Client, ClientError, TopicPartition

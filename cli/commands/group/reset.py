@@ -14,12 +14,12 @@ from cli.commands.group.selection import groups_argument, require_one_choice, se
 from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile
 from cli.input.values import Duration, Moment
+from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run, told
 from cli.kafka.error_codes import code_name
 from cli.kafka.groups import COORDINATOR, offsets_failure
 from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, existing
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
 from metadata.input.text import hint

@@ -6,9 +6,9 @@ import click
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
+from cli.kafka.completion import complete_groups
 from cli.kafka.groups import listing
 from cli.shared_options import Command
-from cli.terminal.completion import complete_groups
 from partitions.client import Client
 
 

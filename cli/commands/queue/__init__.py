@@ -21,12 +21,12 @@ from cli.exits import CommandFailed
 from cli.input.paths import InputFile
 from cli.input.values import Seconds, Separator
 from cli.kafka import configs
+from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR, LOCKED, record_counts
 from cli.kafka.topic_partitions import positions
 from cli.records.parsing import Headers, Outgoing, Text
 from cli.shared_options import Header, Target, output_option, target_options
-from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_record, emit_rows
 from partitions.client import Client, TopicPartition, topics
 from partitions.client.groups.descriptions import Kind, describe

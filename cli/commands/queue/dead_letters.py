@@ -15,12 +15,12 @@ from cli.commands.produce import Tally, send_all
 from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
 from cli.exits import CommandFailed
 from cli.kafka import clients
+from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
 from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines
 from cli.shared_options import Target, output_option, target_options
-from cli.terminal.completion import complete_topics
 from cli.terminal.output import for_terminal, note
 from metadata.input.text import printable
 from partitions.client import Client, TopicPartition, results, topics

@@ -15,9 +15,9 @@ from cli.commands.queue.queues import require_queue, settings_of
 from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, Worker
 from cli.exits import CommandFailed, ExitCode
+from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import complete, connected, failure, run, told
 from cli.shared_options import Target, target_options
-from cli.terminal.completion import complete_topics
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
 from metadata.input.text import hint

@@ -17,8 +17,8 @@ from cli.commands.topic.changes import add_partitions, alter, trim
 from cli.commands.topic.compact import compact
 from cli.exits import ExitCode
 from cli.input.names import name_argument
+from cli.kafka.completion import complete_assignments, complete_topics
 from cli.shared_options import Setting, Target, output_option, target_options
-from cli.terminal.completion import complete_assignments, complete_topics
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:

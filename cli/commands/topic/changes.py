@@ -6,8 +6,8 @@ import click
 
 from cli.exits import CommandFailed, ExitCode
 from cli.input.names import name_argument
+from cli.kafka.completion import complete_assignments, complete_settings, complete_topics
 from cli.shared_options import Setting, Target, output_option, partitions_option, target_options
-from cli.terminal.completion import complete_assignments, complete_settings, complete_topics
 from cli.terminal.output import emit_rows
 
 

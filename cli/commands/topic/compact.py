@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.exits import CommandFailed, ExitCode
+from cli.kafka.completion import complete_topics
 from cli.shared_options import Target, output_option, target_options, wait_option
-from cli.terminal.completion import complete_topics
 from cli.terminal.output import emit_rows
 
 if TYPE_CHECKING:

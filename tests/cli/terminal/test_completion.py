@@ -9,8 +9,8 @@ import time
 import pytest
 from click.shell_completion import BashComplete
 
+from cli.kafka import completion
 from cli.main import COMMANDS, VARIABLE, cli
-from cli.terminal import completion
 from partitions.client import Client, Coordinator, TopicPartition, offsets, topics
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import MockCluster
