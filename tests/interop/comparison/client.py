@@ -10,7 +10,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 from partitions import wire
-from partitions.client_connection import QUORUM_TOPIC
+from partitions.client.cluster import QUORUM_TOPIC
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.schema import Schema, load_index, load_schema

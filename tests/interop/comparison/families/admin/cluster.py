@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.client_connection import QUORUM_TOPIC
+from partitions.client.cluster import QUORUM_TOPIC
 from partitions.wire import ApiKey
 from tests.interop.comparison.client import Client
 from tests.interop.comparison.families.choices import TIMEOUT_MS, coin, mostly, some
