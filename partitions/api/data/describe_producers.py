@@ -2,34 +2,33 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from metadata.cluster.decisions.topics import name_fault
-from partitions import wire
 from partitions.api.data.services import DataServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import storage_error
 from partitions.security import Operation, topic_resource
+from partitions.wire import describe_producers as schema
 
 PRODUCERS_MAX = 100_000
 """Producers in one response: a partition remembers at most a tenth of that."""
 NO_COORDINATOR = -1
-_M = wire.messages(wire.ApiKey.DESCRIBE_PRODUCERS)
 
 
-def handle(services: DataServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DataServices, context: RequestContext, request: schema.DescribeProducersRequest
+) -> schema.DescribeProducersResponse:
     """One result per requested partition. Any replica answers, leader or follower."""
     listing = _Listing(services, context)
     topics = [
-        _M.TopicResponse(
+        schema.TopicResponse(
             name=topic.name,
             partitions=[listing.partition(topic.name, n) for n in topic.partition_indexes],
         )
         for topic in request.topics
     ]
-    return _M.DescribeProducersResponse(topics=topics)
+    return schema.DescribeProducersResponse(topics=topics)
 
 
 class _Listing:
@@ -41,14 +40,14 @@ class _Listing:
         self._room = PRODUCERS_MAX
         self._seen: set[tuple[str, int]] = set()
 
-    def partition(self, name: str, number: int) -> Any:
+    def partition(self, name: str, number: int) -> schema.PartitionResponse:
         """The partition's producers, or the error."""
         try:
             return _result(number, ErrorCode.NONE, None, self._producers(name, number))
         except KafkaError as error:
             return _result(number, error.code, error.message, [])
 
-    def _producers(self, name: str, number: int) -> list[Any]:
+    def _producers(self, name: str, number: int) -> list[schema.ProducerState]:
         if (name, number) in self._seen:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
         self._seen.add((name, number))
@@ -58,7 +57,7 @@ class _Listing:
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
         self._room -= len(producers)
         return [
-            _M.ProducerState(
+            schema.ProducerState(
                 producer_id=each.producer_id,
                 producer_epoch=each.epoch,
                 last_sequence=each.last_sequence,
@@ -87,8 +86,10 @@ class _Listing:
         return replica
 
 
-def _result(number: int, code: ErrorCode, message: str | None, producers: list[Any]) -> Any:
-    return _M.PartitionResponse(
+def _result(
+    number: int, code: ErrorCode, message: str | None, producers: list[schema.ProducerState]
+) -> schema.PartitionResponse:
+    return schema.PartitionResponse(
         partition_index=number,
         error_code=code.value,
         error_message=message,
@@ -96,11 +97,13 @@ def _result(number: int, code: ErrorCode, message: str | None, producers: list[A
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.DescribeProducersRequest, error: KafkaError
+) -> schema.DescribeProducersResponse:
     """The error for every requested partition."""
-    return _M.DescribeProducersResponse(
+    return schema.DescribeProducersResponse(
         topics=[
-            _M.TopicResponse(
+            schema.TopicResponse(
                 name=topic.name,
                 partitions=[
                     _result(n, error.code, error.message, []) for n in topic.partition_indexes

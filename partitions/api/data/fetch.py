@@ -10,23 +10,20 @@ Clients whose `replica_id` is a broker's are refused: replication has its own pa
 
 from __future__ import annotations
 
-from typing import Any
-
-from partitions import wire
 from partitions.api.data import fetch_sessions
 from partitions.api.data.fetch_plan import FetchPlan, Reading
 from partitions.api.data.fetch_target import READ_COMMITTED
 from partitions.api.data.fetch_wait import FetchWait
 from partitions.api.data.services import DataServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import NO_OFFSET
-
-_M = wire.messages(wire.ApiKey.FETCH)
-_Part, _Topic, _FetchResponse = _M.PartitionData, _M.FetchableTopicResponse, _M.FetchResponse
+from partitions.wire import fetch as schema
 
 
-def handle(services: DataServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DataServices, context: RequestContext, request: schema.FetchRequest
+) -> Answer[schema.FetchResponse]:
     """Answer at once if there are enough records, there is an error, or waiting is not allowed."""
     _check(services, request)
     session = services.fetch_sessions.of(context, request)
@@ -56,7 +53,7 @@ def handle(services: DataServices, context: RequestContext, request: Any) -> Ans
     return wait
 
 
-def _check(services: DataServices, request: Any) -> None:
+def _check(services: DataServices, request: schema.FetchRequest) -> None:
     replica_state = request.replica_state
     if request.replica_id >= 0 or (replica_state is not None and replica_state.replica_id >= 0):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "replica_id: brokers do not fetch this way")
@@ -72,7 +69,7 @@ def _check(services: DataServices, request: Any) -> None:
         )
 
 
-def _check_each_once(request: Any, asked: int) -> None:
+def _check_each_once(request: schema.FetchRequest, asked: int) -> None:
     """Refuse duplicated partitions: a long poll has a watch for each."""
     distinct = {
         (topic.topic, topic.topic_id, part.partition)
@@ -83,18 +80,20 @@ def _check_each_once(request: Any, asked: int) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a partition is duplicated")
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.FetchRequest, error: KafkaError
+) -> schema.FetchResponse:
     """The error for the request (version 7 on) and, for older clients, for every partition."""
     if error.code in fetch_sessions.ERRORS:
-        return _FetchResponse(error_code=error.code.value)
-    return _FetchResponse(
+        return schema.FetchResponse(error_code=error.code.value)
+    return schema.FetchResponse(
         error_code=error.code.value,
         responses=[
-            _Topic(
+            schema.FetchableTopicResponse(
                 topic=topic.topic,
                 topic_id=topic.topic_id,
                 partitions=[
-                    _Part(
+                    schema.PartitionData(
                         partition_index=part.partition,
                         error_code=error.code.value,
                         high_watermark=NO_OFFSET,

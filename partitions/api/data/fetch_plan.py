@@ -14,13 +14,11 @@ the consumer to the leader.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import compress
-from typing import Any
 
 from metadata.cluster.image import MetadataImage, Topic
-from partitions import wire
 from partitions.api.data.fetch_sessions import FetchSession
 from partitions.api.data.fetch_target import (
     NO_NODE,
@@ -29,16 +27,19 @@ from partitions.api.data.fetch_target import (
     Target,
     readable_end,
 )
+from partitions.api.data.fetch_wait import Result
 from partitions.api.data.services import DataServices
-from partitions.api.framework.context import Body, RequestContext
+from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leader_confirmation import not_confirmed
 from partitions.api.framework.leadership import NO_EPOCH, asked_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
+from partitions.wire import fetch as schema
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.seams import Timer
+from raftlog.types import Buffer
 
 LEADER_HINT_VERSION = 12
 RACK_CHARACTERS_MAX = 255
@@ -50,13 +51,12 @@ FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
 PATIENCE_US = 50_000
 """A response that has enough waits so long for its other partitions. Their reads go on."""
 
-Result = tuple[list[Any], int, bool]
-"""(answer per target, bytes of records, is there an error)."""
 
 _NO_BYTES = b""
 _NO_END = 1 << 63
-_M = wire.messages(wire.ApiKey.FETCH)
-_Part, _Topic, _FetchResponse = _M.PartitionData, _M.FetchableTopicResponse, _M.FetchResponse
+_Part = schema.PartitionData
+_UNREAD = _Part()
+"""Holds the place of an answer."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 _NOT_READ = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -90,7 +90,7 @@ class FetchPlan:
         self,
         services: DataServices,
         context: RequestContext,
-        request: Any,
+        request: schema.FetchRequest,
         session: FetchSession | None = None,
     ) -> None:
         self._services = services
@@ -212,7 +212,7 @@ class FetchPlan:
                 return False
         return True
 
-    def read(self) -> Result | Reading:
+    def read(self) -> Result[_Part] | Reading:
         """Read once, or begin to. Without news for a session, there are no answers."""
         if self._session is not None and all(
             target.is_quiet(self.isolation) for target in self.targets
@@ -220,7 +220,7 @@ class FetchPlan:
             return [], 0, False
         targets = self.targets
         count = len(targets)
-        answers: list[Any] = [None] * count
+        answers = [_UNREAD] * count
         available = self._available(0)
         room = min(self.max_bytes, available)
         start = self._context.sequence if self._rotates or room < self.max_bytes else 0
@@ -240,7 +240,7 @@ class FetchPlan:
             moved = answer.diverging_epoch is not None or target.elsewhere is not None
             if answer.error_code or moved:
                 failed = True
-            else:
+            elif answer.records:
                 total += len(answer.records)
         if not postponed:
             return answers, total, failed
@@ -248,7 +248,7 @@ class FetchPlan:
         reading.postpone(postponed)
         return reading
 
-    def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> Any:
+    def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> _Part:
         """The answer of a target after a wait, up to offset `end`. The response has `total` bytes,
         of which the budget has counted `held`. Raises WouldBlock."""
         target = self.targets[at]
@@ -260,7 +260,7 @@ class FetchPlan:
         room = min(self.max_bytes, available) - total
         return self._read_target(target, room, not total and available > 0, end)
 
-    def is_urgent(self, at: int, answer: Any) -> bool:
+    def is_urgent(self, at: int, answer: _Part) -> bool:
         """Does the answer end a poll, since the client has to act?"""
         moved = answer.diverging_epoch is not None or self.targets[at].elsewhere is not None
         return bool(answer.error_code) or moved
@@ -285,7 +285,9 @@ class FetchPlan:
         now_us = services.reactor.now_us()
         return services.quotas.fetch_bytes(context.principal.name, context.client_id, now_us)
 
-    def _read_target(self, target: Target, room: int, first: bool, until: int | None = None) -> Any:
+    def _read_target(
+        self, target: Target, room: int, first: bool, until: int | None = None
+    ) -> _Part:
         """Without `until` it is the first attempt, which may raise _NoTurn."""
         replica = target.replica
         if target.error is not None:
@@ -302,7 +304,7 @@ class FetchPlan:
         except KafkaError as error:
             return self.failed(target, error)
 
-    def _ahead(self, target: Target, replica: Replica) -> Any:
+    def _ahead(self, target: Target, replica: Replica) -> _Part:
         """The answer if the consumer's offset is above this follower's high watermark."""
         if target.offset <= replica.end_offset:
             return self._found(target, replica, _NO_BYTES)
@@ -313,7 +315,7 @@ class FetchPlan:
 
     def _records(
         self, target: Target, replica: Replica, room: int, first: bool, until: int | None
-    ) -> Any:
+    ) -> _Part:
         limit = min(target.max_bytes, room, self._read_bytes_max)
         end = readable_end(replica, self.isolation)
         beyond = end <= target.offset <= replica.end_offset
@@ -332,7 +334,7 @@ class FetchPlan:
                 raise _NoTurn
             return self._found(target, replica, records)
 
-    def _found(self, target: Target, replica: Replica, records: Any) -> Any:
+    def _found(self, target: Target, replica: Replica, records: Buffer) -> _Part:
         return _Part(
             partition_index=target.index,
             error_code=0,
@@ -344,18 +346,20 @@ class FetchPlan:
             records=records,
         )
 
-    def _aborted(self, target: Target, replica: Replica, records: Any) -> Any:
+    def _aborted(
+        self, target: Target, replica: Replica, records: Buffer
+    ) -> Sequence[schema.AbortedTransaction] | None:
         """The aborted transactions that the consumer has to skip in `records`."""
         if self.isolation != READ_COMMITTED:
             return None
         if not len(records):
             return ()
         return [
-            _M.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
+            schema.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
             for each in replica.aborted_transactions(target.offset, records)
         ]
 
-    def _diverged(self, target: Target, replica: Replica) -> Any | None:
+    def _diverged(self, target: Target, replica: Replica) -> _Part | None:
         """KIP-595: the answer if the consumer's last batch is from a diverging epoch."""
         if replica.is_leader and target.last_epoch > replica.leader_epoch:
             text = f"last_fetched_epoch {target.last_epoch} has not begun"
@@ -365,10 +369,10 @@ class FetchPlan:
             return None
         answer = self._found(target, replica, _NO_BYTES)
         answer.aborted_transactions = None
-        answer.diverging_epoch = _M.EpochEndOffset(epoch=end.epoch, end_offset=end.end_offset)
+        answer.diverging_epoch = schema.EpochEndOffset(epoch=end.epoch, end_offset=end.end_offset)
         return answer
 
-    def failed(self, target: Target, error: KafkaError) -> Any:
+    def failed(self, target: Target, error: KafkaError) -> _Part:
         """The answer with an error."""
         answer = _Part(
             partition_index=target.index,
@@ -382,12 +386,12 @@ class FetchPlan:
         if error.code in _HINTED and self._context.api_version >= LEADER_HINT_VERSION:
             leader = self._services.leadership.current_leader(target.topic, target.index)
             if leader is not None:
-                answer.current_leader = _M.LeaderIdAndEpoch(
+                answer.current_leader = schema.LeaderIdAndEpoch(
                     leader_id=leader.node, leader_epoch=leader.term
                 )
         return answer
 
-    def body(self, answers: list[Any]) -> Body:
+    def body(self, answers: list[_Part]) -> schema.FetchResponse:
         """The response with `answers`, in the order of the request. In a session, without those
         that have no news."""
         session, topics, position = self._session, [], 0
@@ -402,18 +406,20 @@ class FetchPlan:
             if session is not None:
                 parts = list(compress(parts, news[span]))
             if parts or session is None:
-                topics.append(_Topic(topic=name, topic_id=topic_id, partitions=parts))
-        return _FetchResponse(
+                topics.append(
+                    schema.FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=parts)
+                )
+        return schema.FetchResponse(
             session_id=0 if session is None else session.id,
             responses=topics,
             node_endpoints=self._endpoints(answers),
         )
 
-    def _endpoints(self, answers: list[Any]) -> list[Any]:
+    def _endpoints(self, answers: list[_Part]) -> list[schema.NodeEndpoint]:
         """Addresses of the leaders that the answers name (KIP-951)."""
         nodes = {a.current_leader.leader_id: None for a in answers if a.current_leader is not None}
-        found = self._services.leadership.node_endpoints(self._context.listener, nodes)
-        return [_M.NodeEndpoint(**each) for each in found]
+        leadership, listener = self._services.leadership, self._context.listener
+        return leadership.node_endpoints(schema.NodeEndpoint, listener, nodes)
 
 
 class Reading:
@@ -424,7 +430,7 @@ class Reading:
     may have moved, or be deleted. Records that are there already are committed, and stay valid.
     """
 
-    def __init__(self, services: DataServices, plan: FetchPlan, result: Result) -> None:
+    def __init__(self, services: DataServices, plan: FetchPlan, result: Result[_Part]) -> None:
         self._services = services
         self._plan = plan
         self._answers, self._total, self._failed = result
@@ -439,7 +445,7 @@ class Reading:
         self._address = ""
         self._has_turn = False
         self._timer: Timer | None = None
-        self._done: Callable[[Result | Exception], None] | None = None
+        self._done: Callable[[Result[_Part] | Exception], None] | None = None
 
     def postpone(self, targets: Iterable[tuple[int, WouldBlock | None]]) -> None:
         """These wait for the disk, or else for a turn."""
@@ -454,7 +460,7 @@ class Reading:
                 self._wait(at, blocked, self._plan.end_of(at))
 
     def start(
-        self, min_bytes: int, address: str, done: Callable[[Result | Exception], None]
+        self, min_bytes: int, address: str, done: Callable[[Result[_Part] | Exception], None]
     ) -> None:
         """Call `done` when all is read, or soon after there are `min_bytes`."""
         self._min_bytes, self._address, self._done = min_bytes, address, done
@@ -469,7 +475,7 @@ class Reading:
         """Partitions that had no records may have some now."""
         busy = {*self._left, *self._waiting, *self._skipped}
         for at, answer in enumerate(self._answers):
-            if not len(answer.records) and at not in busy:
+            if not answer.records and at not in busy:
                 self._left.append(at)
         self._go_on()
 
@@ -515,9 +521,9 @@ class Reading:
             except WouldBlock as blocked:
                 self.postpone([(at, blocked)])
 
-    def _put(self, at: int, answer: Any) -> None:
+    def _put(self, at: int, answer: _Part) -> None:
         self._answers[at] = answer
-        self._total += len(answer.records)
+        self._total += len(answer.records or _NO_BYTES)
         self._failed = self._failed or self._plan.is_urgent(at, answer)
 
     def _go_on(self) -> None:

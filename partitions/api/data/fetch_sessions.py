@@ -8,13 +8,14 @@ partition.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from metadata.cluster.decisions.topics import NAME_CHARACTERS_MAX
 from partitions.api.data.fetch_target import TOPIC_ID_VERSION, Target
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.services import ApiSettings
 from partitions.errors import ErrorCode, KafkaError
+from partitions.wire import fetch as schema
 from raftlog.seams import Reactor
 
 FIRST_EPOCH, FINAL_EPOCH = 0, -1
@@ -43,7 +44,7 @@ class FetchSession:
         """The number of partitions."""
         self.topics: dict[_Key, dict[int, Target]] = {}
 
-    def update(self, request: Any) -> None:
+    def update(self, request: schema.FetchRequest) -> None:
         """Add, change and remove partitions."""
         for topic in request.topics:
             if not topic.partitions:
@@ -55,10 +56,10 @@ class FetchSession:
                 target.sent = None if old is None else old.sent
                 targets[part.partition] = target
             self.size += len(targets) - before
-        for topic in request.forgotten_topics_data:
-            key = topic.topic, topic.topic_id
+        for forgotten in request.forgotten_topics_data:
+            key = forgotten.topic, forgotten.topic_id
             targets = self.topics.get(key, {})
-            for partition in topic.partitions:
+            for partition in forgotten.partitions:
                 self.size -= targets.pop(partition, None) is not None
             if not targets:
                 self.topics.pop(key, None)
@@ -78,7 +79,7 @@ class FetchSessions:
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def of(self, context: RequestContext, request: Any) -> FetchSession | None:
+    def of(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
         """The session of this request, updated by it; None if there is none. Raises KafkaError."""
         if request.session_epoch in (FIRST_EPOCH, FINAL_EPOCH):
             self._end(request.session_id)
@@ -107,7 +108,7 @@ class FetchSessions:
         if session is not None:
             self.partitions -= session.size
 
-    def _begin(self, context: RequestContext, request: Any) -> FetchSession | None:
+    def _begin(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
         """A new session, if there is room."""
         sessions, slots = self._sessions, self._settings.fetch_sessions_max
         size = sum(len(topic.partitions) for topic in request.topics)
@@ -122,7 +123,7 @@ class FetchSessions:
         session = sessions[number] = FetchSession(number, context)
         return session
 
-    def _continue(self, context: RequestContext, request: Any) -> FetchSession:
+    def _continue(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession:
         session = self._sessions.get(request.session_id)
         if session is None or session.connection != context.connection_id:
             raise _unknown(request.session_id)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from metadata.cluster.image import Topic
 from partitions.api.framework.leadership import NO_EPOCH
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
+from partitions.wire import fetch as schema
 
 TOPIC_ID_VERSION = 13
 """First version with topic ids (KIP-516)."""
@@ -36,13 +35,13 @@ class Target:
         "topic",
     )
 
-    def __init__(self, part: Any) -> None:
-        """`part` is the request's FetchPartition, which is not kept."""
-        self.index: int = part.partition
-        self.offset: int = part.fetch_offset
-        self.max_bytes: int = part.partition_max_bytes
-        self.epoch: int = max(NO_EPOCH, part.current_leader_epoch)
-        self.last_epoch: int = part.last_fetched_epoch
+    def __init__(self, part: schema.FetchPartition) -> None:
+        """`part` is not kept."""
+        self.index = part.partition
+        self.offset = part.fetch_offset
+        self.max_bytes = part.partition_max_bytes
+        self.epoch = max(NO_EPOCH, part.current_leader_epoch)
+        self.last_epoch = part.last_fetched_epoch
         self.topic: Topic | None = None
         self.replica: Replica | None = None
         self.error: KafkaError | None = None
@@ -66,7 +65,7 @@ class Target:
             and self.elsewhere is None
         )
 
-    def is_news(self, answer: Any) -> bool:
+    def is_news(self, answer: schema.PartitionData) -> bool:
         """Does the answer tell the client of a session something new? It counts as sent."""
         if answer.error_code:
             self.sent = None
@@ -74,4 +73,4 @@ class Target:
         before = self.sent
         self.sent = answer.high_watermark, answer.last_stable_offset, answer.log_start_offset
         redirects = answer.preferred_read_replica != NO_NODE or answer.diverging_epoch is not None
-        return self.sent != before or redirects or len(answer.records) > 0
+        return self.sent != before or redirects or bool(answer.records)

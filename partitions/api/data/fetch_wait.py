@@ -4,11 +4,10 @@ time-out."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sized
-from typing import Any, Protocol
+from typing import Generic, Protocol, TypeVar
 
-from partitions.api.data.fetch_plan import Reading, Result
 from partitions.api.framework.byte_budget import ByteBudget
-from partitions.api.framework.context import Body, CancellablePending, Failed
+from partitions.api.framework.context import CancellablePending, Failed, R
 from partitions.api.framework.leader_confirmation import confirm
 from partitions.replicas.interface import Replica
 from partitions.storage.readers.pool import ReadPool
@@ -18,7 +17,26 @@ TARGET_BYTES = 512
 """Memory of a partition in a long poll: target, watch and their containers. Measured."""
 
 
-class Plan(Protocol):
+_A = TypeVar("_A")
+"""The answer for one partition."""
+_R_co = TypeVar("_R_co", covariant=True)
+
+Result = tuple[list[_A], int, bool]
+"""(answers, bytes of records, is there an error)."""
+
+
+class LongRead(Protocol[_A]):
+    """A read that waits for the disk or for its turn: `fetch_plan.Reading`."""
+
+    def start(
+        self, min_bytes: int, address: str, done: Callable[[Result[_A] | Exception], None]
+    ) -> None: ...
+    def hurry(self) -> None: ...
+    def look_again(self) -> None: ...
+    def cancel(self) -> None: ...
+
+
+class Plan(Protocol[_A, _R_co]):
     """A resolved request that can be read repeatedly."""
 
     @property
@@ -37,10 +55,10 @@ class Plan(Protocol):
     def refuse(self, groups: set[int]) -> None:
         """They do not lead any more."""
 
-    def read(self) -> Result | Reading:
+    def read(self) -> Result[_A] | LongRead[_A]:
         """Read once, or begin to."""
 
-    def body(self, answers: list[Any]) -> Body:
+    def body(self, answers: list[_A]) -> _R_co:
         """The response."""
 
 
@@ -57,7 +75,7 @@ class PollServices(Protocol):
     def poll_budget(self) -> ByteBudget: ...
 
 
-class FetchWait(CancellablePending):
+class FetchWait(CancellablePending[R], Generic[_A, R]):
     """Watches every partition of a plan; a change makes it read again at the end of the pass.
 
     Its memory counts against the budget of polls. The caller checks the budget before
@@ -79,7 +97,7 @@ class FetchWait(CancellablePending):
     )
 
     def __init__(
-        self, services: PollServices, plan: Plan, min_bytes: int, until_us: int, address: str
+        self, services: PollServices, plan: Plan[_A, R], min_bytes: int, until_us: int, address: str
     ) -> None:
         """`address`: the client's address."""
         super().__init__()
@@ -90,7 +108,7 @@ class FetchWait(CancellablePending):
         self._plan = plan
         self._min_bytes = min_bytes
         self._scheduled = self._expired = False
-        self._reading: Reading | None = None
+        self._reading: LongRead[_A] | None = None
         self._is_outdated = False
         """Has a partition changed since `_reading` began?"""
         self._watches: list[Callable[[], None]] = []
@@ -151,26 +169,26 @@ class FetchWait(CancellablePending):
             self._watch_again()
             self._reading.look_again()
             return
-        found: Result | Reading | Exception
         try:
             self._plan.refresh()
             found = self._plan.read()
         except Exception as error:
-            found = error
-        if isinstance(found, Reading):
+            self._answer_if_enough(error)
+            return
+        if isinstance(found, tuple):
+            self._answer_if_enough(found)
+        else:
             self._watch_again()
             self.follow(found)
-        else:
-            self._answer_if_enough(found)
 
-    def follow(self, reading: Reading) -> None:
+    def follow(self, reading: LongRead[_A]) -> None:
         """The plan's read has begun, and takes longer."""
         self._reading = reading
         reading.start(
             1 if self._expired else self._min_bytes, self._address, self._answer_if_enough
         )
 
-    def _answer_if_enough(self, found: Result | Exception) -> None:
+    def _answer_if_enough(self, found: Result[_A] | Exception) -> None:
         self._reading = None
         if isinstance(found, Exception):
             self._release()
@@ -196,7 +214,7 @@ class FetchWait(CancellablePending):
         elif not self.done and not self._scheduled:
             self._when_sure(self._read)
 
-    def _finish(self, answers: list[Any]) -> None:
+    def _finish(self, answers: list[_A]) -> None:
         self._release()
         self.resolve_with(lambda: self._plan.body(answers))
 

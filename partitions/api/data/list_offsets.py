@@ -7,13 +7,13 @@ Every client gets a consumer's answer, up to the high watermark.
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from partitions import wire
 from partitions.api.data.services import DataServices
-from partitions.api.framework.context import Answer, Body, Failed, RequestContext
+from partitions.api.framework.context import Answer, Failed, RequestContext
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_confirmation import confirm, not_confirmed
 from partitions.errors import ErrorCode, KafkaError
@@ -52,10 +52,6 @@ WAITING_MAX = 4
 """Searches of one request that wait for the disk at the same time."""
 _READ_COMMITTED = 1
 
-_L = wire.messages(wire.ApiKey.LIST_OFFSETS)
-_E = wire.messages(wire.ApiKey.OFFSET_FOR_LEADER_EPOCH)
-_D = wire.messages(wire.ApiKey.DELETE_RECORDS)
-
 
 def _check(
     services: DataServices, context: RequestContext, operation: Operation, name: str
@@ -68,7 +64,9 @@ def _check(
     return None
 
 
-def list_offsets(services: DataServices, context: RequestContext, request: Any) -> Answer:
+def list_offsets(
+    services: DataServices, context: RequestContext, request: wire.list_offsets.ListOffsetsRequest
+) -> Answer[wire.list_offsets.ListOffsetsResponse]:
     """The offset at a timestamp, or at one end of the log, per partition."""
     if not 0 <= request.isolation_level <= _READ_COMMITTED:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "isolation_level is neither 0 nor 1")
@@ -83,7 +81,9 @@ def list_offsets(services: DataServices, context: RequestContext, request: Any) 
     return listing.answer()
 
 
-def _led(services: DataServices, topics: Any) -> Iterator[Replica]:
+def _led(
+    services: DataServices, topics: Sequence[wire.list_offsets.ListOffsetsTopic]
+) -> Iterator[Replica]:
     """The leading replicas here of the named partitions."""
     for wanted in topics:
         topic = services.image().topic(wanted.name)
@@ -99,17 +99,22 @@ class _Part(NamedTuple):
     """One partition of a ListOffsets."""
 
     topic: str
-    wanted: Any
-    answer: Any
+    wanted: wire.list_offsets.ListOffsetsPartition
+    answer: wire.list_offsets.ListOffsetsPartitionResponse
     search: TimeSearch
 
 
-class _Listing(Gather):
+class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
     """Looks up the partitions in turns, while a few wait for the disk."""
 
     __slots__ = ("_context", "_isolation", "_left", "_lost", "_response", "_services", "_waiting")
 
-    def __init__(self, services: DataServices, context: RequestContext, request: Any) -> None:
+    def __init__(
+        self,
+        services: DataServices,
+        context: RequestContext,
+        request: wire.list_offsets.ListOffsetsRequest,
+    ) -> None:
         super().__init__()
         self._services = services
         self._context = context
@@ -132,7 +137,7 @@ class _Listing(Gather):
                     self._left.append(_Part(wanted.name, part, answer, TimeSearch()))
                     self.expect()
 
-    def answer(self) -> Answer:
+    def answer(self) -> Answer[wire.list_offsets.ListOffsetsResponse]:
         """The response, or this if it has to wait."""
         until_us = self._context.received_us + SEARCH_US
         return self.start(self._response, self._services.timeouts, until_us)
@@ -197,7 +202,9 @@ class _Listing(Gather):
         self.arrived()
 
 
-def _times(topics: Any) -> Counter[tuple[str, int]]:
+def _times(
+    topics: Sequence[wire.list_offsets.ListOffsetsTopic | wire.delete_records.DeleteRecordsTopic],
+) -> Counter[tuple[str, int]]:
     """How often each partition is named. Duplicates are refused: a look-up reads from the disk, a
     trim writes an entry."""
     return Counter(
@@ -235,14 +242,16 @@ def _offset_at(
     return found if found is not None and found.offset < end else nothing
 
 
-def refuse_list_offsets(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_list_offsets(
+    context: RequestContext, request: wire.list_offsets.ListOffsetsRequest, error: KafkaError
+) -> wire.list_offsets.ListOffsetsResponse:
     """The error for every partition."""
-    return _L.ListOffsetsResponse(
+    return wire.list_offsets.ListOffsetsResponse(
         topics=[
-            _L.ListOffsetsTopicResponse(
+            wire.list_offsets.ListOffsetsTopicResponse(
                 name=topic.name,
                 partitions=[
-                    _L.ListOffsetsPartitionResponse(
+                    wire.list_offsets.ListOffsetsPartitionResponse(
                         partition_index=part.partition_index, error_code=error.code.value
                     )
                     for part in topic.partitions
@@ -253,7 +262,11 @@ def refuse_list_offsets(context: RequestContext, request: Any, error: KafkaError
     )
 
 
-def offset_for_epoch(services: DataServices, context: RequestContext, request: Any) -> Answer:
+def offset_for_epoch(
+    services: DataServices,
+    context: RequestContext,
+    request: wire.offset_for_leader_epoch.OffsetForLeaderEpochRequest,
+) -> wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse:
     """The end of a leader epoch, by which a consumer detects a truncated log (KIP-320)."""
     topics = []
     for wanted in request.topics:
@@ -261,7 +274,9 @@ def offset_for_epoch(services: DataServices, context: RequestContext, request: A
         topic = services.image().topic(wanted.topic)
         answers = []
         for part in wanted.partitions:
-            answer = _E.EpochEndOffset(partition=part.partition, error_code=0)
+            answer = wire.offset_for_leader_epoch.EpochEndOffset(
+                partition=part.partition, error_code=0
+            )
             answers.append(answer)
             try:
                 if denied is not None:
@@ -272,11 +287,17 @@ def offset_for_epoch(services: DataServices, context: RequestContext, request: A
                 _show_epoch_end(answer, replica, part.leader_epoch)
             except KafkaError as error:
                 answer.error_code = error.code.value
-        topics.append(_E.OffsetForLeaderTopicResult(topic=wanted.topic, partitions=answers))
-    return _E.OffsetForLeaderEpochResponse(topics=topics)
+        topics.append(
+            wire.offset_for_leader_epoch.OffsetForLeaderTopicResult(
+                topic=wanted.topic, partitions=answers
+            )
+        )
+    return wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse(topics=topics)
 
 
-def _show_epoch_end(answer: Any, replica: Replica, epoch: int) -> None:
+def _show_epoch_end(
+    answer: wire.offset_for_leader_epoch.EpochEndOffset, replica: Replica, epoch: int
+) -> None:
     if epoch < 0 or epoch > replica.leader_epoch:
         return  # undefined: epoch and offset stay -1
     end = replica.end_of_epoch(epoch)
@@ -284,14 +305,20 @@ def _show_epoch_end(answer: Any, replica: Replica, epoch: int) -> None:
         answer.leader_epoch, answer.end_offset = end
 
 
-def refuse_offset_for_epoch(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_offset_for_epoch(
+    context: RequestContext,
+    request: wire.offset_for_leader_epoch.OffsetForLeaderEpochRequest,
+    error: KafkaError,
+) -> wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse:
     """The error for every partition."""
-    return _E.OffsetForLeaderEpochResponse(
+    return wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse(
         topics=[
-            _E.OffsetForLeaderTopicResult(
+            wire.offset_for_leader_epoch.OffsetForLeaderTopicResult(
                 topic=topic.topic,
                 partitions=[
-                    _E.EpochEndOffset(partition=part.partition, error_code=error.code.value)
+                    wire.offset_for_leader_epoch.EpochEndOffset(
+                        partition=part.partition, error_code=error.code.value
+                    )
                     for part in topic.partitions
                 ],
             )
@@ -305,7 +332,11 @@ class _Trim:
 
     __slots__ = ("_answer", "_gather")
 
-    def __init__(self, gather: Gather, answer: Any) -> None:
+    def __init__(
+        self,
+        gather: Gather[wire.delete_records.DeleteRecordsResponse],
+        answer: wire.delete_records.DeleteRecordsPartitionResult,
+    ) -> None:
         self._answer = answer
         self._gather = gather
 
@@ -316,18 +347,22 @@ class _Trim:
         self._gather.arrived()
 
 
-def delete_records(services: DataServices, context: RequestContext, request: Any) -> Answer:
+def delete_records(
+    services: DataServices,
+    context: RequestContext,
+    request: wire.delete_records.DeleteRecordsRequest,
+) -> Answer[wire.delete_records.DeleteRecordsResponse]:
     """Move log start offsets up; answered when every trim is committed, or at the time-out."""
-    topics: list[Any] = []
+    topics = []
     trimmed: list[str] = []
-    gather = Gather()
+    gather: Gather[wire.delete_records.DeleteRecordsResponse] = Gather()
     times = _times(request.topics)
     for wanted in request.topics:
         denied = _check(services, context, Operation.DELETE, wanted.name)
         topic = services.image().topic(wanted.name)
         answers = []
         for part in wanted.partitions:
-            answer = _D.DeleteRecordsPartitionResult(
+            answer = wire.delete_records.DeleteRecordsPartitionResult(
                 partition_index=part.partition_index,
                 low_watermark=NO_OFFSET,
                 error_code=ErrorCode.REQUEST_TIMED_OUT.value,
@@ -345,10 +380,14 @@ def delete_records(services: DataServices, context: RequestContext, request: Any
                 trimmed.append(f"records:{wanted.name}-{part.partition_index} before {offset}")
             except KafkaError as error:
                 answer.error_code = error.code.value
-        topics.append(_D.DeleteRecordsTopicResult(name=wanted.name, partitions=answers))
+        topics.append(
+            wire.delete_records.DeleteRecordsTopicResult(name=wanted.name, partitions=answers)
+        )
     services.access.audit.changed(context, [(each, "STARTED") for each in trimmed])
     when_us = write_due_us(context, request.timeout)
-    return gather.start(_D.DeleteRecordsResponse(topics=topics), services.timeouts, when_us)
+    return gather.start(
+        wire.delete_records.DeleteRecordsResponse(topics=topics), services.timeouts, when_us
+    )
 
 
 def _trim_offset(replica: Replica, offset: int) -> int:
@@ -364,14 +403,16 @@ def _trim_offset(replica: Replica, offset: int) -> int:
     return offset
 
 
-def refuse_delete_records(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_delete_records(
+    context: RequestContext, request: wire.delete_records.DeleteRecordsRequest, error: KafkaError
+) -> wire.delete_records.DeleteRecordsResponse:
     """The error for every partition."""
-    return _D.DeleteRecordsResponse(
+    return wire.delete_records.DeleteRecordsResponse(
         topics=[
-            _D.DeleteRecordsTopicResult(
+            wire.delete_records.DeleteRecordsTopicResult(
                 name=topic.name,
                 partitions=[
-                    _D.DeleteRecordsPartitionResult(
+                    wire.delete_records.DeleteRecordsPartitionResult(
                         partition_index=part.partition_index,
                         low_watermark=NO_OFFSET,
                         error_code=error.code.value,

@@ -12,15 +12,13 @@ the client then continues there at once, instead of retrying here after its back
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from metadata.cluster.image import Topic
-from partitions import wire
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
 from partitions.api.data.transactional_batches import TransactionalBatches
-from partitions.api.framework.context import Answer, Body, CloseConnection, RequestContext
+from partitions.api.framework.context import Answer, CloseConnection, RequestContext
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.api.framework.leadership import (
@@ -33,6 +31,7 @@ from partitions.records.header import MAGIC, MAGIC_AT, check_magic
 from partitions.replicas.interface import NO_OFFSET, AppendOutcome, Replica
 from partitions.security import Operation, topic_resource, transaction_resource
 from partitions.storage.errors import OutOfOrderSequence
+from partitions.wire import produce as schema
 
 ALL, LEADER, NONE = -1, 1, 0
 """The values of `acks`."""
@@ -52,12 +51,7 @@ RECOMPRESSION_US = 100_000
 """Time for the batches of one request. The last one may take longer."""
 _OPEN_CODE = ErrorCode.REQUEST_TIMED_OUT.value
 _OPEN_MESSAGE = "not committed in time; the batch may still become visible"
-_M = wire.messages(wire.ApiKey.PRODUCE)
-_ProduceResponse, _Topic, _Part = (
-    _M.ProduceResponse,
-    _M.TopicProduceResponse,
-    _M.PartitionProduceResponse,
-)
+_Part = schema.PartitionProduceResponse
 
 
 class _Unfinished:
@@ -65,7 +59,7 @@ class _Unfinished:
 
     __slots__ = ("_answer", "_header", "_produce", "_topic")
 
-    def __init__(self, produce: _Produce, topic: Topic, answer: Any, header: BatchHeader) -> None:
+    def __init__(self, produce: _Produce, topic: Topic, answer: _Part, header: BatchHeader) -> None:
         self._answer = answer
         self._header = header
         self._produce = produce
@@ -81,7 +75,7 @@ class _Unfinished:
             produce.arrived()
 
 
-class _Produce(Gather):
+class _Produce(Gather[schema.ProduceResponse]):
     """The state of one request."""
 
     __slots__ = (
@@ -110,9 +104,9 @@ class _Produce(Gather):
         self._services = services
         self._context = context
         self._checks = RecordChecks(services.settings.validates_records)
-        self._endpoints: dict[int, Any] = {}
-        """NodeEndpoint by node id, for the leaders that the answers name."""
-        self._moving: list[tuple[Topic, Any]] = []
+        self._endpoints: dict[int, schema.NodeEndpoint] = {}
+        """By node id, the leaders that the answers name."""
+        self._moving: list[tuple[Topic, _Part]] = []
         """Refused answers whose partitions have no known new leader yet."""
         self._late_us = 0
         """Deadline for the new leaders."""
@@ -121,7 +115,9 @@ class _Produce(Gather):
         self.failed: str | None = None
         """The last refusal, for acks=0, which has no response."""
 
-    def append_topic(self, wanted: Any, acks: int) -> Any:
+    def append_topic(
+        self, wanted: schema.TopicProduceData, acks: int
+    ) -> schema.TopicProduceResponse:
         """Append all batches of one topic; the topic's part of the response."""
         topic, fault = self._topic(wanted)
         name = wanted.name if topic is None else topic.name
@@ -144,15 +140,19 @@ class _Produce(Gather):
                 self._refuse(topic, answer, error.code, error.message)
                 if isinstance(error, RecordsRefused):
                     answer.record_errors = [
-                        _M.BatchIndexAndErrorMessage(batch_index=at, batch_index_error_message=text)
+                        schema.BatchIndexAndErrorMessage(
+                            batch_index=at, batch_index_error_message=text
+                        )
                         for at, text in error.records
                     ]
                 header = _readable(part.records)
                 if header is not None:
                     self.note_refused(name, part.index, header, error.code)
-        return _Topic(name=wanted.name, topic_id=wanted.topic_id, partition_responses=answers)
+        return schema.TopicProduceResponse(
+            name=wanted.name, topic_id=wanted.topic_id, partition_responses=answers
+        )
 
-    def _topic(self, wanted: Any) -> tuple[Topic | None, KafkaError | None]:
+    def _topic(self, wanted: schema.TopicProduceData) -> tuple[Topic | None, KafkaError | None]:
         """The requested topic, and the error if none of its partitions may be written to.
 
         Do not raise the error: its traceback would keep stack frames alive, and the request's
@@ -173,8 +173,11 @@ class _Produce(Gather):
             return topic, error.with_traceback(None)
         return topic, None
 
-    def _append(self, topic: Topic, replica: Replica, records: Any, acks: int, answer: Any) -> None:
+    def _append(
+        self, topic: Topic, replica: Replica, records: memoryview | None, acks: int, answer: _Part
+    ) -> None:
         header = _only_batch(records, self._context.api_version)
+        assert records is not None
         if header.transactional and self.transactional is None:
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
@@ -210,7 +213,7 @@ class _Produce(Gather):
         records: bytearray,
         header: BatchHeader,
         acks: int,
-        answer: Any,
+        answer: _Part,
     ) -> None:
         """Append the batch when the transaction's coordinator has admitted it. If it is not, or too
         late, the next batch of the connection must not take its place."""
@@ -239,10 +242,10 @@ class _Produce(Gather):
         self,
         topic: Topic,
         replica: Replica,
-        records: Any,
+        records: memoryview,
         header: BatchHeader,
         acks: int,
-        answer: Any,
+        answer: _Part,
     ) -> None:
         answer.log_start_offset = replica.log_start_offset
         after_refused = self._code_after_refused(replica, header)
@@ -279,7 +282,7 @@ class _Produce(Gather):
         origin = (self._context.connection_id, topic, partition)
         self._services.refused_batches.note(origin, header, error)
 
-    def fill(self, topic: Topic, answer: Any, outcome: AppendOutcome) -> None:
+    def fill(self, topic: Topic, answer: _Part, outcome: AppendOutcome) -> None:
         """Write an append's outcome into its answer."""
         if outcome.error is not ErrorCode.NONE:
             self._refuse(topic, answer, outcome.error, outcome.message)
@@ -291,7 +294,7 @@ class _Produce(Gather):
         answer.log_start_offset = outcome.log_start_offset
 
     def _refuse(
-        self, topic: Topic | None, answer: Any, code: ErrorCode, message: str | None
+        self, topic: Topic | None, answer: _Part, code: ErrorCode, message: str | None
     ) -> None:
         answer.error_code = code.value
         answer.error_message = message
@@ -307,7 +310,7 @@ class _Produce(Gather):
         else:
             self._hint(topic, answer)
 
-    def _is_moving(self, topic: Topic, answer: Any) -> bool:
+    def _is_moving(self, topic: Topic, answer: _Part) -> bool:
         leader = self._services.leadership.current_leader(topic, answer.index)
         return leader is not None and leader.node == self._services.node_id
 
@@ -325,7 +328,7 @@ class _Produce(Gather):
         if self._moving:
             self._leaders.until(self._late_us)
 
-    def _hint(self, topic: Topic | None, answer: Any) -> None:
+    def _hint(self, topic: Topic | None, answer: _Part) -> None:
         """Add the current leader if known; never this broker, which has just refused."""
         leader = self._services.leadership.current_leader(topic, answer.index)
         if leader is None or leader.node == self._services.node_id:
@@ -335,8 +338,10 @@ class _Produce(Gather):
         broker, address = self._services.leadership.reachable(leader.node, self._context.listener)
         if broker is None or address is None:
             return
-        answer.current_leader = _M.LeaderIdAndEpoch(leader_id=leader.node, leader_epoch=leader.term)
-        self._endpoints[leader.node] = _M.NodeEndpoint(
+        answer.current_leader = schema.LeaderIdAndEpoch(
+            leader_id=leader.node, leader_epoch=leader.term
+        )
+        self._endpoints[leader.node] = schema.NodeEndpoint(
             node_id=leader.node,
             host=address.host,
             port=address.port,
@@ -348,14 +353,16 @@ class _Produce(Gather):
         self._leaders.stop()
         super().cancel()
 
-    def finish(self, body: Body) -> Body:
+    def finish(self, body: schema.ProduceResponse) -> schema.ProduceResponse:
         """Add the leaders' addresses, which may have become known in the meantime."""
         self._leaders.stop()
         body.node_endpoints = list(self._endpoints.values())
         return body
 
 
-def handle(services: DataServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DataServices, context: RequestContext, request: schema.ProduceRequest
+) -> Answer[schema.ProduceResponse]:
     """Append everything, then answer: at once, when committed, or at the time-out."""
     acks = request.acks
     if not NONE <= acks <= LEADER and acks != ALL:
@@ -375,7 +382,7 @@ def handle(services: DataServices, context: RequestContext, request: Any) -> Ans
             raise CloseConnection(f"a batch sent with acks=0 was refused: {produce.failed}")
         return None
     when_us = write_due_us(context, request.timeout)
-    return produce.start(_ProduceResponse(responses=topics), services.timeouts, when_us)
+    return produce.start(schema.ProduceResponse(responses=topics), services.timeouts, when_us)
 
 
 def _follows_refused(code: ErrorCode, header: BatchHeader) -> KafkaError:
@@ -453,13 +460,15 @@ def _readable(records: memoryview | None) -> BatchHeader | None:
         return None
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body | None:
+def refuse(
+    context: RequestContext, request: schema.ProduceRequest, error: KafkaError
+) -> schema.ProduceResponse:
     """The same error for every partition of the request."""
     if request.acks == NONE:
         raise CloseConnection(f"a request with acks=0 was refused: {error.message}")
-    return _ProduceResponse(
+    return schema.ProduceResponse(
         responses=[
-            _Topic(
+            schema.TopicProduceResponse(
                 name=topic.name,
                 topic_id=topic.topic_id,
                 partition_responses=[

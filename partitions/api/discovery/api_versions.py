@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from metadata.cluster.feature_levels import (
     CONSUMER_GROUPS,
@@ -20,10 +20,10 @@ from metadata.cluster.feature_levels import (
 )
 from partitions import wire
 from partitions.api.discovery.services import DiscoveryServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode, KafkaError
+from partitions.wire import api_versions as schema
 
-_M = wire.messages(wire.ApiKey.API_VERSIONS)
 _SOFTWARE_CHARACTERS_MAX = 256
 FEATURES_VERSION = 3
 """First version with the client's name (KIP-511) and with features (KIP-584)."""
@@ -71,10 +71,16 @@ class VersionsHandler:
 
     def __init__(self, ranges: Iterable[VersionRange]) -> None:
         self._keys = [
-            _M.ApiVersion(api_key=r.key, min_version=r.first, max_version=r.last) for r in ranges
+            schema.ApiVersion(api_key=r.key, min_version=r.first, max_version=r.last)
+            for r in ranges
         ]
 
-    def handle(self, services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
+    def handle(
+        self,
+        services: DiscoveryServices,
+        context: RequestContext,
+        request: schema.ApiVersionsRequest,
+    ) -> schema.ApiVersionsResponse:
         """The list of APIs; the client's name and version are checked as in KIP-511."""
         for value in (request.client_software_name, request.client_software_version):
             if context.api_version >= FEATURES_VERSION and not _plausible(value):
@@ -85,7 +91,7 @@ class VersionsHandler:
             _check_route(services, request)
         image = services.image()
         levels = kafka_features(image.feature_level) | {LEVEL_FEATURE: image.feature_level}
-        return _M.ApiVersionsResponse(
+        return schema.ApiVersionsResponse(
             error_code=0,
             api_keys=self._keys,
             supported_features=[
@@ -97,18 +103,20 @@ class VersionsHandler:
             finalized_features_epoch=image.position.index,
         )
 
-    def unsupported(self) -> Body:
+    def unsupported(self) -> schema.ApiVersionsResponse:
         """The body in version 0 for a client with a newer ApiVersions than ours (KIP-511)."""
         own = [key for key in self._keys if key.api_key == wire.ApiKey.API_VERSIONS]
-        return _M.ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION.value, api_keys=own)
+        return schema.ApiVersionsResponse(
+            error_code=ErrorCode.UNSUPPORTED_VERSION.value, api_keys=own
+        )
 
 
-def _finalized(name: str, level: int) -> Any:
-    return _M.FinalizedFeatureKey(name=name, min_version_level=level, max_version_level=level)
+def _finalized(name: str, level: int) -> schema.FinalizedFeatureKey:
+    return schema.FinalizedFeatureKey(name=name, min_version_level=level, max_version_level=level)
 
 
 _SUPPORTED = tuple(
-    _M.SupportedFeatureKey(name=name, min_version=first, max_version=last)
+    schema.SupportedFeatureKey(name=name, min_version=first, max_version=last)
     for name, first, last in (
         *FIXED_FEATURES,
         *[(name, 0, len(needs)) for name, needs in GROUP_FEATURES.items()],
@@ -117,7 +125,7 @@ _SUPPORTED = tuple(
 )
 
 
-def _check_route(services: DiscoveryServices, request: Any) -> None:
+def _check_route(services: DiscoveryServices, request: schema.ApiVersionsRequest) -> None:
     """Refuse a client that expects another broker: addresses may be reassigned."""
     if (request.cluster_id is None) != (request.node_id == NO_NODE):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "cluster_id and node_id: give both or neither")
@@ -138,6 +146,8 @@ def _plausible(value: str) -> bool:
     return inner.isalnum() and value[0].isalnum() and value[-1].isalnum()
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.ApiVersionsRequest, error: KafkaError
+) -> schema.ApiVersionsResponse:
     """The error without a list."""
-    return _M.ApiVersionsResponse(error_code=error.code.value, api_keys=[])
+    return schema.ApiVersionsResponse(error_code=error.code.value, api_keys=[])

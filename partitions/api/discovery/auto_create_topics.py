@@ -7,7 +7,7 @@ client retries.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from metadata.cluster.decisions.topics import name_fault
 from partitions.api.discovery.services import DiscoveryServices
@@ -15,6 +15,7 @@ from partitions.api.framework.context import RequestContext
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import CLUSTER, Operation
 from partitions.security import topic_resource as _topic
+from partitions.wire import metadata as schema
 
 AUTO_CREATE_MAX = 100
 """Topics that one Metadata request may create."""
@@ -28,7 +29,10 @@ class Missing(NamedTuple):
 
 
 def missing(
-    services: DiscoveryServices, context: RequestContext, request: Any, wanted: list[Any] | None
+    services: DiscoveryServices,
+    context: RequestContext,
+    request: schema.MetadataRequest,
+    wanted: list[schema.MetadataRequestTopic] | None,
 ) -> Missing:
     """The topics that this request is to create, without duplicates."""
     if not wanted or not request.allow_auto_topic_creation:

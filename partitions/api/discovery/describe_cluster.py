@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from partitions import wire
 from partitions.api.discovery.metadata import broker_list, controller_node, reachable_brokers
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode, KafkaError
+from partitions.wire import describe_cluster as schema
 
 BROKERS, CONTROLLERS = 1, 2
 """endpoint_type of requests to brokers, and to the controllers' own port (KIP-919)."""
-_M = wire.messages(wire.ApiKey.DESCRIBE_CLUSTER)
 
 
-def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DiscoveryServices, context: RequestContext, request: schema.DescribeClusterRequest
+) -> schema.DescribeClusterResponse:
     """The same brokers and controller as in Metadata."""
     if request.endpoint_type != BROKERS:
         is_known = request.endpoint_type == CONTROLLERS
@@ -33,14 +32,14 @@ def handle(services: DiscoveryServices, context: RequestContext, request: Any) -
     operations = NOT_ASKED
     if request.include_cluster_authorized_operations:
         operations = services.access.operations_on_cluster(context)
-    return _M.DescribeClusterResponse(
+    return schema.DescribeClusterResponse(
         error_code=0,
         error_message=None,
         endpoint_type=BROKERS,
         cluster_id=services.cluster_id,
         controller_id=controller_node(services, live),
         brokers=[
-            _M.DescribeClusterBroker(
+            schema.DescribeClusterBroker(
                 broker_id=node,
                 host=entry.host,
                 port=entry.port,
@@ -53,9 +52,11 @@ def handle(services: DiscoveryServices, context: RequestContext, request: Any) -
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.DescribeClusterRequest, error: KafkaError
+) -> schema.DescribeClusterResponse:
     """The error, without brokers."""
-    return _M.DescribeClusterResponse(
+    return schema.DescribeClusterResponse(
         error_code=error.code.value,
         error_message=error.message,
         cluster_id="",

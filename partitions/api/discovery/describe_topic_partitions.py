@@ -8,37 +8,39 @@ acknowledged records, so both lists are empty.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import MetadataImage, Topic
-from partitions import wire
 from partitions.api.discovery.services import DiscoveryServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leadership import endpoint
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import Operation, topic_resource
+from partitions.wire import describe_topic_partitions as schema
 
 PARTITIONS_MAX = 2_000
 """Partitions per response (Kafka's max.request.partition.size.limit)."""
 NO_NODE = NO_EPOCH = -1
 NO_ID = bytes(16)
-_M = wire.messages(wire.ApiKey.DESCRIBE_TOPIC_PARTITIONS)
-_Topic = _M.DescribeTopicPartitionsResponseTopic
+_Topic = schema.DescribeTopicPartitionsResponseTopic
 
 
-def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DiscoveryServices,
+    context: RequestContext,
+    request: schema.DescribeTopicPartitionsRequest,
+) -> schema.DescribeTopicPartitionsResponse:
     """The named topics, or all that the client may describe, from the cursor on."""
     named = {topic.name for topic in request.topics}
     first_topic, first_partition = _start(request.cursor, named)
     page = _Page(services, context, request.response_partition_limit)
     names = named or services.image().topic_ids.keys()
     page.fill(_wanted(names, first_topic), first_topic, first_partition, bool(request.topics))
-    return _M.DescribeTopicPartitionsResponse(topics=page.topics, next_cursor=page.next_cursor)
+    return schema.DescribeTopicPartitionsResponse(topics=page.topics, next_cursor=page.next_cursor)
 
 
-def _start(cursor: Any, named: set[str]) -> tuple[str, int]:
+def _start(cursor: schema.Cursor | None, named: set[str]) -> tuple[str, int]:
     if cursor is None:
         return "", 0
     if named and cursor.topic_name not in named:
@@ -63,8 +65,8 @@ class _Page:
         self._image: MetadataImage = services.image()
         self._live = services.leadership.live_replicas()
         self._room = max(1, min(limit, PARTITIONS_MAX))
-        self.topics: list[Any] = []
-        self.next_cursor: Any = None
+        self.topics: list[_Topic] = []
+        self.next_cursor: schema.Cursor | None = None
 
     def fill(self, names: list[str], first_topic: str, first_partition: int, named: bool) -> None:
         """Add topics until the page is full; `named`: the client named them."""
@@ -77,14 +79,14 @@ class _Page:
                 if named:
                     self.topics.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
             elif not self._room:
-                self.next_cursor = _M.Cursor(topic_name=name, partition_index=0)
+                self.next_cursor = schema.Cursor(topic_name=name, partition_index=0)
                 return
             elif topic is None:
                 self.topics.append(self._missing(name))
             elif not self._add(topic, first_partition if name == first_topic else 0):
                 return
 
-    def _missing(self, name: str) -> Any:
+    def _missing(self, name: str) -> _Topic:
         """With the authorized operations: they say whether the client may create it."""
         unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         answer = _failed(name, ErrorCode.INVALID_TOPIC_EXCEPTION if name_fault(name) else unknown)
@@ -111,17 +113,19 @@ class _Page:
         )
         if end >= len(topic.partitions):
             return True
-        self.next_cursor = _M.Cursor(topic_name=topic.name, partition_index=end)
+        self.next_cursor = schema.Cursor(topic_name=topic.name, partition_index=end)
         return False
 
-    def _partition(self, topic: Topic, number: int) -> Any:
+    def _partition(
+        self, topic: Topic, number: int
+    ) -> schema.DescribeTopicPartitionsResponsePartition:
         state = self._services.leadership.partition_state(self._live, topic.partitions[number])
         code, node, epoch = ErrorCode.LEADER_NOT_AVAILABLE, NO_NODE, NO_EPOCH
         if state.leader is not None:
             code, node, epoch = ErrorCode.NONE, state.leader.node, state.leader.term
             if endpoint(self._image.brokers[node], self._context.listener) is None:
                 code, node, epoch = ErrorCode.LISTENER_NOT_FOUND, NO_NODE, NO_EPOCH
-        return _M.DescribeTopicPartitionsResponsePartition(
+        return schema.DescribeTopicPartitionsResponsePartition(
             error_code=code.value,
             partition_index=number,
             leader_id=node,
@@ -134,12 +138,14 @@ class _Page:
         )
 
 
-def _failed(name: str, code: ErrorCode) -> Any:
+def _failed(name: str, code: ErrorCode) -> _Topic:
     return _Topic(error_code=code.value, name=name, topic_id=NO_ID, partitions=[])
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.DescribeTopicPartitionsRequest, error: KafkaError
+) -> schema.DescribeTopicPartitionsResponse:
     """The error for every named topic, the only place for it."""
-    return _M.DescribeTopicPartitionsResponse(
+    return schema.DescribeTopicPartitionsResponse(
         topics=[_failed(topic.name, error.code) for topic in request.topics], next_cursor=None
     )

@@ -9,13 +9,11 @@ guessed (`leader_guesses`).
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from metadata.cluster.image import Broker, Topic
-from partitions import wire
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.discovery.services import DiscoveryServices
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.api.framework.leadership import endpoint
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import (
@@ -25,6 +23,7 @@ from partitions.security import (
     group_resource,
     transaction_resource,
 )
+from partitions.wire import find_coordinator as schema
 
 GROUP, TRANSACTION, SHARE = range(3)
 """Values of key_type. The key of the last one has group, topic id and partition."""
@@ -32,10 +31,9 @@ KEYS_MAX = 10_000
 BATCH_VERSION = 4
 """First version with several keys."""
 _SHARE_KEY = re.compile(r".+:[\w-]{22}:\d{1,10}", re.ASCII | re.DOTALL)
-_M = wire.messages(wire.ApiKey.FIND_COORDINATOR)
 
 
-class _Wait(CancellablePending):
+class _Wait(CancellablePending[schema.FindCoordinatorResponse]):
     """Waits for the creation of the topic."""
 
     __slots__ = ()
@@ -45,7 +43,9 @@ class _Wait(CancellablePending):
         self.done = True
 
 
-def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DiscoveryServices, context: RequestContext, request: schema.FindCoordinatorRequest
+) -> Answer[schema.FindCoordinatorResponse]:
     """Answer when the topic exists or cannot be created."""
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise KafkaError(
@@ -71,7 +71,7 @@ def handle(services: DiscoveryServices, context: RequestContext, request: Any) -
     return wait
 
 
-def _keys(context: RequestContext, request: Any) -> list[str]:
+def _keys(context: RequestContext, request: schema.FindCoordinatorRequest) -> list[str]:
     if context.api_version < BATCH_VERSION:
         return [request.key]
     return list(dict.fromkeys(request.coordinator_keys))
@@ -87,7 +87,9 @@ def _operation(kind: int) -> Operation:
     return Operation.CLUSTER_ACTION if kind == SHARE else Operation.DESCRIBE
 
 
-def _answer(services: DiscoveryServices, context: RequestContext, request: Any) -> Body:
+def _answer(
+    services: DiscoveryServices, context: RequestContext, request: schema.FindCoordinatorRequest
+) -> schema.FindCoordinatorResponse:
     found = []
     for key in _keys(context, request):
         try:
@@ -97,7 +99,9 @@ def _answer(services: DiscoveryServices, context: RequestContext, request: Any) 
     return _body(context, found)
 
 
-def _found(services: DiscoveryServices, context: RequestContext, name: str, kind: int) -> Any:
+def _found(
+    services: DiscoveryServices, context: RequestContext, name: str, kind: int
+) -> schema.Coordinator:
     services.access.require(context, _operation(kind), _resource(name, kind))
     if kind == SHARE and not _SHARE_KEY.fullmatch(name):
         text = "the key of a share group's state is GROUP:TOPIC_ID:PARTITION"
@@ -116,7 +120,7 @@ def _found(services: DiscoveryServices, context: RequestContext, name: str, kind
             ErrorCode.COORDINATOR_NOT_AVAILABLE,
             f"{coordinators.topic}-{partition} has no leader that clients can reach; try again",
         )
-    return _M.Coordinator(
+    return schema.Coordinator(
         key=name,
         node_id=node.node,
         host=address.host,
@@ -137,8 +141,8 @@ def _leader(services: DiscoveryServices, topic: Topic | None, number: int) -> Br
     return None if leader is None else brokers[leader.node]
 
 
-def _failed(key: str, error: KafkaError) -> Any:
-    return _M.Coordinator(
+def _failed(key: str, error: KafkaError) -> schema.Coordinator:
+    return schema.Coordinator(
         key=key,
         node_id=-1,
         host="",
@@ -148,11 +152,13 @@ def _failed(key: str, error: KafkaError) -> Any:
     )
 
 
-def _body(context: RequestContext, found: list[Any]) -> Body:
+def _body(
+    context: RequestContext, found: list[schema.Coordinator]
+) -> schema.FindCoordinatorResponse:
     if context.api_version >= BATCH_VERSION:
-        return _M.FindCoordinatorResponse(coordinators=found)
+        return schema.FindCoordinatorResponse(coordinators=found)
     (one,) = found
-    return _M.FindCoordinatorResponse(
+    return schema.FindCoordinatorResponse(
         error_code=one.error_code,
         error_message=one.error_message,
         node_id=one.node_id,
@@ -161,6 +167,8 @@ def _body(context: RequestContext, found: list[Any]) -> Body:
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.FindCoordinatorRequest, error: KafkaError
+) -> schema.FindCoordinatorResponse:
     """The error for every key."""
     return _body(context, [_failed(key, error) for key in _keys(context, request)])

@@ -14,22 +14,22 @@ send the same requests.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
-from partitions import wire
 from partitions.api.discovery.auto_create_topics import missing
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import EncodedBody, RequestContext
 from partitions.api.framework.leadership import endpoint
 from partitions.api.framework.topic_creation import new_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import Operation, topic_resource
+from partitions.wire import metadata as schema
 
 NO_NODE = -1
 CACHED_NAMES_MAX = 100
@@ -39,20 +39,17 @@ LISTENER_NOT_FOUND_VERSION = 6
 TOPIC_ID_VERSION = 12
 """First version with requests by topic id (10 and 11 have the field, unused)."""
 
-_M = wire.messages(wire.ApiKey.METADATA)
-_Broker, _Topic, _Part = (
-    _M.MetadataResponseBroker,
-    _M.MetadataResponseTopic,
-    _M.MetadataResponsePartition,
-)
+_Broker = schema.MetadataResponseBroker
+_Topic = schema.MetadataResponseTopic
+_Wanted = schema.MetadataRequestTopic
 
 
-def broker_list(image: MetadataImage, listener: str) -> dict[int, Any]:
+def broker_list(image: MetadataImage, listener: str) -> dict[int, _Broker]:
     """Live brokers that clients of `listener` can reach, by node id."""
     return reachable_brokers(image.unfenced(), listener)
 
 
-def reachable_brokers(candidates: Iterable[Broker], listener: str) -> dict[int, Any]:
+def reachable_brokers(candidates: Iterable[Broker], listener: str) -> dict[int, _Broker]:
     """The brokers of `candidates` with an address on `listener`, by node id."""
     brokers = {}
     for broker in candidates:
@@ -67,7 +64,7 @@ def reachable_brokers(candidates: Iterable[Broker], listener: str) -> dict[int, 
     return brokers
 
 
-def controller_node(services: DiscoveryServices, brokers: Mapping[int, Any]) -> int:
+def controller_node(services: DiscoveryServices, brokers: Mapping[int, _Broker]) -> int:
     """The controller shown to clients, for admin requests: one of `brokers`. Every broker forwards
     these requests, so it is this one.
 
@@ -120,7 +117,7 @@ class _View:
             self._context, Operation.DESCRIBE, topic_resource(name)
         )
 
-    def all_topics(self) -> list[Any]:
+    def all_topics(self) -> list[_Topic]:
         """Every topic that the client may describe, sorted by name."""
         topics = [topic for _, topic in sorted(self._named())]
         return [self.topic(topic) for topic in topics if self.allowed(topic.name)]
@@ -128,11 +125,11 @@ class _View:
     def _named(self) -> list[tuple[str, Topic]]:
         return [(topic.name, topic) for topic in self._image.topics.values()]
 
-    def asked(self, wanted: Any) -> Any:
+    def asked(self, wanted: _Wanted) -> _Topic:
         """The answer to one item of the request."""
-        if _is_by_id(wanted):
-            return self._asked_by_id(wanted.topic_id)
         name = wanted.name
+        if name is None or _is_by_id(wanted):
+            return self._asked_by_id(wanted.topic_id)
         if not self._services.access.may_access(
             self._context, Operation.DESCRIBE, topic_resource(name)
         ):
@@ -144,7 +141,7 @@ class _View:
             return self._missing(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self.topic(topic)
 
-    def _missing(self, name: str, code: ErrorCode) -> Any:
+    def _missing(self, name: str, code: ErrorCode) -> _Topic:
         answer = _failed(name, code)
         answer.topic_authorized_operations = self._operations_on(name)
         return answer
@@ -154,14 +151,14 @@ class _View:
             return NOT_ASKED
         return self._services.access.operations_on_topic(self._context, name)
 
-    def _asked_by_id(self, topic_id: bytes) -> Any:
+    def _asked_by_id(self, topic_id: bytes) -> _Topic:
         topic = self._image.topics.get(topic_id)
         if topic is None or not self.allowed(topic.name):
             # The same answer either way: an id must not reveal that a topic exists.
             return _Topic(error_code=ErrorCode.UNKNOWN_TOPIC_ID.value, topic_id=topic_id, name=None)
         return self.topic(topic)
 
-    def topic(self, topic: Topic) -> Any:
+    def topic(self, topic: Topic) -> _Topic:
         """A topic that exists."""
         partitions = [self._partition(n, p) for n, p in enumerate(topic.partitions)]
         return _Topic(
@@ -173,7 +170,7 @@ class _View:
             topic_authorized_operations=self._operations_on(topic.name),
         )
 
-    def _partition(self, number: int, partition: Partition) -> Any:
+    def _partition(self, number: int, partition: Partition) -> schema.MetadataResponsePartition:
         state = self._services.leadership.partition_state(self._live, partition)
         leader = state.leader
         if self._guesses.beyond:
@@ -181,7 +178,7 @@ class _View:
             if state.leader is None:
                 self._list_candidates(partition)
         code, node, epoch = self._leader(leader)
-        return _Part(
+        return schema.MetadataResponsePartition(
             error_code=code.value,
             partition_index=number,
             leader_id=node,
@@ -216,12 +213,12 @@ class _View:
             return ErrorCode.LISTENER_NOT_FOUND, NO_NODE, -1
         return ErrorCode.LEADER_NOT_AVAILABLE, NO_NODE, -1
 
-    def response(self, topics: list[Any], operations: bool) -> Body:
+    def response(self, topics: list[_Topic], operations: bool) -> schema.MetadataResponse:
         """The whole body; `operations`: include the client's authorized operations on the
         cluster."""
         if topics and self._guesses.beyond:
             self._list_coordinators()
-        return _M.MetadataResponse(
+        return schema.MetadataResponse(
             brokers=list(self.brokers.values()),
             cluster_id=self._services.cluster_id,
             controller_id=self._controller,
@@ -239,7 +236,9 @@ class Operations(NamedTuple):
     cluster: bool
 
 
-def handle(services: DiscoveryServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: DiscoveryServices, context: RequestContext, request: schema.MetadataRequest
+) -> schema.MetadataResponse | EncodedBody:
     """Answer from the image, and create missing topics if the client may."""
     wanted = _asked_topics(context, request)
     operations = Operations(
@@ -255,9 +254,9 @@ def handle(services: DiscoveryServices, context: RequestContext, request: Any) -
     return _answer(services, context, wanted, operations, refused)
 
 
-def _asked_topics(context: RequestContext, request: Any) -> list[Any] | None:
+def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> list[_Wanted] | None:
     """The requested items without duplicates; None for all topics (null, or empty in version 0)."""
-    topics: list[Any] | None = request.topics
+    topics = request.topics
     if topics is None or (context.api_version == 0 and not topics):
         return None
     return list({(item.name, item.topic_id): item for item in topics}.values())
@@ -266,14 +265,14 @@ def _asked_topics(context: RequestContext, request: Any) -> list[Any] | None:
 def _answer(
     services: DiscoveryServices,
     context: RequestContext,
-    wanted: list[Any] | None,
+    wanted: list[_Wanted] | None,
     operations: Operations,
     refused: frozenset[str],
-) -> Answer:
+) -> schema.MetadataResponse | EncodedBody:
     """`refused`: topics that do not exist, and that the client may not create."""
     guesses = LeaderGuesses(services)
 
-    def make() -> Body:
+    def make() -> schema.MetadataResponse:
         view = _View(services, context, guesses, operations.topics)
         if wanted is None:
             return view.response(view.all_topics(), operations.cluster)
@@ -288,7 +287,7 @@ def _answer(
     asked = None if wanted is None else tuple([(w.name, w.topic_id) for w in wanted])
     if asked is not None and len(asked) > CACHED_NAMES_MAX:
         return make()
-    if any(services.auto_creation.is_making(name) for name, _ in asked or ()):
+    if any(services.auto_creation.is_making(name) for name, _ in asked or () if name):
         return make()
     leaders = services.partitions.leaders_version, guesses.beyond, guesses.turn
     generation = (services.image().position, leaders)
@@ -297,12 +296,12 @@ def _answer(
     return services.metadata_cache.encoded(generation, question, context.api_version, make)
 
 
-def _is_by_id(item: Any) -> bool:
+def _is_by_id(item: _Wanted) -> bool:
     """Java's client sends an empty name with an id."""
     return item.name is None or item.topic_id != NO_ID
 
 
-def _check_names(wanted: list[Any]) -> None:
+def _check_names(wanted: list[_Wanted]) -> None:
     if any(map(_is_by_id, wanted)):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
@@ -310,14 +309,16 @@ def _check_names(wanted: list[Any]) -> None:
         )
 
 
-def _failed(name: str, code: ErrorCode) -> Any:
+def _failed(name: str | None, code: ErrorCode) -> _Topic:
     return _Topic(error_code=code.value, name=name, topic_id=NO_ID)
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.MetadataRequest, error: KafkaError
+) -> schema.MetadataResponse:
     """The error for every requested topic; a response for all topics cannot hold one."""
     topics = [
         _Topic(error_code=error.code.value, name=item.name or "", topic_id=item.topic_id)
         for item in _asked_topics(context, request) or ()
     ]
-    return _M.MetadataResponse(brokers=[], topics=topics, error_code=error.code.value)
+    return schema.MetadataResponse(brokers=[], topics=topics, error_code=error.code.value)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 
 from partitions import wire
-from partitions.api.framework.context import Body, EncodedBody
+from partitions.api.framework.context import EncodedBody
 
 ENTRIES_MAX = 64
 """Distinct requests in the cache: versions times listeners times lists of topics."""
@@ -37,7 +37,11 @@ class MetadataCache:
         self.misses = 0
 
     def encoded(
-        self, generation: Hashable, question: Hashable, version: int, make: Callable[[], Body]
+        self,
+        generation: Hashable,
+        question: Hashable,
+        version: int,
+        make: Callable[[], wire.metadata.MetadataResponse],
     ) -> EncodedBody:
         """The body for `question` (which includes `version`), created if it is missing."""
         if generation != self._generation:

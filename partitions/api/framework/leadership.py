@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple, Protocol, TypeVar
 
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
@@ -16,6 +16,13 @@ from partitions.replicas.offline import storage_error
 from raftlog.types import ReplicaId
 
 NO_EPOCH = -1
+_E_co = TypeVar("_E_co", covariant=True)
+
+
+class NodeEndpoint(Protocol[_E_co]):
+    """The class of that name in one of the schemas."""
+
+    def __call__(self, *, node_id: int, host: str, port: int, rack: str | None) -> _E_co: ...
 
 
 def asked_topic(image: MetadataImage, name: str, topic_id: bytes | None) -> Topic | None:
@@ -164,17 +171,17 @@ class Leadership:
         address = endpoint(broker, listener)
         return (None, None) if address is None else (broker, address)
 
-    def node_endpoints(self, listener: str, nodes: Iterable[int]) -> Iterator[dict[str, Any]]:
-        """The fields of a NodeEndpoint (KIP-951) for each of these nodes that clients can reach."""
+    def node_endpoints(
+        self, make: NodeEndpoint[_E_co], listener: str, nodes: Iterable[int]
+    ) -> list[_E_co]:
+        """The address (KIP-951) of each of these nodes that clients can reach."""
+        found = []
         for node in nodes:
             broker, address = self.reachable(node, listener)
             if broker is not None and address is not None:
-                yield {
-                    "node_id": node,
-                    "host": address.host,
-                    "port": address.port,
-                    "rack": broker.registration.rack,
-                }
+                rack = broker.registration.rack
+                found.append(make(node_id=node, host=address.host, port=address.port, rack=rack))
+        return found
 
 
 def _unknown(topic: Topic | None, number: int) -> KafkaError:

@@ -172,8 +172,7 @@ def endpoints(
 ) -> Any:
     """Addresses of the leaders that the answers name."""
     nodes = dict.fromkeys([part.current_leader.leader_id for part in parts])
-    found = services.leadership.node_endpoints(context.listener, nodes)
-    return [messages.NodeEndpoint(**each) for each in found]
+    return services.leadership.node_endpoints(messages.NodeEndpoint, context.listener, nodes)
 
 
 def _part(number: int, error: ErrorCode = ErrorCode.REQUEST_TIMED_OUT) -> Any:

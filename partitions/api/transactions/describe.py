@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import RequestContext
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.transactions.transaction import Status, Transaction
@@ -15,11 +14,13 @@ from partitions.security import Operation, topic_resource, transaction_resource
 
 UNUSED_STATES = ("Dead", "PrepareEpochFence")
 """Kafka's states that no transactional id has here."""
-_D = wire.messages(wire.ApiKey.DESCRIBE_TRANSACTIONS)
-_L = wire.messages(wire.ApiKey.LIST_TRANSACTIONS)
 
 
-def describe(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
+def describe(
+    services: TransactionServices,
+    context: RequestContext,
+    request: wire.describe_transactions.DescribeTransactionsRequest,
+) -> wire.describe_transactions.DescribeTransactionsResponse:
     """The state of each requested id."""
     states = []
     for name in dict.fromkeys(request.transactional_ids):
@@ -27,10 +28,12 @@ def describe(services: TransactionServices, context: RequestContext, request: An
             states.append(_described(services, context, name))
         except KafkaError as error:
             states.append(_failed(name, error))
-    return _D.DescribeTransactionsResponse(transaction_states=states)
+    return wire.describe_transactions.DescribeTransactionsResponse(transaction_states=states)
 
 
-def _described(services: TransactionServices, context: RequestContext, name: str) -> Any:
+def _described(
+    services: TransactionServices, context: RequestContext, name: str
+) -> wire.describe_transactions.TransactionState:
     services.access.require(context, Operation.DESCRIBE, transaction_resource(name))
     known = services.transactions.find(name).get(name)
     if known is None:
@@ -39,7 +42,7 @@ def _described(services: TransactionServices, context: RequestContext, name: str
     for topic, partition in sorted(known.partitions):
         if services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(topic)):
             topics.setdefault(topic, []).append(partition)
-    return _D.TransactionState(
+    return wire.describe_transactions.TransactionState(
         error_code=0,
         transactional_id=name,
         transaction_state=known.status.label,
@@ -47,12 +50,15 @@ def _described(services: TransactionServices, context: RequestContext, name: str
         transaction_start_time=known.started_ms,
         producer_id=known.producer_id,
         producer_epoch=known.epoch,
-        topics=[_D.TopicData(topic=topic, partitions=parts) for topic, parts in topics.items()],
+        topics=[
+            wire.describe_transactions.TopicData(topic=topic, partitions=parts)
+            for topic, parts in topics.items()
+        ],
     )
 
 
-def _failed(name: str, error: KafkaError) -> Any:
-    return _D.TransactionState(
+def _failed(name: str, error: KafkaError) -> wire.describe_transactions.TransactionState:
+    return wire.describe_transactions.TransactionState(
         error_code=error.code.value,
         transactional_id=name,
         transaction_state="",
@@ -64,20 +70,28 @@ def _failed(name: str, error: KafkaError) -> Any:
     )
 
 
-def refuse_describe(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_describe(
+    context: RequestContext,
+    request: wire.describe_transactions.DescribeTransactionsRequest,
+    error: KafkaError,
+) -> wire.describe_transactions.DescribeTransactionsResponse:
     """The error for every id."""
     names = request.transactional_ids
-    return _D.DescribeTransactionsResponse(transaction_states=[_failed(n, error) for n in names])
+    return wire.describe_transactions.DescribeTransactionsResponse(
+        transaction_states=[_failed(n, error) for n in names]
+    )
 
 
 def list_transactions(
-    services: TransactionServices, context: RequestContext, request: Any
-) -> Answer:
+    services: TransactionServices,
+    context: RequestContext,
+    request: wire.list_transactions.ListTransactionsRequest,
+) -> wire.list_transactions.ListTransactionsResponse:
     """The ids that match every filter."""
     by_label = {status.label: status for status in Status}
     states = {by_label[label] for label in request.state_filters if label in by_label}
     found = [
-        _L.TransactionState(
+        wire.list_transactions.TransactionState(
             transactional_id=name,
             producer_id=known.producer_id,
             transaction_state=known.status.label,
@@ -86,7 +100,7 @@ def list_transactions(
         if (not request.state_filters or known.status in states)
         and services.access.is_allowed(context, Operation.DESCRIBE, transaction_resource(name))
     ]
-    return _L.ListTransactionsResponse(
+    return wire.list_transactions.ListTransactionsResponse(
         error_code=0,
         unknown_state_filters=[
             label for label in request.state_filters if label not in (*by_label, *UNUSED_STATES)
@@ -95,7 +109,9 @@ def list_transactions(
     )
 
 
-def _matching(services: TransactionServices, request: Any) -> Iterator[tuple[str, Transaction]]:
+def _matching(
+    services: TransactionServices, request: wire.list_transactions.ListTransactionsRequest
+) -> Iterator[tuple[str, Transaction]]:
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
     if producers and services.transactions.by_state()[State.FAILED]:
         # The transactions of a producer that is left out would look as if nobody ended them.
@@ -112,6 +128,10 @@ def _matching(services: TransactionServices, request: Any) -> Iterator[tuple[str
             yield name, known
 
 
-def refuse_list(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_list(
+    context: RequestContext,
+    request: wire.list_transactions.ListTransactionsRequest,
+    error: KafkaError,
+) -> wire.list_transactions.ListTransactionsResponse:
     """The error code."""
-    return _L.ListTransactionsResponse(error_code=error.code.value)
+    return wire.list_transactions.ListTransactionsResponse(error_code=error.code.value)

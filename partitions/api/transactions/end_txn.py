@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
@@ -13,21 +10,25 @@ from partitions.coordinators.runtime.open_changes import Producer
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, transaction_resource
+from partitions.wire import end_txn as schema
 
 TIMEOUT_US = 5_000_000
 FENCED_VERSION, ABORTABLE_VERSION = 2, 4
 EPOCH_VERSION = 5
 """First version whose response has the next transaction's epoch (KIP-890)."""
-_Response = wire.messages(wire.ApiKey.END_TXN).EndTxnResponse
+_Response = schema.EndTxnResponse
 
 
-def handle(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: TransactionServices, context: RequestContext, request: schema.EndTxnRequest
+) -> Answer[_Response]:
     """End the producer's transaction."""
     name = request.transactional_id
     services.access.require(context, Operation.WRITE, transaction_resource(name))
     coordinator = services.transactions.find(name)
     version = BUMPS_EPOCH if context.api_version >= EPOCH_VERSION else 0
-    body, gather = _Response(error_code=OPEN.value), Gather()
+    body = _Response(error_code=OPEN.value)
+    gather: Gather[_Response] = Gather()
 
     def done(error: ErrorCode, producer: Producer) -> None:
         error = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
@@ -41,6 +42,6 @@ def handle(services: TransactionServices, context: RequestContext, request: Any)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(context: RequestContext, request: schema.EndTxnRequest, error: KafkaError) -> _Response:
     """The error code."""
     return _Response(error_code=error.code.value)

@@ -6,25 +6,23 @@ with the same transactional id, and aborts their open transaction.
 
 from __future__ import annotations
 
-from typing import Any
-
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.api.framework.services import ProducerIdReply
 from partitions.api.transactions.errors import shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, ResourceKind, transaction_resource
+from partitions.wire import init_producer_id as schema
 
 NO_PRODUCER = -1
 FIRST_EPOCH = 0
 FENCED_VERSION = 4
 """First version with PRODUCER_FENCED."""
-_Response = wire.messages(wire.ApiKey.INIT_PRODUCER_ID).InitProducerIdResponse
+_Response = schema.InitProducerIdResponse
 
 
-class _Allocation(CancellablePending):
+class _Allocation(CancellablePending[_Response]):
     """Waits for a producer id."""
 
     __slots__ = ("_version",)
@@ -51,7 +49,9 @@ class _Allocation(CancellablePending):
         )
 
 
-def handle(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: TransactionServices, context: RequestContext, request: schema.InitProducerIdRequest
+) -> Answer[_Response]:
     """A new id with epoch 0, or the next epoch of a transactional id.
 
     A client without transactions that names its old id and epoch (KIP-360, version 3 on) gets a new
@@ -83,10 +83,12 @@ def handle(services: TransactionServices, context: RequestContext, request: Any)
     return allocation
 
 
-def _failed(code: ErrorCode) -> Body:
+def _failed(code: ErrorCode) -> _Response:
     return _Response(error_code=code.value, producer_id=NO_PRODUCER, producer_epoch=-1)
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.InitProducerIdRequest, error: KafkaError
+) -> _Response:
     """The error code; the response has no field for the text."""
     return _failed(error.code)

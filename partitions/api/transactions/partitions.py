@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
@@ -18,11 +16,13 @@ TIMEOUT_US = 5_000_000
 FENCED_VERSION = 2
 """First version of both with PRODUCER_FENCED."""
 ABORTABLE_VERSION = 4
-_P = wire.messages(wire.ApiKey.ADD_PARTITIONS_TO_TXN)
-_O = wire.messages(wire.ApiKey.ADD_OFFSETS_TO_TXN)
 
 
-def add(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
+def add(
+    services: TransactionServices,
+    context: RequestContext,
+    request: wire.add_partitions_to_txn.AddPartitionsToTxnRequest,
+) -> Answer[wire.add_partitions_to_txn.AddPartitionsToTxnResponse]:
     """Add partitions: all, or none if there is an error with one."""
     name = request.v3_and_below_transactional_id
     services.access.require(context, Operation.WRITE, transaction_resource(name))
@@ -37,7 +37,8 @@ def add(services: TransactionServices, context: RequestContext, request: Any) ->
             request, {k: v or ErrorCode.OPERATION_NOT_ATTEMPTED for k, v in faults.items()}
         )
     producer = Producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch)
-    body, gather = _body(request, dict.fromkeys(faults, OPEN)), Gather()
+    body = _body(request, dict.fromkeys(faults, OPEN))
+    gather: Gather[wire.add_partitions_to_txn.AddPartitionsToTxnResponse] = Gather()
 
     def done(error: ErrorCode) -> None:
         error = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
@@ -63,13 +64,16 @@ def _fault(
     return ErrorCode.NONE
 
 
-def _body(request: Any, errors: dict[tuple[str, int], ErrorCode]) -> Body:
-    return _P.AddPartitionsToTxnResponse(
+def _body(
+    request: wire.add_partitions_to_txn.AddPartitionsToTxnRequest,
+    errors: dict[tuple[str, int], ErrorCode],
+) -> wire.add_partitions_to_txn.AddPartitionsToTxnResponse:
+    return wire.add_partitions_to_txn.AddPartitionsToTxnResponse(
         results_by_topic_v3_and_below=[
-            _P.AddPartitionsToTxnTopicResult(
+            wire.add_partitions_to_txn.AddPartitionsToTxnTopicResult(
                 name=topic.name,
                 results_by_partition=[
-                    _P.AddPartitionsToTxnPartitionResult(
+                    wire.add_partitions_to_txn.AddPartitionsToTxnPartitionResult(
                         partition_index=number,
                         partition_error_code=errors[topic.name, number].value,
                     )
@@ -81,22 +85,31 @@ def _body(request: Any, errors: dict[tuple[str, int], ErrorCode]) -> Body:
     )
 
 
-def refuse_add(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_add(
+    context: RequestContext,
+    request: wire.add_partitions_to_txn.AddPartitionsToTxnRequest,
+    error: KafkaError,
+) -> wire.add_partitions_to_txn.AddPartitionsToTxnResponse:
     """The error for every partition."""
     code = shown(error.code, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
     topics = request.v3_and_below_topics
     return _body(request, {(t.name, number): code for t in topics for number in t.partitions})
 
 
-def add_offsets(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
+def add_offsets(
+    services: TransactionServices,
+    context: RequestContext,
+    request: wire.add_offsets_to_txn.AddOffsetsToTxnRequest,
+) -> Answer[wire.add_offsets_to_txn.AddOffsetsToTxnResponse]:
     """Add a consumer group, whose offsets the transaction is going to commit."""
     name = request.transactional_id
     services.access.require(context, Operation.WRITE, transaction_resource(name))
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     services.transactions.find(name)
     services.groups.partition_of(request.group_id)  # checks the id
-    producer, gather = Producer(request.producer_id, request.producer_epoch), Gather()
-    body = _O.AddOffsetsToTxnResponse(error_code=OPEN.value)
+    producer = Producer(request.producer_id, request.producer_epoch)
+    gather: Gather[wire.add_offsets_to_txn.AddOffsetsToTxnResponse] = Gather()
+    body = wire.add_offsets_to_txn.AddOffsetsToTxnResponse(error_code=OPEN.value)
 
     def done(error: ErrorCode) -> None:
         error = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
@@ -120,6 +133,10 @@ def add_offsets(services: TransactionServices, context: RequestContext, request:
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def refuse_add_offsets(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_add_offsets(
+    context: RequestContext,
+    request: wire.add_offsets_to_txn.AddOffsetsToTxnRequest,
+    error: KafkaError,
+) -> wire.add_offsets_to_txn.AddOffsetsToTxnResponse:
     """The error code."""
-    return _O.AddOffsetsToTxnResponse(error_code=error.code.value)
+    return wire.add_offsets_to_txn.AddOffsetsToTxnResponse(error_code=error.code.value)

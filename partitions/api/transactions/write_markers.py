@@ -7,28 +7,28 @@ use this one to abort a transaction that hangs: one that no coordinator knows of
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.storage import TransactionEnd
+from partitions.wire import write_txn_markers as schema
 
 TIMEOUT_US = 10_000_000
-_M = wire.messages(wire.ApiKey.WRITE_TXN_MARKERS)
 
 
-def handle(services: TransactionServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: TransactionServices, context: RequestContext, request: schema.WriteTxnMarkersRequest
+) -> Answer[schema.WriteTxnMarkersResponse]:
     """Write a marker to each partition; answered when all are committed."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    gather = Gather()
+    gather: Gather[schema.WriteTxnMarkersResponse] = Gather()
     body = _body(request, ErrorCode.REQUEST_TIMED_OUT)
 
-    def done(answer: Any, error: ErrorCode) -> None:
+    def done(answer: schema.WritableTxnMarkerPartitionResult, error: ErrorCode) -> None:
         answer.error_code = error.value
         gather.arrived()
 
@@ -50,16 +50,18 @@ def handle(services: TransactionServices, context: RequestContext, request: Any)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def _body(request: Any, error: ErrorCode) -> Body:
-    return _M.WriteTxnMarkersResponse(
+def _body(
+    request: schema.WriteTxnMarkersRequest, error: ErrorCode
+) -> schema.WriteTxnMarkersResponse:
+    return schema.WriteTxnMarkersResponse(
         markers=[
-            _M.WritableTxnMarkerResult(
+            schema.WritableTxnMarkerResult(
                 producer_id=marker.producer_id,
                 topics=[
-                    _M.WritableTxnMarkerTopicResult(
+                    schema.WritableTxnMarkerTopicResult(
                         name=topic.name,
                         partitions=[
-                            _M.WritableTxnMarkerPartitionResult(
+                            schema.WritableTxnMarkerPartitionResult(
                                 partition_index=number, error_code=error.value
                             )
                             for number in topic.partition_indexes
@@ -73,6 +75,8 @@ def _body(request: Any, error: ErrorCode) -> Body:
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: schema.WriteTxnMarkersRequest, error: KafkaError
+) -> schema.WriteTxnMarkersResponse:
     """The error for every partition."""
     return _body(request, error.code)
