@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import socket
+import ssl
+from functools import partial
 from itertools import count
 from types import SimpleNamespace
 
 import pytest
+import trio
+import trustme
 
 from cli import admin_port
 from cli.admin_port import Response
+from cli.workers import endpoints
+from metadata.settings.addresses import Endpoint
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n"
 
@@ -50,3 +56,26 @@ def test_what_is_not_http_is_a_connection_error(sent: bytes) -> None:
 def test_a_chunk_of_negative_length_does_not_lift_the_limit() -> None:
     sent = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n" + b"x" * 1000
     assert len(get(sent).body) <= 101
+
+
+@pytest.mark.parametrize("secure", [False, True])
+@pytest.mark.parametrize("body, expected", [(b"alive", b"alive"), (b"ali", b"")])
+async def test_trio_gets_whole_bodies_only(secure: bool, body: bytes, expected: bytes) -> None:
+    authority = trustme.CA()
+    theirs, ours = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    authority.issue_cert("broker").configure_cert(theirs)
+    authority.configure_trust(ours)
+    ours.check_hostname = False
+
+    async def respond(plain: trio.SocketStream) -> None:
+        stream = trio.SSLStream(plain, theirs, server_side=True) if secure else plain
+        assert b"Accept: text/plain" in await stream.receive_some()
+        await stream.send_all(HEAD + body)
+
+    async with trio.open_nursery() as nursery:
+        (listener,) = await nursery.start(partial(trio.serve_tcp, respond, 0, host="127.0.0.1"))
+        port = Endpoint("admin", *listener.socket.getsockname())
+        assert (
+            await endpoints.get(port, "/", "text/plain", 60, ours if secure else None) == expected
+        )
+        nursery.cancel_scope.cancel()
