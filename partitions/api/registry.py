@@ -27,8 +27,7 @@ from partitions.api.admin import (
 from partitions.api.admin.services import AdminServices
 from partitions.api.consumer_groups import (
     administration,
-    consumer_group_describe,
-    consumer_group_heartbeat,
+    consumer_protocol,
     membership,
     offset_commit,
     offsets,
@@ -48,12 +47,11 @@ from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.security import acls, credentials, logins, quotas
 from partitions.api.security.services import SecurityServices
-from partitions.api.share_groups import acknowledge, heartbeat
-from partitions.api.share_groups import describe as share_describe
+from partitions.api.share_groups import acknowledge, members
 from partitions.api.share_groups import fetch as share_fetch
 from partitions.api.share_groups import offsets as share_offsets
 from partitions.api.share_groups.services import ShareServices
-from partitions.api.streams_groups import describe as streams_describe
+from partitions.api.streams_groups import describe as streams
 from partitions.api.streams_groups import heartbeat as streams_heartbeat
 from partitions.api.streams_groups.services import StreamsServices
 from partitions.api.transactions import describe as transactions
@@ -161,15 +159,15 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
         ApiKey.CONSUMER_GROUP_HEARTBEAT,
         0,
         1,
-        consumer_group_heartbeat.handle,
-        consumer_group_heartbeat.refuse,
+        consumer_protocol.heartbeat,
+        consumer_protocol.HEARTBEATS.refuse,
     ),
     _api(
         ApiKey.CONSUMER_GROUP_DESCRIBE,
         0,
         1,
-        consumer_group_describe.handle,
-        consumer_group_describe.refuse,
+        consumer_protocol.DESCRIPTIONS.handle,
+        consumer_protocol.DESCRIPTIONS.refuse,
     ),
     _api(ApiKey.OFFSET_DELETE, 0, 0, offsets.delete, offsets.refuse_delete),
     _api(
@@ -181,8 +179,10 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
     ),
 ]
 SHARE_GROUPS: list[Api[ShareServices]] = [
-    _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, heartbeat.handle, heartbeat.refuse),
-    _api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share_describe.handle, share_describe.refuse),
+    _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, members.heartbeat, members.HEARTBEATS.refuse),
+    _api(
+        ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, members.DESCRIPTIONS.handle, members.DESCRIPTIONS.refuse
+    ),
     _api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
     _api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
     _api(
@@ -199,8 +199,20 @@ SHARE_GROUPS: list[Api[ShareServices]] = [
 ]
 STREAMS_GROUPS: list[Api[StreamsServices]] = [
     # Version 1 is for plugins that store descriptions of topologies.
-    _api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, streams_heartbeat.handle, streams_heartbeat.refuse),
-    _api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, streams_describe.handle, streams_describe.refuse),
+    _api(
+        ApiKey.STREAMS_GROUP_HEARTBEAT,
+        0,
+        0,
+        streams_heartbeat.handle,
+        streams_heartbeat.HEARTBEATS.refuse,
+    ),
+    _api(
+        ApiKey.STREAMS_GROUP_DESCRIBE,
+        0,
+        0,
+        streams.DESCRIPTIONS.handle,
+        streams.DESCRIPTIONS.refuse,
+    ),
 ]
 TRANSACTIONS: list[Api[TransactionServices]] = [
     _api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),

@@ -123,8 +123,6 @@ def coordinator_settings(
             heartbeat_interval_ms=live.integer("group.share.heartbeat.interval.ms"),
             max_size=live.integer("group.share.max.size"),
             assignors=("simple",),
-            may_upgrade=False,
-            may_downgrade=False,
             own_times=times("share"),
         ),
         StreamsGroupSettings(

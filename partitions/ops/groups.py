@@ -10,8 +10,8 @@ from heapq import nsmallest
 from itertools import islice
 from typing import NamedTuple
 
-from partitions.coordinators.groups.assigned_groups import ASSIGNED_TYPES
 from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.kinds import ASSIGNED_KINDS
 from partitions.coordinators.runtime.coordinator import State
 from partitions.ops.group_metrics import KAFKA_COUNTS
 from partitions.ops.sources import Sources
@@ -47,7 +47,7 @@ class GroupSurvey:
     """Number of coordinators by state."""
     groups: int = 0
     states: dict[str, Counter[str]] = field(
-        default_factory=lambda: {k: Counter() for k in ASSIGNED_TYPES}
+        default_factory=lambda: {kind.name: Counter() for kind in ASSIGNED_KINDS}
     )
     """Number of groups by state, for each kind of groups whose partitions the broker assigns."""
     members: dict[str, int] = field(default_factory=dict)
@@ -72,7 +72,8 @@ def survey_groups(sources: Sources, into: GroupSurvey) -> Iterator[None]:
     for number, (group_id, coordinator) in enumerate(first):
         if number % PAUSE_EVERY == PAUSE_EVERY - 1:
             yield
-        into.members[group_id] = coordinator.members(group_id)
+        group = coordinator.groups.get(group_id)
+        into.members[group_id] = 0 if group is None else group.machine.size
         offsets = coordinator.offsets(group_id)
         room = OFFSETS_MAX - len(into.positions)
         left_out += max(0, len(offsets) - room)
@@ -83,11 +84,11 @@ def survey_groups(sources: Sources, into: GroupSurvey) -> Iterator[None]:
 
 
 def _count_states(coordinator: Coordinator, into: GroupSurvey) -> Iterator[None]:
-    for kind, groups in coordinator.assigned.by_type.items():
-        for some in slices(list(groups), PAUSE_EVERY):
-            found = [groups.get(group_id) for group_id in some]
-            into.states[kind].update([group.state for group in found if group is not None])
-            yield
+    for some in slices(list(coordinator.groups.values()), PAUSE_EVERY):
+        for group in some:
+            if group.name in into.states and not group.gone:
+                into.states[group.name][group.state] += 1
+        yield
 
 
 def _by_name(found: tuple[str, Coordinator]) -> str:

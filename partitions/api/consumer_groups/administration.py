@@ -6,32 +6,26 @@ brokers.
 
 from __future__ import annotations
 
-from typing import Any
-
-from partitions import wire
-from partitions.api.consumer_groups.descriptions import Described, describe_each
+from partitions.api.consumer_groups.descriptions import describe_each
 from partitions.api.consumer_groups.offset_commit import TIMEOUT_US
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.authorization import NOT_ASKED
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.coordinators.groups.classic.messages import GroupDescription, GroupState
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.classic.messages import GroupState
+from partitions.coordinators.groups.kinds import Classic, Share
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource
+from partitions.wire import delete_groups, describe_groups
+from partitions.wire import list_groups as listing
 
-CLASSIC = "classic"
-"""The type of groups that assign their partitions themselves."""
 UNKNOWN_GROUP_VERSION = 6
 """First version of DescribeGroups with GROUP_ID_NOT_FOUND; before, an unknown group is a dead
 one."""
 
-_L = wire.messages(wire.ApiKey.LIST_GROUPS)
-_D = wire.messages(wire.ApiKey.DESCRIBE_GROUPS)
-_X = wire.messages(wire.ApiKey.DELETE_GROUPS)
 
-
-def list_groups(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def list_groups(
+    services: GroupServices, context: RequestContext, request: listing.ListGroupsRequest
+) -> Answer[listing.ListGroupsResponse]:
     """Every group here that matches the filters and that the client may describe."""
     states = {state.strip().lower() for state in request.states_filter}
     types = {kind.lower() for kind in request.types_filter}
@@ -39,45 +33,35 @@ def list_groups(services: GroupServices, context: RequestContext, request: Any) 
     groups = []
     for coordinator in services.groups.all():
         for group_id in sorted(coordinator.ids()):
-            group = _listed(coordinator, group_id)
-            if types and group.group_type not in types:
-                continue
-            if states and group.group_state.lower() not in states:
+            group = coordinator.or_empty(group_id)
+            state = group.state
+            if (types and group.name not in types) or (states and state.lower() not in states):
                 continue
             resource = group_resource(group_id)
             if everything or services.access.is_allowed(context, Operation.DESCRIBE, resource):
-                groups.append(group)
-    return _L.ListGroupsResponse(error_code=0, groups=groups)
+                listed = listing.ListedGroup(
+                    group_id=group_id,
+                    protocol_type=group.protocol_type,
+                    group_state=state,
+                    group_type=group.name,
+                )
+                groups.append(listed)
+    return listing.ListGroupsResponse(groups=groups)
 
 
-def _listed(coordinator: Coordinator, group_id: str) -> Any:
-    for kind, groups in coordinator.assigned.by_type.items():
-        assigned = groups.get(group_id)
-        if assigned is not None:
-            return _L.ListedGroup(
-                group_id=group_id,
-                protocol_type=kind,
-                group_state=assigned.state,
-                group_type=kind,
-            )
-    group = coordinator.describe(group_id) or _dead(group_id)
-    return _L.ListedGroup(
-        group_id=group_id,
-        protocol_type=group.protocol_type,
-        group_state=group.state.value,
-        group_type=CLASSIC,
-    )
-
-
-def refuse_list(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_list(
+    context: RequestContext, request: listing.ListGroupsRequest, error: KafkaError
+) -> listing.ListGroupsResponse:
     """The error for the whole request."""
-    return _L.ListGroupsResponse(error_code=error.code.value, groups=[])
+    return listing.ListGroupsResponse(error_code=error.code.value)
 
 
-def describe(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def describe(
+    services: GroupServices, context: RequestContext, request: describe_groups.DescribeGroupsRequest
+) -> Answer[describe_groups.DescribeGroupsResponse]:
     """Members, their subscriptions and assignments."""
 
-    def described(group_id: str) -> Described:
+    def described(group_id: str) -> tuple[describe_groups.DescribedGroup, int]:
         group = _described(services, context, group_id)
         members = [len(one.member_metadata) + len(one.member_assignment) for one in group.members]
         return group, sum(members)
@@ -91,124 +75,122 @@ def describe(services: GroupServices, context: RequestContext, request: Any) -> 
         operations=request.include_authorized_operations,
         may_be_unnamed=True,
     )
-    return _D.DescribeGroupsResponse(groups=groups)
+    return describe_groups.DescribeGroupsResponse(groups=groups)
 
 
-def _described(services: GroupServices, context: RequestContext, group_id: str) -> Any:
-    group = services.groups.find(group_id).describe(group_id)
-    if group is None and context.api_version >= UNKNOWN_GROUP_VERSION:
-        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
-    if group is None:
-        group = _dead(group_id)
-    return _D.DescribedGroup(
-        error_code=0,
+def _described(
+    services: GroupServices, context: RequestContext, group_id: str
+) -> describe_groups.DescribedGroup:
+    found = services.groups.find(group_id).get(group_id, Classic)
+    if found is None:
+        if context.api_version >= UNKNOWN_GROUP_VERSION:
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
+        return describe_groups.DescribedGroup(group_id=group_id, group_state=GroupState.DEAD.value)
+    group = found.machine.describe()
+    return describe_groups.DescribedGroup(
         group_id=group_id,
         group_state=group.state.value,
         protocol_type=group.protocol_type,
         protocol_data=group.protocol,
         members=[
-            _D.DescribedGroupMember(
+            describe_groups.DescribedGroupMember(
                 member_id=member.member_id,
                 group_instance_id=member.group_instance_id,
                 client_id=member.client_id,
                 client_host=member.client_host,
-                member_metadata=member.metadata,
+                member_metadata=member.subscription,
                 member_assignment=member.assignment,
             )
             for member in group.members
         ],
-        authorized_operations=NOT_ASKED,
     )
 
 
-def _dead(group_id: str) -> GroupDescription:
-    return GroupDescription(group_id, GroupState.DEAD, "", "", ())
-
-
-def _not_described(group_id: str, error: KafkaError) -> Any:
+def _not_described(group_id: str, error: KafkaError) -> describe_groups.DescribedGroup:
     dead = error.code is ErrorCode.GROUP_ID_NOT_FOUND
-    return _D.DescribedGroup(
+    return describe_groups.DescribedGroup(
         error_code=error.code.value,
         error_message=error.message,
         group_id=group_id,
         group_state=GroupState.DEAD.value if dead else "",
-        members=[],
     )
 
 
-def refuse_describe(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_describe(
+    context: RequestContext, request: describe_groups.DescribeGroupsRequest, error: KafkaError
+) -> describe_groups.DescribeGroupsResponse:
     """The error for every group."""
-    return _D.DescribeGroupsResponse(
+    return describe_groups.DescribeGroupsResponse(
         groups=[_not_described(group_id, error) for group_id in request.groups]
     )
 
 
-def delete(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def delete(
+    services: GroupServices, context: RequestContext, request: delete_groups.DeleteGroupsRequest
+) -> Answer[delete_groups.DeleteGroupsResponse]:
     """Delete groups without members, with their offsets; answered when the deletion is
     committed."""
-    gather, results = Gather(), []
+    gather, results = Gather[delete_groups.DeleteGroupsResponse](), []
     for group_id in dict.fromkeys(request.groups_names):
-        result = _X.DeletableGroupResult(
+        result = delete_groups.DeletableGroupResult(
             group_id=group_id, error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE.value
         )
         results.append(result)
         try:
-            services.access.require(context, Operation.DELETE, group_resource(group_id))
-            _Deletion(gather, result, context).start(services, group_id)
+            _delete(services, context, gather, result)
         except KafkaError as error:
             result.error_code, result.error_message = error.code.value, error.message
-    body = _X.DeleteGroupsResponse(results=results)
+    body = delete_groups.DeleteGroupsResponse(results=results)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-class _Deletion:
-    """The deletion of one group."""
+def _delete(
+    services: GroupServices,
+    context: RequestContext,
+    gather: Gather[delete_groups.DeleteGroupsResponse],
+    result: delete_groups.DeletableGroupResult,
+) -> None:
+    """Begin to delete one group. Raises KafkaError."""
+    group_id = result.group_id
+    services.access.require(context, Operation.DELETE, group_resource(group_id))
+    coordinator = services.groups.find(group_id)
+    gather.expect()
 
-    __slots__ = ("_context", "_gather", "_result")
+    def done(error: ErrorCode) -> None:
+        services.access.audit.changed(context, [(f"group:{group_id}", error.name)])
+        result.error_code = error.value
+        gather.arrived()
 
-    def __init__(self, gather: Gather, result: Any, context: RequestContext) -> None:
-        self._gather = gather
-        self._result = result
-        self._context = context
+    def delete(error: ErrorCode = ErrorCode.NONE) -> None:
+        error = error or coordinator.delete(group_id, done)
+        if error is not ErrorCode.NONE:
+            done(error)
 
-    def start(self, services: GroupServices, group_id: str) -> None:
-        """Raises KafkaError."""
-        coordinator = services.groups.find(group_id)
-        self._gather.expect()
-
-        def done(error: ErrorCode) -> None:
-            services.access.audit.changed(self._context, [(f"group:{group_id}", error.name)])
-            self._result.error_code = error.value
-            self._gather.arrived()
-
-        def delete(error: ErrorCode = ErrorCode.NONE) -> None:
-            error = error or coordinator.delete(group_id, done)
-            if error is not ErrorCode.NONE:
-                done(error)
-
-        def caught_up(sure: bool) -> None:
-            """The states first: otherwise a new group with this name would continue there. An
-            outdated image may not have their topic."""
-            group = coordinator.share_groups.get(group_id)
-            if not sure:
-                done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-            elif group is None or group.members:
-                done(ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR)
-            else:
-                services.share_groups.states.delete_all(group_id, delete)
-
-        group = coordinator.share_groups.get(group_id)
-        if group is None or group.members:
-            delete()
+    def caught_up(sure: bool) -> None:
+        """The states first: otherwise a new group with this name would continue there. An outdated
+        image may not have their topic."""
+        group = coordinator.get(group_id, Share)
+        if not sure:
+            done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        elif group is None or group.machine.members:
+            done(ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR)
         else:
-            services.catch_up(caught_up)
+            services.share_groups.states.delete_all(group_id, delete)
+
+    group = coordinator.get(group_id, Share)
+    if group is None or group.machine.members:
+        delete()
+    else:
+        services.catch_up(caught_up)
 
 
-def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_delete(
+    context: RequestContext, request: delete_groups.DeleteGroupsRequest, error: KafkaError
+) -> delete_groups.DeleteGroupsResponse:
     """The error for every group."""
-    return _X.DeleteGroupsResponse(
+    return delete_groups.DeleteGroupsResponse(
         results=[
-            _X.DeletableGroupResult(
+            delete_groups.DeletableGroupResult(
                 group_id=group_id, error_code=error.code.value, error_message=error.message
             )
             for group_id in dict.fromkeys(request.groups_names)

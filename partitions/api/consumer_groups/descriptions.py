@@ -1,38 +1,52 @@
-"""What the descriptions of groups have in common, for operators."""
+"""Descriptions of groups, for operators: one handler for consumer, share and streams groups."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
 
+from metadata.cluster.image import MetadataImage
+from partitions import wire
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.authorization import refusal
-from partitions.api.framework.context import RequestContext
+from partitions.api.framework.context import R, RequestContext
 from partitions.coordinators.groups.assigned.members import Assignment, by_topic
-from partitions.coordinators.groups.assigned.requests import MemberDescription
-from partitions.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.coordinators.groups.kinds import Assigned
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 
 DESCRIBED_BYTES_MAX = 16 * 1024 * 1024
 """Metadata and assignments in one response; exceeded by at most one group."""
 
-Described = tuple[Any, int]
-"""A group, and the approximate size of its members."""
+_Request = (
+    wire.consumer_group_describe.ConsumerGroupDescribeRequest
+    | wire.share_group_describe.ShareGroupDescribeRequest
+    | wire.streams_group_describe.StreamsGroupDescribeRequest
+)
+_Group = (
+    wire.consumer_group_describe.DescribedGroup
+    | wire.share_group_describe.DescribedGroup
+    | wire.streams_group_describe.DescribedGroup
+)
+D = TypeVar("D", bound=_Group)
+E = TypeVar("E", bound=_Group | wire.describe_groups.DescribedGroup)
+G = TypeVar("G", bound=Assigned[Any, Any])
 
 
 def describe_each(
     services: GroupServices,
     context: RequestContext,
     group_ids: Iterable[str],
-    describe: Callable[[str], Described],
-    not_described: Callable[[str, KafkaError], Any],
+    describe: Callable[[str], tuple[E, int]],
+    not_described: Callable[[str, KafkaError], E],
     *,
     operations: bool,
     may_be_unnamed: bool = False,
-) -> list[Any]:
-    """Each group once, or its error. `operations`: say what the client may do with it.
-    `may_be_unnamed`: old clients commit offsets with an empty group id."""
+) -> list[E]:
+    """Each group once, or its error. `describe` also returns the approximate size of the members.
+    `operations`: say what the client may do with it. `may_be_unnamed`: old clients commit offsets
+    with an empty group id."""
     groups, size = [], 0
     for group_id in dict.fromkeys(group_ids):
         try:
@@ -48,61 +62,54 @@ def describe_each(
             continue
         size += members_size
         if operations:
-            allowed = services.access.operations_on_group(context, group_id)
-            group.authorized_operations = allowed
+            group.authorized_operations = services.access.operations_on_group(context, group_id)
         groups.append(group)
     return groups
 
 
-def require_topics(services: GroupServices, context: RequestContext, topics: Iterable[str]) -> None:
-    """KafkaError unless the client may describe all topics of a group."""
-    for topic in sorted(topics):
-        if not services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(topic)):
-            raise refusal(Operation.DESCRIBE, topic_resource(topic))
+@dataclass(frozen=True, slots=True)
+class Descriptions(Generic[G, D, R]):
+    """Describes the groups of one kind."""
+
+    kind: type[G]
+    empty: Callable[[], D]
+    own_fields: Callable[[MetadataImage, G], D]
+    """Makes a description with the members, and what else only this kind has."""
+    response: Callable[[list[D]], R]
+
+    def handle(self, services: GroupServices, context: RequestContext, request: _Request) -> R:
+        """The client has to know all topics of a group."""
+
+        def describe(group_id: str) -> tuple[D, int]:
+            group = services.groups.find(group_id).get(group_id, self.kind)
+            if group is None:
+                raise self.kind.missing(group_id)
+            machine = group.machine
+            for topic in map(topic_resource, sorted(machine.named_topics)):
+                if not services.access.is_allowed(context, Operation.DESCRIBE, topic):
+                    raise refusal(Operation.DESCRIBE, topic)
+            found = self.own_fields(services.image(), group)
+            found.group_id, found.group_state = group_id, machine.state
+            found.group_epoch, found.assignment_epoch = machine.epoch, machine.target_epoch
+            return found, machine.held_bytes
+
+        ids, operations = request.group_ids, request.include_authorized_operations
+        return self.response(
+            describe_each(services, context, ids, describe, self._failed, operations=operations)
+        )
+
+    def refuse(self, context: RequestContext, request: _Request, error: KafkaError) -> R:
+        """The error for every group."""
+        return self.response([self._failed(one, error) for one in dict.fromkeys(request.group_ids)])
+
+    def _failed(self, group_id: str, error: KafkaError) -> D:
+        group = self.empty()
+        group.group_id = group_id
+        group.error_code, group.error_message = error.code.value, error.message
+        return group
 
 
-def with_members(
-    messages: Any,
-    group: ConsumerGroup,
-    describe: Callable[[MemberDescription], Any],
-    **own: Any,
-) -> Any:
-    """A group of one of the new protocols. `own`: the fields that only this protocol has."""
-    found = group.describe()
-    return messages.DescribedGroup(
-        error_code=0,
-        group_id=group.group_id,
-        group_state=found.state,
-        group_epoch=found.epoch,
-        assignment_epoch=found.target_epoch if found.members else found.epoch,
-        members=[describe(member) for member in found.members],
-        **own,
-    )
-
-
-def assigned(messages: Any, services: GroupServices, assignment: Assignment) -> Any:
-    """The partitions of a member, without those of deleted topics."""
-    topics = services.image().topics
-    return messages.Assignment(
-        topic_partitions=[
-            messages.TopicPartitions(
-                topic_id=topic_id, topic_name=topics[topic_id].name, partitions=partitions
-            )
-            for topic_id, partitions in by_topic(assignment).items()
-            if topic_id in topics
-        ]
-    )
-
-
-def without_members(messages: Any, group_id: str, error: KafkaError, **empty: Any) -> Any:
-    """A group of one of the new protocols that cannot be described."""
-    return messages.DescribedGroup(
-        error_code=error.code.value,
-        error_message=error.message,
-        group_id=group_id,
-        group_state="",
-        group_epoch=0,
-        assignment_epoch=0,
-        members=[],
-        **empty,
-    )
+def with_names(image: MetadataImage, assignment: Assignment) -> list[tuple[bytes, str, list[int]]]:
+    """Id, name and partitions of each topic that still exists."""
+    topics, found = image.topics, by_topic(assignment).items()
+    return [(one, topics[one].name, partitions) for one, partitions in found if one in topics]

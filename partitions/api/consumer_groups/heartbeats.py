@@ -1,20 +1,29 @@
-"""What heartbeats of members have in common, in all groups whose partitions the broker assigns."""
+"""What the heartbeats of consumer, share and streams groups have in common."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from dataclasses import dataclass
+from typing import Generic, TypeVar
 
 from metadata.cluster.feature_levels import CONSUMER_GROUPS
-from partitions.api.consumer_groups.membership import CLIENT_ID_CHARACTERS_MAX
+from partitions import wire
+from partitions.api.consumer_groups.membership import VisibleTopics
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.consumer_groups.visible_topics import VisibleTopics
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
-from partitions.coordinators.groups.assigned.members import by_topic
-from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
-from partitions.coordinators.groups.consumer.groups import Answered
+from partitions.api.framework.context import Answer, CancellablePending, RequestContext
+from partitions.coordinators.groups.assigned.group import A, R
+from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW
+from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.kinds import Assigned
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
+
+H = TypeVar(
+    "H",
+    bound=wire.consumer_group_heartbeat.ConsumerGroupHeartbeatResponse
+    | wire.share_group_heartbeat.ShareGroupHeartbeatResponse
+    | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse,
+)
 
 
 def require_access(
@@ -34,6 +43,26 @@ def require_access(
         services.access.require(context, Operation.DESCRIBE, topic_resource(name))
 
 
+def member_faults(
+    request: wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest
+    | wire.streams_group_heartbeat.StreamsGroupHeartbeatRequest,
+    *,
+    gets_id: bool = False,
+) -> dict[str, bool]:
+    """What Kafka checks first in groups that may have static members."""
+    epoch = request.member_epoch
+    return {
+        "group_id: empty": not request.group_id,
+        "member_id: empty": not request.member_id and not gets_id,
+        "instance_id: empty": request.instance_id == "",
+        "rack_id: empty": request.rack_id == "",
+        "member_epoch: less than -2": epoch < LEAVES_FOR_NOW,
+        "instance_id: only static members can leave for now": request.instance_id is None
+        and epoch == LEAVES_FOR_NOW,
+        "rebalance_timeout_ms: missing": epoch == JOINS and request.rebalance_timeout == -1,
+    }
+
+
 def refuse_faults(faults: dict[str, bool]) -> None:
     """KafkaError with the first fault that is there."""
     for fault, is_so in faults.items():
@@ -41,65 +70,54 @@ def refuse_faults(faults: dict[str, bool]) -> None:
             raise KafkaError(ErrorCode.INVALID_REQUEST, fault)
 
 
-def client_of(context: RequestContext) -> dict[str, Any]:
-    """Fields of `Heartbeat`."""
-    return {
-        "client_id": (context.client_id or "")[:CLIENT_ID_CHARACTERS_MAX],
-        "client_host": "/" + context.peer.rpartition(":")[0],
-    }
-
-
-class _Waiting(CancellablePending):
+class _Waiting(CancellablePending[H]):
     """A heartbeat whose changes are not committed yet."""
 
-    __slots__ = ("_body",)
-
-    def __init__(self, body: Callable[[Any], Body]) -> None:
-        super().__init__()
-        self._body = body
-
-    def answered(self, answer: HeartbeatAnswer | ErrorCode) -> None:
-        """The changes are committed, or refused."""
-        if not self.done:
-            self.resolve_with(lambda: self._body(answer))
+    __slots__ = ()
 
     def cancel(self) -> None:
         """The client has left: its member stays until its session ends."""
         self.done = True
 
 
-def answer_heartbeat(
-    services: GroupServices,
-    context: RequestContext,
-    heartbeat: Callable[[str, Heartbeat, Topics, Answered], HeartbeatAnswer | None],
-    group_id: str,
-    request: Heartbeat,
-    body: Callable[[Any], Body],
-) -> Answer:
-    """The answer of a coordinator's `heartbeat`: at once if nothing has changed. `body` makes the
-    response of the answer or an error code."""
-    waiting = _Waiting(body)
-    topics = VisibleTopics(services, context)
-    answer = heartbeat(group_id, request, topics, waiting.answered)
-    return waiting if answer is None else body(answer)
+@dataclass(frozen=True, slots=True)
+class Heartbeats(Generic[R, A, H]):
+    """Answers the heartbeats of one kind of groups."""
 
+    kind: type[Assigned[R, A]]
+    empty: Callable[[], H]
+    """Makes a response that assigns nothing."""
 
-def heartbeat_response(messages: Any, response: Any, answer: HeartbeatAnswer | ErrorCode) -> Body:
-    """The `response` to a member that gets partitions, of classes in `messages`."""
-    if isinstance(answer, ErrorCode):
-        return response(error_code=answer.value, assignment=None)
-    assignment = None
-    if answer.assigned is not None:
-        assignment = messages.Assignment(
-            topic_partitions=[
-                messages.TopicPartitions(topic_id=topic_id, partitions=partitions)
-                for topic_id, partitions in by_topic(answer.assigned).items()
-            ]
-        )
-    return response(
-        error_code=0,
-        member_id=answer.member_id,
-        member_epoch=answer.epoch,
-        heartbeat_interval=answer.next_ms,
-        assignment=assignment,
-    )
+    def answer(
+        self,
+        coordinator: Coordinator,
+        group_id: str,
+        request: R,
+        topics: VisibleTopics,
+        fill: Callable[[H, A], None],
+    ) -> Answer[H]:
+        """At once if nothing has changed. `fill` adds what only this kind tells its members."""
+        waiting: _Waiting[H] = _Waiting()
+
+        def respond(answer: A | ErrorCode) -> H:
+            response = self.empty()
+            if isinstance(answer, ErrorCode):
+                response.error_code = answer.value
+            else:
+                response.member_id, response.member_epoch = answer.member_id, answer.epoch
+                response.heartbeat_interval = answer.next_ms
+                fill(response, answer)
+            return response
+
+        def answered(answer: A | ErrorCode) -> None:
+            if not waiting.done:
+                waiting.resolve_with(lambda: respond(answer))
+
+        answer = coordinator.group_heartbeat(self.kind, group_id, request, topics, answered)
+        return waiting if answer is None else respond(answer)
+
+    def refuse(self, context: RequestContext, request: wire.Request[H], error: KafkaError) -> H:
+        """The error for the whole request."""
+        response = self.empty()
+        response.error_code, response.error_message = error.code.value, error.message
+        return response

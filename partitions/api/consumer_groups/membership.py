@@ -5,13 +5,14 @@ These handlers only translate; `partitions.coordinators.groups` decides.
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Generic, TypeVar
 from uuid import UUID
 
-from partitions import wire
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.consumer_groups.visible_topics import VisibleTopics
-from partitions.api.framework.context import Answer, Body, CancellablePending, RequestContext
+from partitions.api.consumer_groups.topic_patterns import matching
+from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext
 from partitions.coordinators.groups.classic.messages import (
     HeartbeatRequest,
     JoinAnswer,
@@ -20,10 +21,11 @@ from partitions.coordinators.groups.classic.messages import (
     SyncAnswer,
     SyncRequest,
 )
-from partitions.coordinators.groups.clients import GroupAnswer
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.errors import ErrorCode, KafkaError
-from partitions.security import Operation, group_resource
+from partitions.security import Operation, group_resource, topic_resource
+from partitions.wire import heartbeat as heartbeats
+from partitions.wire import join_group, leave_group, sync_group
 
 NAME_BYTES_MAX = 4096
 """Limit of instance ids, protocol types and protocol names."""
@@ -38,44 +40,72 @@ SYNC_PROTOCOL_VERSION = 5
 MEMBERS_VERSION = 3
 """First version of LeaveGroup with several members."""
 
-_J = wire.messages(wire.ApiKey.JOIN_GROUP)
-_S = wire.messages(wire.ApiKey.SYNC_GROUP)
-_H = wire.messages(wire.ApiKey.HEARTBEAT)
-_L = wire.messages(wire.ApiKey.LEAVE_GROUP)
+
+A = TypeVar("A")
 
 
-class _Waiting(CancellablePending):
+class VisibleTopics:
+    """The topics as one client may see them."""
+
+    def __init__(self, services: GroupServices, context: RequestContext) -> None:
+        self._access = services.access
+        self._context = context
+        self._image = services.image()
+        self.image = self._image.position.index
+        self.time_ms = services.reactor.wall_ms()
+        self.ids: Mapping[str, bytes] = self._image.topic_ids
+
+    def size(self, topic_id: bytes) -> int:
+        return len(self._image.topics[topic_id].partitions)
+
+    def matching(self, pattern: str) -> frozenset[str]:
+        allows = partial(self._access.is_allowed, self._context, Operation.DESCRIBE)
+        found = matching(pattern, self.ids)
+        return frozenset([name for name in found if allows(topic_resource(name))])
+
+
+class _Waiting(CancellablePending[R], Generic[A, R]):
     """A JoinGroup or SyncGroup that the group answers later."""
 
-    __slots__ = ("_context", "_coordinator", "_group_id")
+    __slots__ = ("_coordinator", "_group_id", "_respond")
 
-    def __init__(self, context: RequestContext, coordinator: Coordinator, group_id: str) -> None:
+    def __init__(self, coordinator: Coordinator, group_id: str, respond: Callable[[A], R]) -> None:
         super().__init__()
-        self._context = context
         self._coordinator = coordinator
         self._group_id = group_id
+        self._respond = respond
 
-    def answered(self, answer: GroupAnswer) -> None:
+    def answered(self, answer: A) -> None:
         """The group's answer has arrived."""
-        if self.done:
-            return
-        if isinstance(answer, JoinAnswer):
-            self.resolve_with(lambda: _joined(self._context, answer))
-        else:
-            self.resolve_with(lambda: _synced(answer))
+        if not self.done:
+            self.resolve_with(lambda: self._respond(answer))
 
     def cancel(self) -> None:
         """The client has left: its member stays until its session expires."""
         if not self.done:
             self.done = True
-            self._coordinator.forget(self._group_id, self)
+            if group := self._coordinator.groups.get(self._group_id):
+                group.forget(self)
 
 
-def _coordinator(services: GroupServices, context: RequestContext, group_id: str) -> Coordinator:
-    services.access.require(context, Operation.READ, group_resource(group_id))
+def find_coordinator(
+    services: GroupServices, context: RequestContext, group_id: str, operation: Operation
+) -> Coordinator:
+    """Raises KafkaError, also if the client may not do this with the group."""
+    services.access.require(context, operation, group_resource(group_id))
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
     return services.groups.find(group_id)
+
+
+def client_of(context: RequestContext) -> tuple[str, str]:
+    """The client's id and host, as groups record them."""
+    client_id = (context.client_id or "")[:CLIENT_ID_CHARACTERS_MAX]
+    return client_id, "/" + context.peer.rpartition(":")[0]
+
+
+def unique_id(services: GroupServices) -> str:
+    return str(UUID(int=services.reactor.random.getrandbits(128), version=4))
 
 
 def check_names(*names: str | None) -> None:
@@ -90,41 +120,39 @@ def check_names(*names: str | None) -> None:
 # --- join
 
 
-def join(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def join(
+    services: GroupServices, context: RequestContext, request: join_group.JoinGroupRequest
+) -> Answer[join_group.JoinGroupResponse]:
     """Answered when the join phase ends."""
-    coordinator = _coordinator(services, context, request.group_id)
+    coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     instance = request.group_instance_id
     check_names(instance, request.protocol_type, *[p.name for p in request.protocols])
     rebalance_ms = request.rebalance_timeout
-    client_id = (context.client_id or "")[:CLIENT_ID_CHARACTERS_MAX]
-    unique = UUID(int=services.reactor.random.getrandbits(128), version=4)
+    client_id, client_host = client_of(context)
     ask = JoinRequest(
         member_id=request.member_id,
-        new_member_id=f"{instance or client_id}-{unique}",
+        new_member_id=f"{instance or client_id}-{unique_id(services)}",
         group_instance_id=instance,
         client_id=client_id,
-        client_host="/" + context.peer.rpartition(":")[0],
+        client_host=client_host,
         session_timeout_ms=request.session_timeout,
         rebalance_timeout_ms=request.session_timeout if rebalance_ms < 0 else rebalance_ms,
         protocol_type=request.protocol_type,
         protocols=tuple([(p.name, bytes(p.metadata)) for p in request.protocols]),
-        reason=request.reason,
         requires_known_member_id=context.api_version >= MEMBER_ID_REQUIRED_VERSION,
         can_skip_assignment=context.api_version >= SKIP_ASSIGNMENT_VERSION,
     )
-    waiting = _Waiting(context, coordinator, request.group_id)
-    topics = VisibleTopics(services, context)
-    error = coordinator.join(request.group_id, waiting, ask, topics)
+    waiting = _Waiting(coordinator, request.group_id, partial(_joined, context))
+    error = coordinator.join(request.group_id, waiting, ask, VisibleTopics(services, context))
     if error is not ErrorCode.NONE:
         return _not_joined(context, error, request.member_id)
     return waiting
 
 
-def _joined(context: RequestContext, answer: JoinAnswer) -> Body:
+def _joined(context: RequestContext, answer: JoinAnswer) -> join_group.JoinGroupResponse:
     if answer.error is not ErrorCode.NONE:
         return _not_joined(context, answer.error, answer.member_id)
-    return _J.JoinGroupResponse(
-        error_code=0,
+    return join_group.JoinGroupResponse(
         generation_id=answer.generation_id,
         protocol_type=answer.protocol_type,
         protocol_name=answer.protocol_name or _no_protocol(context),
@@ -132,10 +160,10 @@ def _joined(context: RequestContext, answer: JoinAnswer) -> Body:
         skip_assignment=answer.skip_assignment,
         member_id=answer.member_id,
         members=[
-            _J.JoinGroupResponseMember(
+            join_group.JoinGroupResponseMember(
                 member_id=member.member_id,
                 group_instance_id=member.group_instance_id,
-                metadata=member.metadata,
+                metadata=member.subscription,
             )
             for member in answer.members
         ],
@@ -146,13 +174,17 @@ def _no_protocol(context: RequestContext) -> str | None:
     return None if context.api_version >= NULL_PROTOCOL_VERSION else ""
 
 
-def _not_joined(context: RequestContext, error: ErrorCode, member_id: str) -> Body:
-    return _J.JoinGroupResponse(
+def _not_joined(
+    context: RequestContext, error: ErrorCode, member_id: str
+) -> join_group.JoinGroupResponse:
+    return join_group.JoinGroupResponse(
         error_code=error.value, protocol_name=_no_protocol(context), member_id=member_id
     )
 
 
-def refuse_join(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_join(
+    context: RequestContext, request: join_group.JoinGroupRequest, error: KafkaError
+) -> join_group.JoinGroupResponse:
     """The error code; the response has no field for the text."""
     is_allowed = error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED
     return _not_joined(context, error.code, request.member_id if is_allowed else "")
@@ -161,13 +193,15 @@ def refuse_join(context: RequestContext, request: Any, error: KafkaError) -> Bod
 # --- sync
 
 
-def sync(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def sync(
+    services: GroupServices, context: RequestContext, request: sync_group.SyncGroupRequest
+) -> Answer[sync_group.SyncGroupResponse]:
     """Answered when the leader's assignments are committed."""
     protocol = request.protocol_type, request.protocol_name
     if context.api_version >= SYNC_PROTOCOL_VERSION and None in protocol:
         text = "protocol_type and protocol_name are required"
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, text)
-    coordinator = _coordinator(services, context, request.group_id)
+    coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     ask = SyncRequest(
         generation_id=request.generation_id,
         member_id=request.member_id,
@@ -176,15 +210,15 @@ def sync(services: GroupServices, context: RequestContext, request: Any) -> Answ
         protocol_name=request.protocol_name,
         assignments={a.member_id: bytes(a.assignment) for a in request.assignments},
     )
-    waiting = _Waiting(context, coordinator, request.group_id)
-    error = coordinator.sync(request.group_id, waiting, ask)
+    waiting = _Waiting(coordinator, request.group_id, _synced)
+    error = coordinator.or_empty(request.group_id).sync(waiting, ask)
     if error is not ErrorCode.NONE:
-        return _S.SyncGroupResponse(error_code=error.value)
+        return sync_group.SyncGroupResponse(error_code=error.value)
     return waiting
 
 
-def _synced(answer: SyncAnswer) -> Body:
-    return _S.SyncGroupResponse(
+def _synced(answer: SyncAnswer) -> sync_group.SyncGroupResponse:
+    return sync_group.SyncGroupResponse(
         error_code=answer.error.value,
         protocol_type=answer.protocol_type,
         protocol_name=answer.protocol_name,
@@ -192,42 +226,50 @@ def _synced(answer: SyncAnswer) -> Body:
     )
 
 
-def refuse_sync(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_sync(
+    context: RequestContext, request: sync_group.SyncGroupRequest, error: KafkaError
+) -> sync_group.SyncGroupResponse:
     """The error code; the response has no field for the text."""
-    return _S.SyncGroupResponse(error_code=error.code.value)
+    return sync_group.SyncGroupResponse(error_code=error.code.value)
 
 
 # --- heartbeat
 
 
-def heartbeat(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def heartbeat(
+    services: GroupServices, context: RequestContext, request: heartbeats.HeartbeatRequest
+) -> Answer[heartbeats.HeartbeatResponse]:
     """Extend the member's session; the answer tells the member to rejoin if necessary."""
-    coordinator = _coordinator(services, context, request.group_id)
+    coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     ask = HeartbeatRequest(request.member_id, request.generation_id, request.group_instance_id)
-    error = coordinator.heartbeat(request.group_id, ask)
-    return _H.HeartbeatResponse(error_code=error.value)
+    error = coordinator.or_empty(request.group_id).heartbeat(ask)
+    return heartbeats.HeartbeatResponse(error_code=error.value)
 
 
-def refuse_heartbeat(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_heartbeat(
+    context: RequestContext, request: heartbeats.HeartbeatRequest, error: KafkaError
+) -> heartbeats.HeartbeatResponse:
     """The error code; the response has no field for the text."""
-    return _H.HeartbeatResponse(error_code=error.code.value)
+    return heartbeats.HeartbeatResponse(error_code=error.code.value)
 
 
 # --- leave
 
 
-def leave(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def leave(
+    services: GroupServices, context: RequestContext, request: leave_group.LeaveGroupRequest
+) -> Answer[leave_group.LeaveGroupResponse]:
     """One result per member; before version 3 one member, whose error is the response's."""
-    coordinator = _coordinator(services, context, request.group_id)
+    coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
+    group = coordinator.or_empty(request.group_id)
     if context.api_version < MEMBERS_VERSION:
-        (error,) = coordinator.leave(request.group_id, [LeaveRequest(request.member_id)])
-        return _L.LeaveGroupResponse(error_code=error.value)
-    asks = [LeaveRequest(m.member_id, m.group_instance_id, m.reason) for m in request.members]
-    errors = coordinator.leave(request.group_id, asks)
-    return _L.LeaveGroupResponse(
-        error_code=0,
+        (error,) = group.leave([LeaveRequest(request.member_id)])
+        return leave_group.LeaveGroupResponse(error_code=error.value)
+    asks = [LeaveRequest(m.member_id, m.group_instance_id) for m in request.members]
+    errors = group.leave(asks)
+    return leave_group.LeaveGroupResponse(
         members=[
-            _L.MemberResponse(
+            leave_group.MemberResponse(
                 member_id=ask.member_id,
                 group_instance_id=ask.group_instance_id,
                 error_code=error.value,
@@ -237,6 +279,8 @@ def leave(services: GroupServices, context: RequestContext, request: Any) -> Ans
     )
 
 
-def refuse_leave(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_leave(
+    context: RequestContext, request: leave_group.LeaveGroupRequest, error: KafkaError
+) -> leave_group.LeaveGroupResponse:
     """The error for the whole request."""
-    return _L.LeaveGroupResponse(error_code=error.code.value, members=[])
+    return leave_group.LeaveGroupResponse(error_code=error.code.value)

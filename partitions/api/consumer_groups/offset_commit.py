@@ -6,24 +6,26 @@ are written, so that it ends the transaction here too.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import TypeVar
 
 from metadata.cluster.image import Topic
 from partitions import wire
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import asked_topic
 from partitions.api.transactions.errors import shown
-from partitions.coordinators.groups.clients import Member
-from partitions.coordinators.groups.coordinator import Coordinator
-from partitions.coordinators.groups.offsets import TopicPartition
+from partitions.coordinators.groups.kinds import Classic
+from partitions.coordinators.groups.offsets import Committer, TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
 from partitions.coordinators.runtime.open_changes import Producer
+from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.security import Operation, group_resource, topic_resource, transaction_resource
+from partitions.wire import offset_commit as plain
+from partitions.wire import txn_offset_commit as txn
 
 TIMEOUT_US = 5_000_000
 """Kafka's offsets.commit.timeout.ms. A commit that times out may still succeed."""
@@ -38,13 +40,19 @@ ADDS_OFFSETS_VERSION = 5
 INT64_MAX = 2**63 - 1
 """The latest time that a record can hold. Clients use larger values to keep an offset for ever."""
 
-_C = wire.messages(wire.ApiKey.OFFSET_COMMIT)
-_T = wire.messages(wire.ApiKey.TXN_OFFSET_COMMIT)
+_Part = plain.OffsetCommitRequestPartition | txn.TxnOffsetCommitRequestPartition
+_Result = plain.OffsetCommitResponsePartition | txn.TxnOffsetCommitResponsePartition
+P = TypeVar("P", plain.OffsetCommitResponsePartition, txn.TxnOffsetCommitResponsePartition)
 
 
-def topic_fault(services: GroupServices, context: RequestContext, name: str) -> ErrorCode:
-    """The error of a topic that the client may not read."""
-    allowed = services.access.may_access(context, Operation.READ, topic_resource(name))
+def topic_fault(
+    services: GroupServices,
+    context: RequestContext,
+    name: str,
+    operation: Operation = Operation.READ,
+) -> ErrorCode:
+    """The error of a topic without this permission."""
+    allowed = services.access.may_access(context, operation, topic_resource(name))
     return ErrorCode.NONE if allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
@@ -71,13 +79,18 @@ class _Wanted:
         self._services = services
         self._context = context
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
-        self.answers: list[Any] = []
+        self.answers: list[_Result] = []
         """Those of valid partitions, which get the result."""
 
     def read(
-        self, name: str, topic_id: bytes | None, parts: Iterable[Any], keep_ms: int, answer: Any
-    ) -> list[Any]:
-        """Read one topic of the request; `answer(partition_index=, error_code=)` makes answers."""
+        self,
+        name: str,
+        topic_id: bytes | None,
+        parts: Iterable[_Part],
+        keep_ms: int,
+        answer: type[P],
+    ) -> list[P]:
+        """Read one topic of the request, and return its answers."""
         name, topic, fault = meant(self._services, name, topic_id)
         fault = fault or topic_fault(self._services, self._context, name)
         answers = []
@@ -91,7 +104,7 @@ class _Wanted:
                 self.offsets[name, part.partition_index] = committed
         return answers
 
-    def _fault(self, topic: Topic | None, part: Any) -> ErrorCode:
+    def _fault(self, topic: Topic | None, part: _Part) -> ErrorCode:
         if not has_partition(topic, part.partition_index):
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         limit = self._services.settings.offset_metadata_max_bytes
@@ -100,7 +113,7 @@ class _Wanted:
             return ErrorCode.OFFSET_METADATA_TOO_LARGE
         return ErrorCode.NONE
 
-    def _committed(self, part: Any, topic_id: bytes, keep_ms: int) -> CommittedOffset:
+    def _committed(self, part: _Part, topic_id: bytes, keep_ms: int) -> CommittedOffset:
         now_ms = self._services.reactor.wall_ms()
         return CommittedOffset(
             part.committed_offset,
@@ -111,74 +124,83 @@ class _Wanted:
             topic_id,
         )
 
-    def commit(self, begin: Callable[[Callable[[ErrorCode], None]], None], body: Body) -> Answer:
-        """Call `begin` with a function that takes the result."""
-        if not self.offsets:
-            return body
-        gather = Gather()
 
-        def settled(error: ErrorCode) -> None:
-            for answer in self.answers:
-                answer.error_code = error.value
-            gather.arrived()
+def when_written(
+    services: GroupServices,
+    context: RequestContext,
+    begin: Callable[[Done], None],
+    answers: Sequence[_Result | wire.offset_delete.OffsetDeleteResponsePartition],
+    response: R,
+) -> Answer[R]:
+    """`begin` writes the offsets of the partitions with these `answers`, which get the result."""
+    if not answers:
+        return response
+    gather: Gather[R] = Gather()
 
-        for answer in self.answers:  # until it is known
-            answer.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
-        gather.expect()
-        begin(settled)
-        due_us = self._context.received_us + TIMEOUT_US
-        return gather.start(body, self._services.timeouts, due_us)
+    def settled(error: ErrorCode) -> None:
+        for answer in answers:
+            answer.error_code = error.value
+        gather.arrived()
+
+    for answer in answers:  # until it is known
+        answer.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
+    gather.expect()
+    begin(settled)
+    return gather.start(response, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def commit(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def commit(
+    services: GroupServices, context: RequestContext, request: plain.OffsetCommitRequest
+) -> Answer[plain.OffsetCommitResponse]:
     """Write the offsets of the existing partitions; the others get an error each."""
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
     by_id = context.api_version >= TOPIC_ID_VERSION
-    wanted, answer = _Wanted(services, context), _C.OffsetCommitResponsePartition
+    wanted, answer = _Wanted(services, context), plain.OffsetCommitResponsePartition
     topics = []
     for asked in request.topics:
         topic_id = asked.topic_id if by_id else None
         parts = wanted.read(asked.name, topic_id, asked.partitions, request.retention_time, answer)
         topics.append(
-            _C.OffsetCommitResponseTopic(name=asked.name, topic_id=asked.topic_id, partitions=parts)
+            plain.OffsetCommitResponseTopic(
+                name=asked.name, topic_id=asked.topic_id, partitions=parts
+            )
         )
-    member = Member(
+    member = Committer(
         request.member_id, request.group_instance_id, request.generation_id_or_member_epoch
     )
 
-    def begin(settled: Callable[[ErrorCode], None]) -> None:
-        if context.api_version < MEMBER_EPOCH_VERSION and _has_epoch(coordinator, request):
+    def begin(settled: Done) -> None:
+        group = coordinator.groups.get(request.group_id)
+        if (
+            context.api_version < MEMBER_EPOCH_VERSION
+            and group
+            and group.has_epoch(member.member_id)
+        ):
             settled(ErrorCode.UNSUPPORTED_VERSION)
             return
         error = coordinator.commit(request.group_id, member, wanted.offsets, settled)
         if error is ErrorCode.ILLEGAL_GENERATION and context.api_version >= UNKNOWN_GROUP_VERSION:
-            if coordinator.describe(request.group_id) is None:
+            if coordinator.get(request.group_id, Classic) is None:
                 error = ErrorCode.GROUP_ID_NOT_FOUND
         if error is not ErrorCode.NONE:
             settled(error)
 
-    return wanted.commit(begin, _C.OffsetCommitResponse(topics=topics))
+    response = plain.OffsetCommitResponse(topics=topics)
+    return when_written(services, context, begin, wanted.answers, response)
 
 
-def _has_epoch(coordinator: Coordinator, request: Any) -> bool:
-    """Is the sender a member whose partitions the broker assigns, and no classic one?"""
-    group = coordinator.consumer_groups.get(request.group_id)
-    if group is None:
-        group = coordinator.streams_groups.get(request.group_id)
-    member = None if group is None else group.members.get(request.member_id)
-    return member is not None and member.subscription.classic is None
-
-
-def refuse_commit(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_commit(
+    context: RequestContext, request: plain.OffsetCommitRequest, error: KafkaError
+) -> plain.OffsetCommitResponse:
     """The error for every partition."""
-    return _C.OffsetCommitResponse(
+    return plain.OffsetCommitResponse(
         topics=[
-            _C.OffsetCommitResponseTopic(
+            plain.OffsetCommitResponseTopic(
                 name=topic.name,
                 topic_id=topic.topic_id,
                 partitions=[
-                    _C.OffsetCommitResponsePartition(
+                    plain.OffsetCommitResponsePartition(
                         partition_index=part.partition_index, error_code=error.code.value
                     )
                     for part in topic.partitions
@@ -189,70 +211,60 @@ def refuse_commit(context: RequestContext, request: Any, error: KafkaError) -> B
     )
 
 
-class _InTransaction(NamedTuple):
-    """A commit as part of a transaction."""
-
-    services: GroupServices
-    coordinator: Coordinator
-    request: Any
-    adds: bool
-    """Is the group added to the transaction with this request?"""
-
-    def begin(
-        self, offsets: dict[TopicPartition, CommittedOffset], done: Callable[[ErrorCode], None]
-    ) -> None:
-        """Ask the transaction's coordinator, then write the offsets."""
-        request, coordinator = self.request, self.coordinator
-        producer = Producer(request.producer_id, request.producer_epoch)
-        last = coordinator.last_batch_of(producer)
-
-        def admitted(error: ErrorCode) -> None:
-            if last != coordinator.last_batch_of(producer) and not self.adds:
-                if not coordinator.in_transaction(producer):
-                    # It has ended here meanwhile: nobody would end one that begins now.
-                    error = error or ErrorCode.INVALID_TXN_STATE
-            if error is ErrorCode.NONE:
-                member = Member(request.member_id, request.group_instance_id, request.generation_id)
-                error = coordinator.commit(request.group_id, member, offsets, done, producer)
-            if error is not ErrorCode.NONE:
-                done(error)
-
-        if coordinator.in_transaction(producer):
-            admitted(ErrorCode.NONE)
-            return
-        place = (CONSUMER_OFFSETS, coordinator.partition)
-        name = request.transactional_id
-        self.services.admission.ask(name, producer, [place], adds=self.adds, done=admitted)
-
-
-def commit_in_transaction(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def commit_in_transaction(
+    services: GroupServices, context: RequestContext, request: txn.TxnOffsetCommitRequest
+) -> Answer[txn.TxnOffsetCommitResponse]:
     """Write the offsets as part of the producer's transaction."""
     name = request.transactional_id
     services.access.require(context, Operation.WRITE, transaction_resource(name))
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
-    wanted, answer = _Wanted(services, context), _T.TxnOffsetCommitResponsePartition
+    wanted, answer = _Wanted(services, context), txn.TxnOffsetCommitResponsePartition
     topics = []
     for asked in request.topics:
         parts = wanted.read(asked.name, None, asked.partitions, -1, answer)
-        topics.append(_T.TxnOffsetCommitResponseTopic(name=asked.name, partitions=parts))
+        topics.append(txn.TxnOffsetCommitResponseTopic(name=asked.name, partitions=parts))
     adds = context.api_version >= ADDS_OFFSETS_VERSION
-    change = _InTransaction(services, coordinator, request, adds)
+    producer = Producer(request.producer_id, request.producer_epoch)
+    member = Committer(request.member_id, request.group_instance_id, request.generation_id)
 
-    def begin(settled: Callable[[ErrorCode], None]) -> None:
-        change.begin(wanted.offsets, lambda error: settled(shown(error, context.api_version, 4)))
+    def begin(settled: Done) -> None:
+        """Ask the transaction's coordinator, then write the offsets."""
+        last = coordinator.last_batch_of(producer)
 
-    return wanted.commit(begin, _T.TxnOffsetCommitResponse(topics=topics))
+        def done(error: ErrorCode) -> None:
+            settled(shown(error, context.api_version, 4))
+
+        def admitted(error: ErrorCode) -> None:
+            if last != coordinator.last_batch_of(producer) and not adds:
+                if not coordinator.in_transaction(producer):
+                    # It has ended here meanwhile: nobody would end one that begins now.
+                    error = error or ErrorCode.INVALID_TXN_STATE
+            if error is ErrorCode.NONE:
+                error = coordinator.commit(request.group_id, member, wanted.offsets, done, producer)
+            if error is not ErrorCode.NONE:
+                done(error)
+
+        if coordinator.in_transaction(producer):
+            admitted(ErrorCode.NONE)
+        else:
+            place = (CONSUMER_OFFSETS, coordinator.partition)
+            services.admission.ask(name, producer, [place], adds=adds, done=admitted)
+
+    response = txn.TxnOffsetCommitResponse(topics=topics)
+    return when_written(services, context, begin, wanted.answers, response)
 
 
-def refuse_commit_in_transaction(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_commit_in_transaction(
+    context: RequestContext, request: txn.TxnOffsetCommitRequest, error: KafkaError
+) -> txn.TxnOffsetCommitResponse:
     """The error for every partition."""
-    return _T.TxnOffsetCommitResponse(
+    return txn.TxnOffsetCommitResponse(
         topics=[
-            _T.TxnOffsetCommitResponseTopic(
+            txn.TxnOffsetCommitResponseTopic(
                 name=topic.name,
                 partitions=[
-                    _T.TxnOffsetCommitResponsePartition(
+                    txn.TxnOffsetCommitResponsePartition(
                         partition_index=part.partition_index, error_code=error.code.value
                     )
                     for part in topic.partitions

@@ -6,26 +6,30 @@ confirmed that this broker still leads: a deposed coordinator must not return ol
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypeVar
 
-from partitions import wire
+from partitions.api.consumer_groups.membership import find_coordinator
 from partitions.api.consumer_groups.offset_commit import (
     TIMEOUT_US,
     TOPIC_ID_VERSION,
     has_partition,
     meant,
     topic_fault,
+    when_written,
 )
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.offsets import TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
+from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
+from partitions.wire import offset_delete
+from partitions.wire import offset_fetch as fetching
 
 GROUPS_VERSION = 8
 """First version of OffsetFetch for several groups."""
@@ -35,232 +39,193 @@ TOP_ERROR_VERSION = 2
 """First version of OffsetFetch with an error for the whole request."""
 NO_OFFSET = -1
 
-_F = wire.messages(wire.ApiKey.OFFSET_FETCH)
-_D = wire.messages(wire.ApiKey.OFFSET_DELETE)
+
+_Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
+_Result = fetching.OffsetFetchResponse | fetching.OffsetFetchResponseGroup
+"""Older versions have the fields of their only group in the request and the response themselves."""
+P = TypeVar("P", fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
+_NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
 
 # --- fetch
 
 
-class _TopicPartitions(NamedTuple):
+class _Topic(NamedTuple):
     """Partitions of one topic whose offsets are requested."""
 
     name: str
-    topic_id: bytes | None
-    partitions: list[int]
-    error: ErrorCode
+    topic_id: bytes
+    partitions: Iterable[int]
+    error: ErrorCode = ErrorCode.NONE
 
 
-class _GroupAnswer:
+class _GroupFetch(NamedTuple):
     """One group's part of an OffsetFetch, in any version."""
 
-    def __init__(self, context: RequestContext, asked: Any) -> None:
-        self._context = context
-        self.asked = asked
-        self._by_id = context.api_version >= TOPIC_ID_VERSION
-        many = context.api_version >= GROUPS_VERSION
-        self._topic = _F.OffsetFetchResponseTopics if many else _F.OffsetFetchResponseTopic
-        self._part = _F.OffsetFetchResponsePartitions if many else _F.OffsetFetchResponsePartition
-        self.error = ErrorCode.COORDINATOR_NOT_AVAILABLE
-        self.topics: list[Any] = []
+    services: GroupServices
+    context: RequestContext
+    asked: _Asked
+    result: _Result
+    stable: bool
+    """The client waits for open transactions (KIP-447)."""
 
-    def fail(self, error: ErrorCode) -> None:
-        """Only the error; in versions with errors per partition only, on each partition."""
-        self.error = error
-        if self._context.api_version < TOP_ERROR_VERSION:
-            for topic in self.asked.topics or ():
-                parts = [self._nothing(index, error) for index in topic.partition_indexes]
-                self.topics.append(self._topic(name=topic.name, partitions=parts))
-
-    def fill(
-        self,
-        services: GroupServices,
-        offsets: Mapping[TopicPartition, CommittedOffset],
-        is_unstable: Callable[[TopicPartition], bool],
-    ) -> None:
-        """The requested offsets, or all; each partition once, since its metadata may be long.
-        `is_unstable`: has an open transaction changed the offset, and does the client mind?"""
-        self.error = ErrorCode.NONE
-        everything = self.asked.topics is None
-        found = self._all(services, offsets) if everything else self._wanted(services)
-        for name, topic_id, indexes, error in found:
-            parts = [
-                self._nothing(i, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-                if not error and is_unstable((name, i))
-                else self._found(offsets.get((name, i)), i, error)
-                for i in indexes
-            ]
-            named = {"topic_id": topic_id} if self._by_id else {"name": name}
-            self.topics.append(self._topic(**named, partitions=parts))
-
-    def _all(
-        self, services: GroupServices, offsets: Mapping[TopicPartition, CommittedOffset]
-    ) -> Iterator[_TopicPartitions]:
-        """All offsets, except of topics that the client may not describe or that have no id."""
-        names: dict[str, list[int]] = {}
-        for name, partition in offsets:
-            names.setdefault(name, []).append(partition)
-        for name, partitions in sorted(names.items()):
-            topic = services.image().topic(name)
-            resource = topic_resource(name)
-            allowed = services.access.is_allowed(self._context, Operation.DESCRIBE, resource)
-            if allowed and not (self._by_id and topic is None):
-                topic_id = None if topic is None else topic.topic_id
-                yield _TopicPartitions(name, topic_id, sorted(partitions), ErrorCode.NONE)
-
-    def _wanted(self, services: GroupServices) -> Iterator[_TopicPartitions]:
-        once: dict[tuple[str, bytes | None], dict[int, None]] = {}
-        for asked in self.asked.topics:
-            key = (asked.name, asked.topic_id if self._by_id else None)
-            once.setdefault(key, {}).update(dict.fromkeys(asked.partition_indexes))
-        for (said, topic_id), partitions in once.items():
-            name, _, error = meant(services, said, topic_id)
-            resource = topic_resource(name)
-            if error is ErrorCode.NONE and not services.access.may_access(
-                self._context, Operation.DESCRIBE, resource
-            ):
-                error = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-            yield _TopicPartitions(name, topic_id, list(partitions), error)
-
-    def _found(self, offset: CommittedOffset | None, index: int, error: ErrorCode) -> Any:
-        if offset is None or error is not ErrorCode.NONE:
-            return self._nothing(index, error)
-        return self._part(
-            partition_index=index,
-            committed_offset=offset.offset,
-            committed_leader_epoch=offset.leader_epoch,
-            metadata=offset.metadata,
-            error_code=0,
-        )
-
-    def _nothing(self, index: int, error: ErrorCode) -> Any:
-        return self._part(
-            partition_index=index,
-            committed_offset=NO_OFFSET,
-            committed_leader_epoch=-1,
-            metadata="",
-            error_code=error.value,
-        )
-
-
-class _Fetches(Gather):
-    """The groups of one request."""
-
-    __slots__ = ("_answers", "_asked", "_context", "_stable")
-
-    def __init__(self, context: RequestContext, asked: list[Any], stable: bool) -> None:
-        """`stable`: the client waits for open transactions (KIP-447)."""
-        super().__init__()
-        self._stable = stable
-        self._context = context
-        self._asked = asked
-        self._answers: list[_GroupAnswer] = []
-
-    def ask(self, services: GroupServices, asked: Any) -> None:
-        """Request the offsets of one group."""
-        answer = _GroupAnswer(self._context, asked)
-        self._answers.append(answer)
+    def start(self, gather: Gather[fetching.OffsetFetchResponse]) -> None:
+        group_id = self.asked.group_id
         try:
-            services.access.require(
-                self._context, Operation.DESCRIBE, group_resource(asked.group_id)
-            )
-            coordinator = services.groups.find(asked.group_id)
+            self.services.access.require(self.context, Operation.DESCRIBE, group_resource(group_id))
+            coordinator = self.services.groups.find(group_id)
         except KafkaError as error:
-            answer.fail(error.code)
+            _fail(self.context, self.asked, self.result, error.code)
             return
-        self.expect()
-        coordinator.confirm(partial(self._confirmed, services, answer, coordinator, asked.group_id))
 
-    def _confirmed(
-        self,
-        services: GroupServices,
-        answer: _GroupAnswer,
-        coordinator: Coordinator,
-        group_id: str,
-        error: ErrorCode,
-    ) -> None:
-        if self.done:
-            return
-        error = error or self._fault(coordinator, answer.asked)
-        if error is ErrorCode.NONE:
-            offsets = coordinator.offsets(group_id)
-            answer.fill(
-                services,
-                offsets,
-                lambda place: self._stable and coordinator.is_unstable(group_id, place),
-            )
-        else:
-            answer.fail(error)
-        self.arrived()
+        def confirmed(error: ErrorCode) -> None:
+            if gather.done:
+                return
+            if error := error or self._fault(coordinator):
+                _fail(self.context, self.asked, self.result, error)
+            else:
+                self._fill(coordinator)
+            gather.arrived()
 
-    def _fault(self, coordinator: Coordinator, asked: Any) -> ErrorCode:
+        self.result.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
+        gather.expect()
+        coordinator.confirm(confirmed)
+
+    def _fault(self, coordinator: Coordinator) -> ErrorCode:
         """Members of consumer groups may say who they are; operators do not."""
-        if self._context.api_version < MEMBER_VERSION or (
+        asked, group = self.asked, coordinator.groups.get(self.asked.group_id)
+        if group is None or isinstance(asked, fetching.OffsetFetchRequest):
+            return ErrorCode.NONE
+        if self.context.api_version < MEMBER_VERSION or (
             not asked.member_id and asked.member_epoch < 0
         ):
             return ErrorCode.NONE
-        return coordinator.check_fetch(asked.group_id, asked.member_id or "", asked.member_epoch)
+        return group.check_fetch(asked.member_id or "", asked.member_epoch)
 
-    def finish(self, body: Body) -> Body:
-        """Builds the body at the end, since its form depends on the errors."""
-        if self._context.api_version >= GROUPS_VERSION:
-            return _F.OffsetFetchResponse(
-                groups=[
-                    _F.OffsetFetchResponseGroup(
-                        group_id=asked.group_id, topics=answer.topics, error_code=answer.error.value
-                    )
-                    for asked, answer in zip(self._asked, self._answers, strict=True)
-                ]
-            )
-        (answer,) = self._answers
-        return _F.OffsetFetchResponse(topics=answer.topics, error_code=answer.error.value)
+    def _fill(self, coordinator: Coordinator) -> None:
+        """The requested offsets, or all."""
+        group_id, result = self.asked.group_id, self.result
+        offsets = coordinator.offsets(group_id)
 
+        def parts(make: type[P], topic: _Topic) -> list[P]:
+            found = []
+            for index in topic.partitions:
+                place, error = (topic.name, index), topic.error
+                if not error and self.stable and coordinator.is_unstable(group_id, place):
+                    error = ErrorCode.UNSTABLE_OFFSET_COMMIT
+                found.append(_part(make, index, error, offsets.get(place, _NOTHING)))
+            return found
 
-def fetch(services: GroupServices, context: RequestContext, request: Any) -> Answer:
-    """The committed offsets of groups."""
-    asked = [request]
-    if context.api_version >= GROUPS_VERSION:  # a duplicated group is answered once
-        asked = list({group.group_id: group for group in request.groups}.values())
-    fetches = _Fetches(context, asked, request.require_stable)
-    for one in asked:
-        fetches.ask(services, one)
-    return fetches.start(None, services.timeouts, context.received_us + TIMEOUT_US)
-
-
-def refuse_fetch(context: RequestContext, request: Any, error: KafkaError) -> Body:
-    """The error for every group."""
-    if context.api_version >= GROUPS_VERSION:
-        return _F.OffsetFetchResponse(
-            groups=[
-                _F.OffsetFetchResponseGroup(
-                    group_id=group.group_id, topics=[], error_code=error.code.value
-                )
-                for group in request.groups
+        topics = self._all(offsets) if self.asked.topics is None else self._wanted()
+        result.error_code = 0
+        if isinstance(result, fetching.OffsetFetchResponse):
+            old = partial(parts, fetching.OffsetFetchResponsePartition)
+            result.topics = [
+                fetching.OffsetFetchResponseTopic(name=t.name, partitions=old(t)) for t in topics
             ]
-        )
-    answer = _GroupAnswer(context, request)
-    answer.fail(error.code)
-    return _F.OffsetFetchResponse(topics=answer.topics, error_code=error.code.value)
+        else:
+            new = partial(parts, fetching.OffsetFetchResponsePartitions)
+            result.topics = [
+                fetching.OffsetFetchResponseTopics(
+                    name=t.name, topic_id=t.topic_id, partitions=new(t)
+                )
+                for t in topics
+            ]
+
+    def _all(self, places: Iterable[TopicPartition]) -> Iterator[_Topic]:
+        """All offsets, except of topics that the client may not describe or that have no id."""
+        services, context = self.services, self.context
+        names: dict[str, list[int]] = {}
+        for name, partition in places:
+            names.setdefault(name, []).append(partition)
+        for name, partitions in sorted(names.items()):
+            topic = services.image().topic(name)
+            allowed = services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(name))
+            if allowed and (topic is not None or context.api_version < TOPIC_ID_VERSION):
+                yield _Topic(name, b"" if topic is None else topic.topic_id, sorted(partitions))
+
+    def _wanted(self) -> Iterator[_Topic]:
+        """Each partition once, since its metadata may be long."""
+        services, context = self.services, self.context
+        by_id = context.api_version >= TOPIC_ID_VERSION
+        once: dict[tuple[str, bytes], dict[int, None]] = {}
+        for asked in self.asked.topics or ():
+            key = (
+                asked.name,
+                asked.topic_id if isinstance(asked, fetching.OffsetFetchRequestTopics) else b"",
+            )
+            once.setdefault(key, {}).update(dict.fromkeys(asked.partition_indexes))
+        for (said, topic_id), partitions in once.items():
+            name, _, error = meant(services, said, topic_id if by_id else None)
+            error = error or topic_fault(services, context, name, Operation.DESCRIBE)
+            yield _Topic(name, topic_id, partitions, error)
+
+
+def _part(make: type[P], index: int, error: ErrorCode, offset: CommittedOffset = _NOTHING) -> P:
+    offset = _NOTHING if error else offset
+    return make(
+        partition_index=index,
+        committed_offset=offset.offset,
+        committed_leader_epoch=offset.leader_epoch,
+        metadata=offset.metadata,
+        error_code=error.value,
+    )
+
+
+def _fail(context: RequestContext, asked: _Asked, result: _Result, error: ErrorCode) -> None:
+    """Only the error; in versions with errors per partition only, on each partition."""
+    result.error_code = error.value
+    if context.api_version < TOP_ERROR_VERSION and isinstance(result, fetching.OffsetFetchResponse):
+        part = partial(_part, fetching.OffsetFetchResponsePartition, error=error)
+        result.topics = [
+            fetching.OffsetFetchResponseTopic(
+                name=topic.name, partitions=[part(index) for index in topic.partition_indexes]
+            )
+            for topic in asked.topics or ()
+        ]
+
+
+def fetch(
+    services: GroupServices, context: RequestContext, request: fetching.OffsetFetchRequest
+) -> Answer[fetching.OffsetFetchResponse]:
+    """The committed offsets of groups; a duplicated group is answered once."""
+    gather: Gather[fetching.OffsetFetchResponse] = Gather()
+    response = fetching.OffsetFetchResponse()
+    if context.api_version < GROUPS_VERSION:
+        _GroupFetch(services, context, request, response, request.require_stable).start(gather)
+    groups = {group.group_id: group for group in request.groups}
+    response.groups = [fetching.OffsetFetchResponseGroup(group_id=name) for name in groups]
+    for asked, result in zip(groups.values(), response.groups, strict=True):
+        _GroupFetch(services, context, asked, result, request.require_stable).start(gather)
+    return gather.start(response, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+def refuse_fetch(
+    context: RequestContext, request: fetching.OffsetFetchRequest, error: KafkaError
+) -> fetching.OffsetFetchResponse:
+    """The error for every group."""
+    response = fetching.OffsetFetchResponse(
+        groups=[
+            fetching.OffsetFetchResponseGroup(group_id=group.group_id, error_code=error.code.value)
+            for group in request.groups
+        ]
+    )
+    if context.api_version < GROUPS_VERSION:
+        _fail(context, request, response, error.code)
+    return response
 
 
 # --- delete
 
 
-def delete(services: GroupServices, context: RequestContext, request: Any) -> Answer:
+def delete(
+    services: GroupServices, context: RequestContext, request: offset_delete.OffsetDeleteRequest
+) -> Answer[offset_delete.OffsetDeleteResponse]:
     """Delete offsets, except of topics that the group's members subscribe to."""
     group_id = request.group_id
-    services.access.require(context, Operation.DELETE, group_resource(group_id))
-    if not group_id:
-        raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
-    coordinator = services.groups.find(group_id)
-    if not coordinator.exists(group_id):
-        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
-    if coordinator.share_groups.get(group_id) is not None:
-        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"{group_id} is a share group")
-    in_use = coordinator.topics_in_use(group_id)
-    if in_use is None:
-        raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"group {group_id} has members")
-    topics, places, answers = [], dict[TopicPartition, None](), list[Any]()
+    coordinator = find_coordinator(services, context, group_id, Operation.DELETE)
+    in_use = _topics_in_use(coordinator, group_id)
+    topics, places, answers = [], dict[TopicPartition, None](), []
     for asked in request.topics:
         fault = topic_fault(services, context, asked.name)
         refusal = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if asked.name in in_use else ErrorCode.NONE
@@ -270,46 +235,46 @@ def delete(services: GroupServices, context: RequestContext, request: Any) -> An
             index = part.partition_index
             known = has_partition(topic, index)
             error = fault or (refusal if known else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-            answer = _D.OffsetDeleteResponsePartition(partition_index=index, error_code=error.value)
+            answer = offset_delete.OffsetDeleteResponsePartition(
+                partition_index=index, error_code=error.value
+            )
             parts.append(answer)
             if error is ErrorCode.NONE:
                 answers.append(answer)
                 if (asked.name, index) in coordinator.offsets(group_id):
                     places[asked.name, index] = None
-        topics.append(_D.OffsetDeleteResponseTopic(name=asked.name, partitions=parts))
-    return _delete(services, context, coordinator, group_id, list(places), answers, topics)
+        topics.append(offset_delete.OffsetDeleteResponseTopic(name=asked.name, partitions=parts))
 
+    def begin(done: Done) -> None:
+        def settled(error: ErrorCode) -> None:
+            deleted = [f"offset:{group_id} {topic}-{partition}" for topic, partition in places]
+            services.access.audit.changed(context, [(each, error.name) for each in deleted])
+            done(error)
 
-def _delete(
-    services: GroupServices,
-    context: RequestContext,
-    coordinator: Coordinator,
-    group_id: str,
-    places: list[TopicPartition],
-    answers: list[Any],
-    topics: list[Any],
-) -> Answer:
-    gather = Gather()
-
-    def settled(error: ErrorCode) -> None:
-        deleted = [f"offset:{group_id} {topic}-{partition}" for topic, partition in places]
-        services.access.audit.changed(context, [(each, error.name) for each in deleted])
-        for answer in answers:
-            answer.error_code = error.value
-        gather.arrived()
-
-    if answers:
-        for answer in answers:
-            answer.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
-        gather.expect()
         if places:
-            coordinator.delete_offsets(group_id, places, settled)
+            coordinator.delete_offsets(group_id, list(places), settled)
         else:  # only a confirmed leader knows that there is nothing to delete
             coordinator.confirm(settled)
-    body = _D.OffsetDeleteResponse(error_code=0, topics=topics)
-    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+    response = offset_delete.OffsetDeleteResponse(topics=topics)
+    return when_written(services, context, begin, answers, response)
 
 
-def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def _topics_in_use(coordinator: Coordinator, group_id: str) -> frozenset[str]:
+    """Raises KafkaError if no offset of the group may be deleted."""
+    group = coordinator.find(group_id)
+    if group is None:
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
+    if not group.has_offsets:
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"{group_id} is a {group.name} group")
+    in_use = group.machine.topics
+    if in_use is None:
+        raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"group {group_id} has members")
+    return in_use
+
+
+def refuse_delete(
+    context: RequestContext, request: offset_delete.OffsetDeleteRequest, error: KafkaError
+) -> offset_delete.OffsetDeleteResponse:
     """The error for the whole request."""
-    return _D.OffsetDeleteResponse(error_code=error.code.value, topics=[])
+    return offset_delete.OffsetDeleteResponse(error_code=error.code.value)

@@ -2,38 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
 
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.leadership import (
-    asked_topic,
-)
+from partitions.api.framework.leadership import asked_topic
 from partitions.api.share_groups.services import ShareServices
-from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH
-from partitions.coordinators.groups.share.share_partition import (
-    Acknowledgement,
-    AcknowledgeType,
-)
+from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Name
+from partitions.coordinators.groups.share.share_partition import Acknowledgement, AcknowledgeType
 from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.security import Operation, group_resource, topic_resource
+from partitions.wire import share_acknowledge as acks
+from partitions.wire import share_fetch
 
-RENEW_VERSION = 2
 MEMBER_ID_CHARACTERS_MAX = 36
 TIMEOUT_US = 10_000_000
 """For the write of the new state."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
-_M = wire.messages(wire.ApiKey.SHARE_ACKNOWLEDGE)
 
+_Request = acks.ShareAcknowledgeRequest | share_fetch.ShareFetchRequest
+_Batch = acks.AcknowledgementBatch | share_fetch.AcknowledgementBatch
 OnError = Callable[[KafkaError | None], None]
 
 
-class _Answers(Gather):
+class _Answers(Gather[acks.ShareAcknowledgeResponse]):
     """The answers of all partitions."""
 
     __slots__ = ("_context", "_services")
@@ -43,36 +38,43 @@ class _Answers(Gather):
         self._services = services
         self._context = context
 
-    def finish(self, body: Body) -> Body:
+    def finish(self, body: acks.ShareAcknowledgeResponse) -> acks.ShareAcknowledgeResponse:
         parts = [part for topic in body.responses for part in topic.partitions]
-        body.node_endpoints = endpoints(_M, self._services, self._context, parts)
+        nodes = dict.fromkeys([part.current_leader.leader_id for part in parts])
+        body.node_endpoints = self._services.leadership.node_endpoints(
+            acks.NodeEndpoint, self._context.listener, nodes
+        )
         return body
 
 
-def handle(services: ShareServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: ShareServices, context: RequestContext, request: acks.ShareAcknowledgeRequest
+) -> Answer[acks.ShareAcknowledgeResponse]:
     """Answer when the new states are durable."""
-    check_member(services, context, request)
+    name = check_member(services, context, request)
     if request.share_session_epoch == FIRST_EPOCH:
         text = "there is nothing to acknowledge at the start of a session"
         raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, text)
-    session = services.share_sessions.of(request)
+    services.share_sessions.of(name, request.share_session_epoch)
     gather, topics, parts = _Answers(services, context), [], []
     for topic in request.topics:
         answers = [_part(part.partition_index) for part in topic.partitions]
-        topics.append(_M.ShareAcknowledgeTopicResponse(topic_id=topic.topic_id, partitions=answers))
+        topics.append(
+            acks.ShareAcknowledgeTopicResponse(topic_id=topic.topic_id, partitions=answers)
+        )
         parts += [(topic.topic_id, *each) for each in zip(topic.partitions, answers, strict=True)]
     for topic_id, part, answer in parts:
         gather.expect()
         done = partial(_arrived, services, topic_id, gather, answer)
-        acknowledge(services, context, request, topic_id, part, done)
+        acknowledge(services, context, name, request.is_renew_ack, topic_id, part, done)
     if request.share_session_epoch == FINAL_EPOCH:
-        services.share_sessions.end(session.name, services.share_groups)
-    lock_us = services.share_groups.rules(request.group_id).limits.lock_us
-    body = _M.ShareAcknowledgeResponse(responses=topics, acquisition_lock_timeout=lock_us // 1000)
+        services.share_sessions.end(name, services.share_groups)
+    lock_us = services.share_groups.rules(name[0]).limits.lock_us
+    body = acks.ShareAcknowledgeResponse(responses=topics, acquisition_lock_timeout=lock_us // 1000)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def check_member(services: ShareServices, context: RequestContext, request: Any) -> None:
+def check_member(services: ShareServices, context: RequestContext, request: _Request) -> Name:
     """Check the member's group, id and right to read, and that it acknowledges records of each
     partition once: otherwise the request could take minutes."""
     group_id, member_id = request.group_id, request.member_id
@@ -91,6 +93,7 @@ def check_member(services: ShareServices, context: RequestContext, request: Any)
     if len(set(places)) < len(places):
         text = "acknowledgement_batches: given twice for one partition"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+    return group_id, member_id
 
 
 def leader_of(
@@ -106,9 +109,10 @@ def leader_of(
 def acknowledge(
     services: ShareServices,
     context: RequestContext,
-    request: Any,
+    name: Name,
+    renews: bool,
     topic_id: bytes,
-    part: Any,
+    part: acks.AcknowledgePartition | share_fetch.FetchPartition,
     done: OnError,
 ) -> None:
     """Call `done` when a partition's acknowledgements are durable, or with the error."""
@@ -119,18 +123,17 @@ def acknowledge(
 
     try:
         leader_of(services, context, topic_id, part.partition_index)
-        renews = context.api_version >= RENEW_VERSION and request.is_renew_ack
         found = _acknowledgements(part.acknowledgement_batches, renews)
-        led = services.share_groups.find(ShareKey(request.group_id, topic_id, part.partition_index))
+        led = services.share_groups.find(ShareKey(name[0], topic_id, part.partition_index))
         if led is None:
             text = "the member has no locks: it has not read from this leader"
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, text)
-        led.acknowledge(request.member_id, found, written)
+        led.acknowledge(name[1], found, written)
     except KafkaError as error:
         done(error.with_traceback(None))
 
 
-def _acknowledgements(batches: Any, renews: bool) -> list[Acknowledgement]:
+def _acknowledgements(batches: Iterable[_Batch], renews: bool) -> list[Acknowledgement]:
     """Raises KafkaError unless they are in order and do not overlap."""
     found, after = [], 0
     for batch in batches:
@@ -147,42 +150,43 @@ def _acknowledgements(batches: Any, renews: bool) -> list[Acknowledgement]:
 
 
 def _arrived(
-    services: ShareServices, topic_id: bytes, gather: Gather, answer: Any, error: KafkaError | None
+    services: ShareServices,
+    topic_id: bytes,
+    gather: _Answers,
+    answer: acks.PartitionData,
+    error: KafkaError | None,
 ) -> None:
-    answer.error_code = 0 if error is None else error.code.value
-    answer.error_message = None if error is None else error.message
-    answer.current_leader = hint(_M, services, topic_id, answer.partition_index, error)
+    answer.error_code = 0
+    if error is not None:
+        fail(services, topic_id, answer, error)
     gather.arrived()
 
 
-def hint(
-    messages: Any, services: ShareServices, topic_id: bytes, number: int, error: KafkaError | None
-) -> Any:
-    """The partition's leader, if the client has asked another broker (KIP-951)."""
-    leader = None
-    if error is not None and error.code in _HINTED:
-        leader = services.leadership.current_leader(services.image().topics.get(topic_id), number)
-    if leader is None:
-        return messages.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1)
-    return messages.LeaderIdAndEpoch(leader_id=leader.node, leader_epoch=leader.term)
+def fail(
+    services: ShareServices,
+    topic_id: bytes,
+    part: acks.PartitionData | share_fetch.PartitionData,
+    error: KafkaError,
+) -> None:
+    """Set the error, and the leader if the client has asked another broker (KIP-951)."""
+    part.error_code, part.error_message = error.code.value, error.message
+    if error.code in _HINTED:
+        topic = services.image().topics.get(topic_id)
+        if leader := services.leadership.current_leader(topic, part.partition_index):
+            part.current_leader.leader_id = leader.node
+            part.current_leader.leader_epoch = leader.term
 
 
-def endpoints(
-    messages: Any, services: ShareServices, context: RequestContext, parts: list[Any]
-) -> Any:
-    """Addresses of the leaders that the answers name."""
-    nodes = dict.fromkeys([part.current_leader.leader_id for part in parts])
-    return services.leadership.node_endpoints(messages.NodeEndpoint, context.listener, nodes)
-
-
-def _part(number: int, error: ErrorCode = ErrorCode.REQUEST_TIMED_OUT) -> Any:
-    return _M.PartitionData(
+def _part(number: int) -> acks.PartitionData:
+    return acks.PartitionData(
         partition_index=number,
-        error_code=error.value,
-        current_leader=_M.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1),
+        error_code=ErrorCode.REQUEST_TIMED_OUT.value,
+        current_leader=acks.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1),
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(
+    context: RequestContext, request: acks.ShareAcknowledgeRequest, error: KafkaError
+) -> acks.ShareAcknowledgeResponse:
     """One error for everything."""
-    return _M.ShareAcknowledgeResponse(error_code=error.code.value, error_message=error.message)
+    return acks.ShareAcknowledgeResponse(error_code=error.code.value, error_message=error.message)

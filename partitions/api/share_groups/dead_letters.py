@@ -14,10 +14,7 @@ from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
 from partitions.api.data.produce import ALL, accepted
 from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.controller_calls import ControllerCalls
-from partitions.api.framework.leadership import (
-    Leadership,
-    asked_topic,
-)
+from partitions.api.framework.leadership import Leadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten

@@ -9,32 +9,24 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
-from partitions import wire
 from partitions.api.data.fetch_wait import FetchWait
-from partitions.api.framework.context import (
-    Answer,
-    Body,
-    CancellablePending,
-    Failed,
-    RequestContext,
-)
+from partitions.api.framework.context import Answer, CancellablePending, Failed, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.acknowledge import (
     TIMEOUT_US,
     acknowledge,
     check_member,
-    endpoints,
-    hint,
+    fail,
     leader_of,
 )
 from partitions.api.share_groups.services import ShareServices
-from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Place, ShareSession
+from partitions.api.share_groups.sessions import FINAL_EPOCH, FIRST_EPOCH, Name, Place, ShareSession
 from partitions.coordinators.groups.share.leader import LedSharePartition
 from partitions.coordinators.groups.share.reading import Wanted
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
+from partitions.wire import share_fetch
 from raftlog.timeouts import Timeout, Timeouts
 
 RECORD_LIMIT = 1
@@ -42,78 +34,77 @@ RECORD_LIMIT = 1
 WAIT_MS_MAX = 300_000
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 """Records are read and locked in one pass of the loop."""
-_M = wire.messages(wire.ApiKey.SHARE_FETCH)
-_Part = _M.PartitionData
+_Request = share_fetch.ShareFetchRequest
+_Response = share_fetch.ShareFetchResponse
+_Part = share_fetch.PartitionData
+_Parts = list[tuple[Place, _Part]]
 
 
-def handle(services: ShareServices, context: RequestContext, request: Any) -> Answer:
+def handle(
+    services: ShareServices, context: RequestContext, request: _Request
+) -> Answer[_Response]:
     """Acknowledge, then answer with records, or wait for them."""
-    check_member(services, context, request)
-    _check(services, context, request)
+    name = check_member(services, context, request)
+    _check(services, request)
     try:
-        session = _session(services, context, request)
+        session = _session(services, context, request, name)
     except KafkaError as error:
         if error.code is not ErrorCode.SHARE_SESSION_LIMIT_REACHED:
             raise
         return _later(services, context, request, error)
     services.share_state_topic.ensure(lambda: None)
     is_last = request.share_session_epoch == FINAL_EPOCH
-    if is_last or _renews(context, request):
-        fetch = partial(_response, services, request, [], [])
+    if is_last or request.is_renew_ack:
+        fetch = partial(_response, services, name, [], [])
     else:
         fetch = partial(_fetch, services, context, request, session)
-    answer = _acknowledge(services, context, request, fetch)
+    answer = _acknowledge(services, context, request, name, fetch)
     if is_last:
         services.share_sessions.end(session.name, services.share_groups)
     return answer
 
 
-def _check(services: ShareServices, context: RequestContext, request: Any) -> None:
+def _check(services: ShareServices, request: _Request) -> None:
     asked = sum(len(topic.partitions) for topic in request.topics)
     if asked > services.settings.fetch_partitions_max:
         text = f"{asked} partitions; {services.settings.fetch_partitions_max} at most"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     limits = request.max_wait, request.min_bytes, request.max_bytes, request.max_records
-    if _renews(context, request) and any(limits):
+    if request.is_renew_ack and any(limits):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "is_renew_ack: all limits have to be 0")
 
 
-def _renews(context: RequestContext, request: Any) -> bool:
-    return context.api_version >= 2 and bool(request.is_renew_ack)
+def _wait_ms(request: _Request) -> int:
+    return max(0, min(request.max_wait, WAIT_MS_MAX))
 
 
-def _wait_ms(request: Any) -> int:
-    return max(0, min(int(request.max_wait), WAIT_MS_MAX))
-
-
-def _session(services: ShareServices, context: RequestContext, request: Any) -> ShareSession:
+def _session(
+    services: ShareServices, context: RequestContext, request: _Request, name: Name
+) -> ShareSession:
     sessions, settings = services.share_sessions, services.settings
     if request.share_session_epoch == FIRST_EPOCH:
         if _acknowledged(request):
             text = "there is nothing to acknowledge at the start of a session"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
-        session = sessions.begin(context, request, settings.share_sessions_max)
+        session = sessions.begin(name, context.connection_id, settings.share_sessions_max)
     else:
-        session = sessions.of(request)
+        session = sessions.of(name, request.share_session_epoch)
     if request.share_session_epoch != FINAL_EPOCH:
         sessions.update(session, request, settings.fetch_partitions_max)
     return session
 
 
-def _acknowledged(request: Any) -> list[tuple[bytes, Any]]:
+def _acknowledged(request: _Request) -> list[tuple[bytes, share_fetch.FetchPartition]]:
     """The partitions with acknowledgements."""
-    return [each for each in _parts(request) if each[1].acknowledgement_batches]
-
-
-def _parts(request: Any) -> list[tuple[bytes, Any]]:
-    return [(topic.topic_id, part) for topic in request.topics for part in topic.partitions]
+    parts = [(topic.topic_id, part) for topic in request.topics for part in topic.partitions]
+    return [each for each in parts if each[1].acknowledgement_batches]
 
 
 def _later(
-    services: ShareServices, context: RequestContext, request: Any, error: KafkaError
-) -> Answer:
+    services: ShareServices, context: RequestContext, request: _Request, error: KafkaError
+) -> Answer[_Response]:
     """The error after the time of a long poll: the client will ask again at once."""
-    gather = Gather()
+    gather: Gather[_Response] = Gather()
     gather.expect()
     until_us = context.received_us + 1000 * _wait_ms(request)
     return gather.start(refuse(context, request, error), services.timeouts, until_us)
@@ -122,18 +113,18 @@ def _later(
 # --- acknowledgements
 
 
-class _Acknowledging(CancellablePending):
+class _Acknowledging(CancellablePending[_Response]):
     """Fetches when the acknowledgements are durable: the time of new locks begins then."""
 
     __slots__ = ("_fetch", "_missing", "_pending", "_results", "_timeout")
 
-    def __init__(self, fetch: Callable[[], Answer]) -> None:
+    def __init__(self, fetch: Callable[[], Answer[_Response]]) -> None:
         super().__init__()
         self._fetch = fetch
         self._results: dict[Place, KafkaError | None] = {}
         self._missing = 0
         self._timeout: Timeout | None = None
-        self._pending: CancellablePending | None = None
+        self._pending: CancellablePending[_Response] | None = None
 
     def expect(self, place: Place) -> None:
         """The acknowledgements of a partition."""
@@ -169,13 +160,13 @@ class _Acknowledging(CancellablePending):
         else:
             self._end(fetched)
 
-    def _end(self, body: Body) -> None:
+    def _end(self, body: _Response | Failed) -> None:
         if isinstance(body, Failed):
             self.resolve(body)
         else:
             self.resolve_with(lambda: self._with_results(body))
 
-    def _with_results(self, body: Body) -> Body:
+    def _with_results(self, body: _Response) -> _Response:
         parts = {
             (topic.topic_id, part.partition_index): part
             for topic in body.responses
@@ -201,8 +192,12 @@ class _Acknowledging(CancellablePending):
 
 
 def _acknowledge(
-    services: ShareServices, context: RequestContext, request: Any, fetch: Callable[[], Answer]
-) -> Answer:
+    services: ShareServices,
+    context: RequestContext,
+    request: _Request,
+    name: Name,
+    fetch: Callable[[], Answer[_Response]],
+) -> Answer[_Response]:
     """The response to both; `fetch` makes one without acknowledgements."""
     parts = _acknowledged(request)
     if not parts:
@@ -212,7 +207,7 @@ def _acknowledge(
         place = topic_id, part.partition_index
         answer.expect(place)
         done = partial(answer.acknowledged, place)
-        acknowledge(services, context, request, topic_id, part, done)
+        acknowledge(services, context, name, request.is_renew_ack, topic_id, part, done)
     answer.begin(services.timeouts, context.received_us + TIMEOUT_US)
     return answer
 
@@ -236,16 +231,20 @@ class SharePlan:
     """The partitions of a session, which can be read repeatedly."""
 
     def __init__(
-        self, services: ShareServices, context: RequestContext, request: Any, session: ShareSession
+        self,
+        services: ShareServices,
+        context: RequestContext,
+        request: _Request,
+        session: ShareSession,
     ) -> None:
         self._services = services
         self._context = context
+        self._name = session.name
         self._group_id, self._member_id = session.name
         most = min(services.settings.fetch_max_bytes, RESPONSE_BYTES_MAX)
         self._max_bytes = max(0, min(request.max_bytes, most))
         self._max_records = max(0, request.max_records)
-        self._exactly = context.api_version >= 2 and request.share_acquire_mode == RECORD_LIMIT
-        self._request = request
+        self._exactly = request.share_acquire_mode == RECORD_LIMIT
         places = list(session.places)
         first = session.epoch % len(places) if places else 0
         self.targets = [_Target(place) for place in places[first:] + places[:first]]
@@ -280,23 +279,23 @@ class SharePlan:
     def refuse(self, groups: set[int]) -> None:
         """See `doubtful`."""
 
-    def read(self) -> tuple[list[Any], int, bool]:
+    def read(self) -> tuple[_Parts, int, bool]:
         """(partitions with records or an error, bytes of records, is there an error)."""
-        answers: list[Any] = []
+        answers: _Parts = []
         total, left, failed = 0, self._max_records, False
         room = min(self._max_bytes, self._services.response_budget.available)
         for target in self.targets:
             part, count = self._read(target, room - total, left, first=not total and room > 0)
             if part is not None:
                 answers.append((target.place, part))
-                total += len(part.records)
+                total += len(part.records or b"")
                 left -= count
                 failed = failed or bool(part.error_code)
         return answers, total, failed
 
     def _read(
         self, target: _Target, room: int, records: int, *, first: bool
-    ) -> tuple[Any | None, int]:
+    ) -> tuple[_Part | None, int]:
         error = target.error
         if error is None and target.led is not None and target.led.closed is not None:
             error = KafkaError(target.led.closed, "the state of the share group is not available")
@@ -314,26 +313,27 @@ class SharePlan:
         part = _part(target.place[1])
         part.records = data
         part.acquired_records = [
-            _M.AcquiredRecords(first_offset=a, last_offset=b, delivery_count=n)
+            share_fetch.AcquiredRecords(first_offset=a, last_offset=b, delivery_count=n)
             for a, b, n in acquired
         ]
         return part, sum(last + 1 - first for first, last, _ in acquired)
 
-    def _failed(self, target: _Target, error: KafkaError) -> Any:
+    def _failed(self, target: _Target, error: KafkaError) -> _Part:
         part = _part(target.place[1])
-        part.error_code, part.error_message = error.code.value, error.message
-        part.current_leader = hint(_M, self._services, *target.place, error)
+        fail(self._services, target.place[0], part, error)
         return part
 
-    def body(self, answers: list[Any]) -> Body:
+    def body(self, answers: _Parts) -> _Response:
         """The response. Partitions without news are left out."""
-        found = endpoints(_M, self._services, self._context, [part for _, part in answers])
-        return _response(self._services, self._request, answers, found)
+        nodes = dict.fromkeys([part.current_leader.leader_id for _, part in answers])
+        leadership, listener = self._services.leadership, self._context.listener
+        found = leadership.node_endpoints(share_fetch.NodeEndpoint, listener, nodes)
+        return _response(self._services, self._name, answers, found)
 
 
 def _fetch(
-    services: ShareServices, context: RequestContext, request: Any, session: ShareSession
-) -> Answer:
+    services: ShareServices, context: RequestContext, request: _Request, session: ShareSession
+) -> Answer[_Response]:
     plan = SharePlan(services, context, request, session)
     address = context.peer.rpartition(":")[0]
     is_short = services.poll_budget.is_short(address) or _acknowledged(request)
@@ -349,33 +349,33 @@ def _fetch(
     return FetchWait(services, plan, 1, until_us, address)
 
 
-def _part(number: int) -> Any:
+def _part(number: int) -> _Part:
     return _Part(
         partition_index=number,
-        current_leader=_M.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1),
+        current_leader=share_fetch.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1),
         records=b"",
     )
 
 
-def _by_topic(parts: list[tuple[Place, Any]]) -> list[Any]:
-    topics: dict[bytes, Any] = {}
+def _by_topic(parts: _Parts) -> list[share_fetch.ShareFetchableTopicResponse]:
+    topics: dict[bytes, list[_Part]] = {}
     for (topic_id, _), part in parts:
-        if topic_id not in topics:
-            topics[topic_id] = _M.ShareFetchableTopicResponse(topic_id=topic_id, partitions=[])
-        topics[topic_id].partitions.append(part)
-    return list(topics.values())
+        topics.setdefault(topic_id, []).append(part)
+    make = share_fetch.ShareFetchableTopicResponse
+    return [make(topic_id=topic_id, partitions=found) for topic_id, found in topics.items()]
 
 
-def _response(services: ShareServices, request: Any, answers: list[Any], nodes: list[Any]) -> Body:
-    lock_us = services.share_groups.rules(request.group_id).limits.lock_us
-    return _M.ShareFetchResponse(
-        error_code=0,
+def _response(
+    services: ShareServices, name: Name, answers: _Parts, nodes: list[share_fetch.NodeEndpoint]
+) -> _Response:
+    lock_us = services.share_groups.rules(name[0]).limits.lock_us
+    return _Response(
         acquisition_lock_timeout=lock_us // 1000,
         responses=_by_topic(answers),
         node_endpoints=nodes,
     )
 
 
-def refuse(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse(context: RequestContext, request: _Request, error: KafkaError) -> _Response:
     """One error for everything."""
-    return _M.ShareFetchResponse(error_code=error.code.value, error_message=error.message)
+    return _Response(error_code=error.code.value, error_message=error.message)

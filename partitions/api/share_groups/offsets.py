@@ -8,73 +8,57 @@ group has no members. The lag is known if this broker has a replica of the parti
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Generic
 
 from metadata.cluster.image import Topic
-from partitions import wire
-from partitions.api.framework.context import Answer, Body, RequestContext
+from partitions.api.consumer_groups.membership import VisibleTopics, find_coordinator
+from partitions.api.consumer_groups.offset_commit import topic_fault
+from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.kinds import Share
 from partitions.coordinators.groups.share.leader import AGAIN_US, NOT_READY
 from partitions.coordinators.groups.share.state_coordinators import Progress
 from partitions.coordinators.groups.share.state_records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
+from partitions.wire import alter_share_group_offsets as altering
+from partitions.wire import delete_share_group_offsets as deleting
+from partitions.wire import describe_share_group_offsets as describing
 
 TIMEOUT_US = 10_000_000
 PARTITIONS_MAX = 10_000
 ASKED_AT_ONCE_MAX = 10
 """Groups of one request. Every coordinator is asked about each of them."""
 NO_TOPIC_ID = bytes(16)
-_D = wire.messages(wire.ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
-_A = wire.messages(wire.ApiKey.ALTER_SHARE_GROUP_OFFSETS)
-_X = wire.messages(wire.ApiKey.DELETE_SHARE_GROUP_OFFSETS)
-_Group = _D.DescribeShareGroupOffsetsResponseGroup
-_Topic = _D.DescribeShareGroupOffsetsResponseTopic
-_Part = _D.DescribeShareGroupOffsetsResponsePartition
+_Group = describing.DescribeShareGroupOffsetsResponseGroup
+_Topic = describing.DescribeShareGroupOffsetsResponseTopic
+_Part = describing.DescribeShareGroupOffsetsResponsePartition
+_Wanted = describing.DescribeShareGroupOffsetsRequestGroup
+_Result = (
+    altering.AlterShareGroupOffsetsResponsePartition | deleting.DeleteShareGroupOffsetsResponseTopic
+)
 States = dict[ShareKey, Progress]
 
 
 # --- describe
 
 
-def describe(services: ShareServices, context: RequestContext, request: Any) -> Answer:
-    """The requested partitions of each group, or all that it has read."""
-    gather, groups, waiting = Gather(), [], deque[Callable[[], None]]()
-    for wanted in request.groups:
-        group = _Group(
-            group_id=wanted.group_id, topics=[], error_code=ErrorCode.REQUEST_TIMED_OUT.value
-        )
-        groups.append(group)
-        try:
-            services.access.require(context, Operation.DESCRIBE, group_resource(wanted.group_id))
-            services.groups.find(wanted.group_id)
-        except KafkaError as error:
-            group.error_code, group.error_message = error.code.value, error.message
-            continue
-        gather.expect()
-        waiting.append(partial(_look_up, services, context, wanted, group, gather, waiting))
-    for _ in range(min(ASKED_AT_ONCE_MAX, len(waiting))):
-        waiting.popleft()()
-    body = _D.DescribeShareGroupOffsetsResponse(groups=groups)
-    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
-
-
-def _look_up(
+def describe(
     services: ShareServices,
     context: RequestContext,
-    wanted: Any,
-    group: Any,
-    gather: Gather,
-    waiting: deque[Callable[[], None]],
-) -> None:
-    """Describe one group, then one of those that wait."""
+    request: describing.DescribeShareGroupOffsetsRequest,
+) -> Answer[describing.DescribeShareGroupOffsetsResponse]:
+    """The requested partitions of each group, or all that it has read."""
+    gather: Gather[describing.DescribeShareGroupOffsetsResponse] = Gather()
+    groups, waiting = [], deque[Callable[[], None]]()
 
-    def found(error: ErrorCode, states: States) -> None:
+    def found(wanted: _Wanted, group: _Group, error: ErrorCode, states: States) -> None:
+        """Describe one group, then ask for one of those that wait."""
         group.error_code = error.value
         if error is ErrorCode.NONE:
             describe_topics = _all_topics if wanted.topics is None else _named_topics
@@ -83,12 +67,27 @@ def _look_up(
         if waiting and not gather.done:
             services.reactor.call_soon(waiting.popleft())
 
-    services.share_groups.states.of_group(wanted.group_id, found)
+    for wanted in request.groups:
+        group = _Group(group_id=wanted.group_id, error_code=ErrorCode.REQUEST_TIMED_OUT.value)
+        groups.append(group)
+        try:
+            services.access.require(context, Operation.DESCRIBE, group_resource(wanted.group_id))
+            services.groups.find(wanted.group_id)
+        except KafkaError as error:
+            group.error_code, group.error_message = error.code.value, error.message
+            continue
+        gather.expect()
+        done = partial(found, wanted, group)
+        waiting.append(partial(services.share_groups.states.of_group, wanted.group_id, done))
+    for _ in range(min(ASKED_AT_ONCE_MAX, len(waiting))):
+        waiting.popleft()()
+    body = describing.DescribeShareGroupOffsetsResponse(groups=groups)
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
 def _all_topics(
-    services: ShareServices, context: RequestContext, wanted: Any, states: States
-) -> list[Any]:
+    services: ShareServices, context: RequestContext, wanted: _Wanted, states: States
+) -> list[_Topic]:
     image, numbers = services.image(), dict[bytes, list[int]]()
     for key in sorted(states):
         numbers.setdefault(key.topic_id, []).append(key.partition)
@@ -101,15 +100,11 @@ def _all_topics(
 
 
 def _named_topics(
-    services: ShareServices, context: RequestContext, wanted: Any, states: States
-) -> list[Any]:
+    services: ShareServices, context: RequestContext, wanted: _Wanted, states: States
+) -> list[_Topic]:
     found = []
-    for each in wanted.topics:
-        error = ErrorCode.NONE
-        try:
-            services.access.require(context, Operation.DESCRIBE, topic_resource(each.topic_name))
-        except KafkaError as refused:
-            error = refused.code
+    for each in wanted.topics or ():
+        error = topic_fault(services, context, each.topic_name, Operation.DESCRIBE)
         topic = services.image().topic(each.topic_name)
         if topic is not None and error is ErrorCode.NONE:
             found.append(_topic(services, wanted.group_id, topic, each.partitions, states))
@@ -128,8 +123,8 @@ def _named_topics(
 
 
 def _topic(
-    services: ShareServices, group_id: str, topic: Topic, numbers: list[int], states: States
-) -> Any:
+    services: ShareServices, group_id: str, topic: Topic, numbers: Sequence[int], states: States
+) -> _Topic:
     parts = []
     for number in numbers:
         unknown = Progress(NO_OFFSET, 0, NO_EPOCH)
@@ -142,13 +137,14 @@ def _topic(
     return _Topic(topic_name=topic.name, topic_id=topic.topic_id, partitions=parts)
 
 
-def refuse_describe(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_describe(
+    context: RequestContext, request: describing.DescribeShareGroupOffsetsRequest, error: KafkaError
+) -> describing.DescribeShareGroupOffsetsResponse:
     """The error for every group."""
-    return _D.DescribeShareGroupOffsetsResponse(
+    return describing.DescribeShareGroupOffsetsResponse(
         groups=[
             _Group(
                 group_id=group.group_id,
-                topics=[],
                 error_code=error.code.value,
                 error_message=error.message,
             )
@@ -160,7 +156,7 @@ def refuse_describe(context: RequestContext, request: Any, error: KafkaError) ->
 # --- alter and delete
 
 
-class _Change:
+class _Change(Generic[R]):
     """A request that changes states. It begins when their topic exists, and when the image is
     current: a topic's name may stand for a new one, or for more partitions."""
 
@@ -168,7 +164,7 @@ class _Change:
         self._services = services
         self._context = context
         self._group_id = group_id
-        self._gather = Gather()
+        self._gather = Gather[R]()
         self._gather.expect()
 
     def prepare(self, begin: Done, error: ErrorCode = ErrorCode.NONE) -> None:
@@ -185,12 +181,12 @@ class _Change:
         else:
             services.share_state_topic.ensure(lambda: services.catch_up(caught_up))
 
-    def answer(self, body: Body) -> Answer:
+    def answer(self, body: R) -> Answer[R]:
         """`body`, when it has all its parts."""
         due_us = self._context.received_us + TIMEOUT_US
         return self._gather.start(body, self._services.timeouts, due_us)
 
-    def expect(self, answer: Any) -> Done:
+    def expect(self, answer: _Result) -> Done:
         """One more part of the response; the result sets its error."""
 
         def told(error: ErrorCode) -> None:
@@ -219,18 +215,19 @@ class _Change:
             change(written)
 
 
-def alter(services: ShareServices, context: RequestContext, request: Any) -> Answer:
+def alter(
+    services: ShareServices,
+    context: RequestContext,
+    request: altering.AlterShareGroupOffsetsRequest,
+) -> Answer[altering.AlterShareGroupOffsetsResponse]:
     """The group continues at these offsets. It is created if there is none."""
     group_id = request.group_id
-    services.access.require(context, Operation.READ, group_resource(group_id))
-    if not group_id:
-        raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
-    coordinator = services.groups.find(group_id)
+    coordinator = find_coordinator(services, context, group_id, Operation.READ)
     _check_empty(coordinator, group_id)
     if sum(len(topic.partitions) for topic in request.topics) > PARTITIONS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{PARTITIONS_MAX} partitions at most")
     answers = [_not_altered(wanted) for wanted in request.topics]
-    change = _Change(services, context, group_id)
+    change = _Change[altering.AlterShareGroupOffsetsResponse](services, context, group_id)
 
     def begin(error: ErrorCode) -> None:
         for wanted, answer in zip(request.topics, answers, strict=True):
@@ -245,31 +242,35 @@ def alter(services: ShareServices, context: RequestContext, request: Any) -> Ans
                 begin_at = services.share_groups.states.begin_at
                 change.write(partial(begin_at, key, each.start_offset), done)
 
-    coordinator.create_share_group(group_id, partial(change.prepare, begin))
-    return change.answer(_A.AlterShareGroupOffsetsResponse(responses=answers))
+    coordinator.create(
+        Share, group_id, VisibleTopics(services, context), partial(change.prepare, begin)
+    )
+    return change.answer(altering.AlterShareGroupOffsetsResponse(responses=answers))
 
 
-def _not_altered(wanted: Any) -> Any:
+def _not_altered(
+    wanted: altering.AlterShareGroupOffsetsRequestTopic,
+) -> altering.AlterShareGroupOffsetsResponseTopic:
     parts = [
-        _A.AlterShareGroupOffsetsResponsePartition(
+        altering.AlterShareGroupOffsetsResponsePartition(
             partition_index=each.partition_index, error_code=ErrorCode.REQUEST_TIMED_OUT.value
         )
         for each in wanted.partitions
     ]
-    return _A.AlterShareGroupOffsetsResponseTopic(
+    return altering.AlterShareGroupOffsetsResponseTopic(
         topic_name=wanted.topic_name, topic_id=NO_TOPIC_ID, partitions=parts
     )
 
 
-def _fault(topic: Topic, wanted: Any) -> ErrorCode:
+def _fault(topic: Topic, wanted: altering.AlterShareGroupOffsetsRequestPartition) -> ErrorCode:
     if not 0 <= wanted.partition_index < len(topic.partitions):
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     return ErrorCode.INVALID_REQUEST if wanted.start_offset < 0 else ErrorCode.NONE
 
 
 def _check_empty(coordinator: Coordinator, group_id: str) -> None:
-    group = coordinator.share_groups.get(group_id)
-    if group is not None and group.members:
+    group = coordinator.get(group_id, Share)
+    if group is not None and group.machine.members:
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP, "the group has members: stop them first")
 
 
@@ -277,37 +278,37 @@ def _readable(
     services: ShareServices, context: RequestContext, name: str
 ) -> tuple[Topic | None, ErrorCode]:
     """The topic, or the error."""
-    try:
-        services.access.require(context, Operation.READ, topic_resource(name))
-    except KafkaError as refused:
-        return None, refused.code
+    if error := topic_fault(services, context, name):
+        return None, error
     return services.image().topic(name), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def refuse_alter(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_alter(
+    context: RequestContext, request: altering.AlterShareGroupOffsetsRequest, error: KafkaError
+) -> altering.AlterShareGroupOffsetsResponse:
     """One error for everything."""
-    return _A.AlterShareGroupOffsetsResponse(
+    return altering.AlterShareGroupOffsetsResponse(
         error_code=error.code.value, error_message=error.message
     )
 
 
-def delete(services: ShareServices, context: RequestContext, request: Any) -> Answer:
+def delete(
+    services: ShareServices,
+    context: RequestContext,
+    request: deleting.DeleteShareGroupOffsetsRequest,
+) -> Answer[deleting.DeleteShareGroupOffsetsResponse]:
     """The group forgets these topics: if it reads them again, it begins as a new one."""
-    services.access.require(context, Operation.DELETE, group_resource(request.group_id))
-    if not request.group_id:
-        raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
-    coordinator = services.groups.find(request.group_id)
-    if coordinator.share_groups.get(request.group_id) is None:
-        text = f"there is no share group {request.group_id}"
-        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
+    coordinator = find_coordinator(services, context, request.group_id, Operation.DELETE)
+    if coordinator.get(request.group_id, Share) is None:
+        raise Share.missing(request.group_id)
     _check_empty(coordinator, request.group_id)
     answers = [
-        _X.DeleteShareGroupOffsetsResponseTopic(
+        deleting.DeleteShareGroupOffsetsResponseTopic(
             topic_name=name, topic_id=NO_TOPIC_ID, error_code=ErrorCode.REQUEST_TIMED_OUT.value
         )
         for name in dict.fromkeys([topic.topic_name for topic in request.topics])
     ]
-    change = _Change(services, context, request.group_id)
+    change = _Change[deleting.DeleteShareGroupOffsetsResponse](services, context, request.group_id)
 
     def begin(error: ErrorCode) -> None:
         for answer in answers:
@@ -321,11 +322,13 @@ def delete(services: ShareServices, context: RequestContext, request: Any) -> An
             change.write(partial(services.share_groups.states.delete_each, keys), done)
 
     change.prepare(begin)
-    return change.answer(_X.DeleteShareGroupOffsetsResponse(responses=answers))
+    return change.answer(deleting.DeleteShareGroupOffsetsResponse(responses=answers))
 
 
-def refuse_delete(context: RequestContext, request: Any, error: KafkaError) -> Body:
+def refuse_delete(
+    context: RequestContext, request: deleting.DeleteShareGroupOffsetsRequest, error: KafkaError
+) -> deleting.DeleteShareGroupOffsetsResponse:
     """One error for everything."""
-    return _X.DeleteShareGroupOffsetsResponse(
+    return deleting.DeleteShareGroupOffsetsResponse(
         error_code=error.code.value, error_message=error.message
     )

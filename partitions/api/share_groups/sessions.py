@@ -7,9 +7,9 @@ last epoch, or with its connection; then others get the member's records.
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any, Final
+from typing import Final
 
-from partitions.api.framework.context import RequestContext
+from partitions import wire
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.errors import ErrorCode, KafkaError
@@ -21,36 +21,36 @@ PARTITIONS_MAX: Final = 50_000
 
 Place = tuple[bytes, int]
 """Topic id and number of a partition."""
-_Name = tuple[str, str]
+Name = tuple[str, str]
 """Group id and member id."""
 
 
 class ShareSession:
     """The session of one member."""
 
-    def __init__(self, name: _Name, connection: int) -> None:
+    def __init__(self, name: Name, connection: int) -> None:
         self.name = name
         self.connection = connection
         self.epoch = FIRST_EPOCH
         """The epoch of the last request."""
         self.places: dict[Place, None] = {}
 
-    def update(self, request: Any) -> None:
+    def update(self, request: wire.share_fetch.ShareFetchRequest) -> None:
         """Add and remove partitions."""
         for topic in request.topics:
             for part in topic.partitions:
                 self.places[topic.topic_id, part.partition_index] = None
-        for topic in request.forgotten_topics_data:
-            for partition in topic.partitions:
-                self.places.pop((topic.topic_id, partition), None)
+        for forgotten in request.forgotten_topics_data:
+            for partition in forgotten.partitions:
+                self.places.pop((forgotten.topic_id, partition), None)
 
 
 class ShareSessions:
     """All share sessions of a broker."""
 
     def __init__(self) -> None:
-        self._sessions: dict[_Name, ShareSession] = {}
-        self._of_connection: dict[int, dict[_Name, None]] = {}
+        self._sessions: dict[Name, ShareSession] = {}
+        self._of_connection: dict[int, dict[Name, None]] = {}
         self._members: Counter[str] = Counter()
         """Sessions by group."""
         self.partitions = 0
@@ -59,34 +59,38 @@ class ShareSessions:
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def begin(self, context: RequestContext, request: Any, sessions_max: int) -> ShareSession:
+    def begin(self, name: Name, connection: int, sessions_max: int) -> ShareSession:
         """A new session, which replaces the member's old one. Raises KafkaError
         SHARE_SESSION_LIMIT_REACHED."""
-        name = request.group_id, request.member_id
         self._remove(name)
         if len(self._sessions) >= sessions_max:
             text = f"{sessions_max} members of share groups read from this broker"
             raise KafkaError(ErrorCode.SHARE_SESSION_LIMIT_REACHED, text)
-        session = self._sessions[name] = ShareSession(name, context.connection_id)
-        self._of_connection.setdefault(context.connection_id, {})[name] = None
-        self._members[request.group_id] += 1
+        session = self._sessions[name] = ShareSession(name, connection)
+        self._of_connection.setdefault(connection, {})[name] = None
+        self._members[name[0]] += 1
         return session
 
-    def of(self, request: Any) -> ShareSession:
+    def of(self, name: Name, epoch: int) -> ShareSession:
         """The session of a request with its next epoch or the final one. Raises KafkaError."""
-        session = self._sessions.get((request.group_id, request.member_id))
+        session = self._sessions.get(name)
         if session is None:
-            text = f"member {request.member_id} has no share session here"
+            text = f"member {name[1]} has no share session here"
             raise KafkaError(ErrorCode.SHARE_SESSION_NOT_FOUND, text)
-        if request.share_session_epoch != FINAL_EPOCH:
+        if epoch != FINAL_EPOCH:
             expected = 1 if session.epoch == EPOCH_MAX else session.epoch + 1
-            if request.share_session_epoch != expected:
-                text = f"session epoch {request.share_session_epoch}, expected {expected}"
+            if epoch != expected:
+                text = f"session epoch {epoch}, expected {expected}"
                 raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, text)
             session.epoch = expected
         return session
 
-    def update(self, session: ShareSession, request: Any, partitions_max: int) -> None:
+    def update(
+        self,
+        session: ShareSession,
+        request: wire.share_fetch.ShareFetchRequest,
+        partitions_max: int,
+    ) -> None:
         """Change the session's partitions. Raises KafkaError INVALID_REQUEST if there are too
         many."""
         before = len(session.places)
@@ -96,7 +100,7 @@ class ShareSessions:
             self._remove(session.name)
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the share session has too many partitions")
 
-    def _remove(self, name: _Name) -> ShareSession | None:
+    def _remove(self, name: Name) -> ShareSession | None:
         session = self._sessions.pop(name, None)
         if session is None:
             return None
@@ -108,7 +112,7 @@ class ShareSessions:
             del self._of_connection[session.connection]
         return session
 
-    def end(self, name: _Name, leader: ShareLeader) -> None:
+    def end(self, name: Name, leader: ShareLeader) -> None:
         """End a session; others get the member's records."""
         session = self._remove(name)
         if session is None:

@@ -8,6 +8,7 @@ There are several kinds, named as in Kafka by the protocol that their members sp
 - `streams` (KIP-1071): the same for the tasks of Kafka Streams.
 - `share` (KIP-932): several members read the same partition.
 
-All but share groups have committed offsets (`offsets`, `expiry`), and their records are in
-`__consumer_offsets` (`records`). A `coordinator` has the groups of one partition of this topic.
+The last three are built on `assigned`. All but share groups have committed `offsets`. Their
+`records` are in `__consumer_offsets`, and a `coordinator` has the groups of one partition of this
+topic in one table, behind the interface in `kinds`.
 """

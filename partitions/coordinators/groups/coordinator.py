@@ -1,60 +1,37 @@
 """The groups of one partition of `__consumer_offsets`, for one confirmed leader epoch.
 
-Committed records are in `CommittedGroups`. The members of classic groups, which are only partly in
-the log, are in a `ClassicGroup` per group. A group without members and without a record of its own
-needs no such object: it is created on request and dropped when it is idle. Groups of the protocol
-`consumer` are in `ConsumerGroups`, and so are share and streams groups. An empty group of one kind
-becomes one of another when such a member joins.
+Committed records are in `CommittedGroups`, and the state machines of all `kinds` in one table. A
+group that only has offsets needs no entry: it is an empty classic group, made on request.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import partial
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain
 
 import structlog
 
 from partitions.coordinators.groups import offset_deletion, records
-from partitions.coordinators.groups.assigned.requests import (
-    JOINS,
-    Heartbeat,
-    HeartbeatAnswer,
-    Topics,
-)
-from partitions.coordinators.groups.assigned_groups import AssignedGroups
-from partitions.coordinators.groups.classic.consumer_metadata import CONSUMER
-from partitions.coordinators.groups.classic.group import ClassicGroup
-from partitions.coordinators.groups.classic.members import size_of
-from partitions.coordinators.groups.classic.messages import (
-    GroupDescription,
-    GroupSnapshot,
-    GroupState,
-    HeartbeatRequest,
-    JoinRequest,
-    LeaveRequest,
-    Persist,
-    SyncRequest,
-)
-from partitions.coordinators.groups.clients import Member, Requester
-from partitions.coordinators.groups.consumer import classic_members
+from partitions.coordinators.groups.assigned.group import A, R
+from partitions.coordinators.groups.assigned.requests import JOINS, Topics
+from partitions.coordinators.groups.classic.messages import JoinAnswer, JoinRequest, Requester
 from partitions.coordinators.groups.consumer.classic_members import TopicName
-from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.groups import Answered, ConsumerGroups
-from partitions.coordinators.groups.consumer.records import ConsumerKey
-from partitions.coordinators.groups.member_memory import HeldMemory, MemberMemory
-from partitions.coordinators.groups.offsets import CommittedGroups, TopicPartition, expired
+from partitions.coordinators.groups.kinds import Assigned, Classic, G, Group, restore
+from partitions.coordinators.groups.offsets import (
+    CommittedGroup,
+    CommittedGroups,
+    Committer,
+    TopicPartition,
+    expired,
+)
 from partitions.coordinators.groups.records import (
     CommittedOffset,
     GroupKey,
-    GroupValue,
     OffsetKey,
     decode_group,
-    encode_group,
 )
 from partitions.coordinators.groups.settings import CoordinatorSettings
-from partitions.coordinators.groups.share.group import ShareGroup
-from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Change, Done
@@ -75,17 +52,27 @@ SLICE_GROUPS = 50
 LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of committed records in one partition; above it, new offsets of a group are refused."""
+HELD_BYTES_MAX = 256 * 1024 * 1024
+"""Limit of members' memory; further members are refused with Kafka's error for a full group."""
+
+
+class MemberMemory:
+    """Memory used by the members of all groups of a broker; its coordinators share one object."""
+
+    def __init__(self) -> None:
+        self.limit = HELD_BYTES_MAX
+        self.used = 0
 
 
 class Coordinator(PartitionCoordinator):
-    """The groups of one partition."""
+    """The groups of one partition, and their `Host`."""
 
     def __init__(
         self,
         replica: Replica,
         reactor: Reactor,
         settings: Callable[[], CoordinatorSettings],
-        held: MemberMemory,
+        memory: MemberMemory,
         later: Callable[[Callable[[], None]], None],
         name_of: TopicName,
     ) -> None:
@@ -93,21 +80,20 @@ class Coordinator(PartitionCoordinator):
         super().__init__(replica, reactor, records, self._committed.apply, later)
         self.knows_topics = False
         """Has `know_topics` been called?"""
-        self._settings = settings
-        self._groups: dict[str, ClassicGroup] = {}
-        self._held = HeldMemory(held)
+        self.reactor, self.settings, self.name_of = reactor, settings, name_of
+        self.groups: dict[str, Group] = {}
+        """The table, which only `changed` changes."""
+        self._kinds = Counter[str]()
+        """Its number of groups of each kind."""
+        self._restored: list[Group] = []
+        """They enter the table when all are loaded."""
+        self._memory = memory
+        self._held: dict[Group, int] = {}
+        """The part of each group in `_memory`."""
         self._emptied: dict[str, None] = {}
         """Groups whose last offset was deleted by a client, or with its topic. They exist until the
         next `expire`, so that clients can still delete them."""
-        self._timers = Deadlines(reactor, self._look, PAUSED_US)
-        make = partial(
-            ConsumerGroups, reactor, self._held, self._submit, name_of=name_of, late_us=PAUSED_US
-        )
-        self.assigned = AssignedGroups(make, settings)
-        """Those whose partitions the broker assigns."""
-        self.consumer_groups = self.assigned.consumer
-        self.consumer_groups.on_downgrade = self._downgraded
-        self.share_groups, self.streams_groups = self.assigned.share, self.assigned.streams
+        self._timers = Deadlines[Group](reactor, lambda group, us: group.tick(us), PAUSED_US)
         self._full = False
         self._start()
 
@@ -116,71 +102,92 @@ class Coordinator(PartitionCoordinator):
     def _restore(self) -> Iterator[None]:
         for some in slices(list(self._committed.groups.items()), SLICE_GROUPS):
             for group_id, committed in some:
-                self.assigned.restore(group_id, committed)
-                if committed.members is not None and self.assigned.get(group_id) is None:
-                    self._restore_group(group_id, decode_group(committed.members).snapshot)
+                self._restored += restore(self, group_id, committed)
             yield
 
-    def _restore_group(self, group_id: str, snapshot: GroupSnapshot) -> None:
-        settings, now = self._settings().groups, self._reactor.now_us()
-        self._groups[group_id] = ClassicGroup.restored(group_id, settings, snapshot, now)
-
     def _activate(self) -> None:
-        for group in list(self._groups.values()):
-            self._after(group)
-        self.assigned.start()
+        restored, self._restored = self._restored, []
+        for group in restored:
+            group.settle()
 
     def _drop(self) -> None:
         self._timers.clear()
-        groups, self._groups = self._groups, {}
+        self._restored.clear()
+        self._memory.used -= sum(self._held.values())
+        self._held.clear()
+        groups, self.groups = self.groups, {}
         for group in groups.values():
             group.drop(ErrorCode.NOT_COORDINATOR)
-            self._answer(group)
-        self.assigned.close()
-        self._held.clear()
 
-    # --- groups
+    # --- the table
 
     def __len__(self) -> int:
-        return len(dict.fromkeys(self.ids()))
+        return len(self.ids())
 
-    def ids(self) -> Iterator[str]:
-        """The ids of all groups, without duplicates."""
-        known = (self._groups, self._committed.groups, self._emptied, self.assigned)
-        yield from dict.fromkeys(chain.from_iterable(known))
+    def ids(self) -> Collection[str]:
+        """The ids of all groups."""
+        return dict.fromkeys(chain(self.groups, self._committed.groups, self._emptied))
 
-    def members(self, group_id: str) -> int:
-        """Current number of members of the group."""
-        assigned = self.assigned.get(group_id)
-        if assigned is not None:
-            return len(assigned.members)
-        group = self._groups.get(group_id)
-        return 0 if group is None else group.size
-
-    def _find(self, group_id: str) -> ClassicGroup | None:
-        """The state machine of a classic group, if the group exists."""
-        if self.assigned.get(group_id) is not None:
-            return None
-        group = self._groups.get(group_id)
+    def find(self, group_id: str) -> Group | None:
+        """The group, of any kind."""
+        group = self.groups.get(group_id)
         if group is None and (group_id in self._committed.groups or group_id in self._emptied):
-            return self._make(group_id)
+            return Classic(self, group_id)
         return group
 
-    def _make(self, group_id: str) -> ClassicGroup:
-        group = self._groups[group_id] = ClassicGroup(group_id, self._settings().groups)
-        return group
+    def get(self, group_id: str, kind: type[G]) -> G | None:
+        """The group, if there is one of this kind."""
+        group = self.find(group_id)
+        return group if isinstance(group, kind) else None
 
-    def _obtain(self, group_id: str) -> ClassicGroup | None:
-        """The group's state machine, created if necessary; None if there are too many groups."""
-        group = self._find(group_id)
-        if group is None:
-            if self._has_too_many_groups():
-                return None
-            group = self._make(group_id)
+    def or_empty(self, group_id: str) -> Group:
+        """The group; if there is none, an empty one, which knows no member."""
+        return self.groups.get(group_id) or Classic(self, group_id)
+
+    def changed(self, group: Group, retry_us: int | None = None) -> None:
+        if self.state is State.CLOSED:
+            return
+        machine = group.machine
+        self._memory.used -= self._held.pop(group, 0)
+        former = self.groups.get(machine.group_id)
+        if group.gone:
+            self._timers.forget(group)
+            if former is group:
+                self._kinds[self.groups.pop(machine.group_id).name] -= 1
+        else:
+            self._held[group] = size = machine.held_bytes
+            self._memory.used += size
+            self._timers.set(group, machine.deadline)
+            if former is not group:
+                self._kinds.subtract([] if former is None else [former.name])
+                self._kinds[group.name] += 1
+                self.groups[machine.group_id] = group
+        self._timers.set(group, retry_us)
+
+    def submit(self, changes: list[Change], done: Done = lambda error: None) -> None:
+        self._submit(changes, done)
+
+    def may_write(self, size: int) -> bool:
+        """Large records may only use half of the memory, so that one client's groups do not keep
+        out those of others."""
+        is_large = size > LARGE_BYTES
+        if is_large and self._live_bytes() + size > LIVE_BYTES_MAX // 2:
+            return False
+        return size <= self._replica.max_message_bytes
+
+    def may_hold(self, size: int) -> bool:
+        return self._memory.used + size <= self._memory.limit
+
+    def _obtain(self, group_id: str) -> Group | None:
+        """The group, or a new classic one; None if there are too many groups."""
+        group = self.find(group_id)
+        if group is None and not self._has_too_many_groups():
+            return Classic(self, group_id)
         return group
 
     def _has_too_many_groups(self) -> bool:
-        known = len(self._groups) + len(self._committed.groups) + len(self._emptied)
+        """Only classic groups can exist without records."""
+        known = self._kinds[Classic.name] + len(self._committed.groups) + len(self._emptied)
         return self._is_full(known >= GROUPS_MAX)
 
     def _is_full(self, full: bool) -> bool:
@@ -191,276 +198,77 @@ class Coordinator(PartitionCoordinator):
         self._full = full
         return full
 
-    def _look(self, group: ClassicGroup, passed_us: int) -> None:
-        if group.deadline is not None and group.deadline <= passed_us:
-            group.tick(self._reactor.now_us())
-            self._after(group)
-        else:
-            self._timers.set(group, group.deadline)
+    # --- members
 
-    def _after(self, group: ClassicGroup) -> None:
-        """Carry out the effects of a call."""
-        for persist in self._answer(group):
-            self._persist(group, persist)
-        if self.state is State.CLOSED:
-            return
-        self._held.set(group, group.held_bytes)
-        if group.gone or (group.idle and group.snapshot() is None):
-            self._discard(group)
-        else:
-            self._timers.set(group, group.deadline)
-
-    def _discard(self, group: ClassicGroup) -> None:
-        self._held.set(group, 0)
-        if self._groups.get(group.group_id) is group:
-            del self._groups[group.group_id]
-        self._timers.forget(group)
-
-    def _answer(self, group: ClassicGroup) -> list[Persist]:
-        """Deliver the answers; return the records to write."""
-        persists = []
-        for effect in group.effects():
-            if isinstance(effect, Persist):
-                persists.append(effect)
-            else:
-                effect.ticket.answered(effect)  # type: ignore[attr-defined]
-        return persists
-
-    def _persist(self, group: ClassicGroup, persist: Persist) -> None:
-        value = None
-        if persist.snapshot is not None:
-            value = encode_group(GroupValue(persist.snapshot, self._reactor.wall_ms()))
-        change = Change(GroupKey(group.group_id), value)
-
-        def done(error: ErrorCode) -> None:
-            if self.state is not State.CLOSED:
-                group.persisted(self._reactor.now_us(), persist.token, error)
-                self._after(group)
-
-        if value is not None and not self._has_room(len(value)):
-            self._reactor.call_soon(lambda: done(ErrorCode.MESSAGE_TOO_LARGE))
-        else:
-            self._submit([change], done)
-
-    def _has_room(self, size: int) -> bool:
-        """For a group's record. Large ones may only use half of the memory, so that one client's
-        groups do not keep out those of others."""
-        is_large = size > LARGE_BYTES
-        if is_large and self._live_bytes() + size > LIVE_BYTES_MAX // 2:
-            return False
-        return size <= self._replica.max_message_bytes
-
-    # --- members of groups whose partitions the broker assigns
-
-    def consumer_heartbeat(
-        self, group_id: str, request: Heartbeat, topics: Topics, answered: Answered
-    ) -> HeartbeatAnswer | None:
-        """See `ConsumerGroups.heartbeat`. A classic group may change its kind with the first member
-        of the new protocol."""
-        self._check_size(request)
-        if self.consumer_groups.get(group_id) is not None:
-            return self.consumer_groups.heartbeat(group_id, request, topics, answered)
-        classic = self._replaceable(group_id, request, "consumer group")
-        if classic is None or classic.idle:
-            group = ConsumerGroup(group_id, self._settings().consumer_groups)
-        else:
-            group = self._upgraded(classic, topics)
-        return self._begin(self.consumer_groups, group, classic, request, topics, answered)
-
-    def streams_heartbeat(
-        self, group_id: str, request: Heartbeat, topics: Topics, answered: Answered
-    ) -> HeartbeatAnswer | None:
-        """See `ConsumerGroups.heartbeat`. A classic group without members may change its kind."""
-        self._check_size(request)
-        if self.streams_groups.get(group_id) is not None:
-            return self.streams_groups.heartbeat(group_id, request, topics, answered)
-        classic = self._replaceable(group_id, request, "streams group")
-        if classic is not None and not classic.idle:
-            text = f"{group_id} is a classic group: first, the sessions of its members have to end"
-            again = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS  # the last one has just left
-            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if classic.size else again, text)
-        group = StreamsGroup(group_id, self._settings().streams_groups)
-        return self._begin(self.streams_groups, group, classic, request, topics, answered)
-
-    def _check_size(self, request: Heartbeat) -> None:
-        if not self._has_room(request.size):
+    def group_heartbeat(
+        self,
+        kind: type[Assigned[R, A]],
+        group_id: str,
+        request: R,
+        topics: Topics,
+        answered: Callable[[A | ErrorCode], None],
+    ) -> A | None:
+        """See `Assigned.group_heartbeat`. A group of this kind begins with its first member."""
+        if not self.may_write(request.size):
             text = "the subscription is too long, or other groups have too much metadata"
             raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
+        group = self.get(group_id, kind)
+        if group is None:
+            if request.epoch != JOINS:
+                raise kind.missing(group_id)
+            group = self._new(kind, group_id, topics)
+        return group.group_heartbeat(request, topics, answered)
 
-    def _replaceable(self, group_id: str, request: Heartbeat, kind: str) -> ClassicGroup | None:
-        """The classic group whose place a new one takes, if there is one."""
-        if request.epoch != JOINS or self.assigned.get(group_id) is not None:
-            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no {kind} {group_id}")
-        classic = self._find(group_id)
-        if classic is None and self._has_too_many_groups():
-            raise KafkaError(ErrorCode.POLICY_VIOLATION, "there are too many groups")
-        return classic
-
-    def _begin(
-        self,
-        groups: ConsumerGroups,
-        group: ConsumerGroup,
-        classic: ClassicGroup | None,
-        request: Heartbeat,
-        topics: Topics,
-        answered: Answered,
-    ) -> HeartbeatAnswer | None:
-        """The first heartbeat of a group."""
-        key = GroupKey(group.group_id)
-        record = [Change(key, None)] if classic and classic.snapshot() else []
-        answer = groups.heartbeat(group.group_id, request, topics, answered, group, record)
-        if classic is not None:
-            classic.drop(ErrorCode.REBALANCE_IN_PROGRESS)
-            self._answer(classic)
-            self._discard(classic)
-        return answer
-
-    def create_share_group(self, group_id: str, done: Done) -> None:
+    def create(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics, done: Done) -> None:
         """`done` is called when there is such a group, at once or later. Raises KafkaError."""
-        if self.share_groups.get(group_id) is not None:
+        if self.get(group_id, kind) is not None:
             done(ErrorCode.NONE)
             return
-        self._check_new_share_group(group_id)
-        self.share_groups.create(group_id, done)
+        group = self._new(kind, group_id, topics)
+        group.machine.begin()
+        group.write(done)
 
-    def _check_new_share_group(self, group_id: str) -> None:
-        """Consumer groups do not become share groups, even if they are empty: they have committed
-        offsets."""
-        if self.exists(group_id):
-            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"{group_id} is not a share group")
-        if self._has_too_many_groups():
+    def _new(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics) -> Assigned[R, A]:
+        """It enters the table with its first write. Raises KafkaError."""
+        group, former = kind(self, group_id), self.find(group_id)
+        if former is not None:
+            group.succeed(former, topics)
+        elif self._has_too_many_groups():
             raise KafkaError(ErrorCode.POLICY_VIOLATION, "there are too many groups")
-
-    def share_heartbeat(
-        self, group_id: str, request: Heartbeat, topics: Topics, answered: Answered
-    ) -> HeartbeatAnswer | None:
-        """See `ConsumerGroups.heartbeat`."""
-        self._check_size(request)
-        new = None
-        if self.share_groups.get(group_id) is None:
-            if request.epoch != JOINS:
-                text = f"there is no share group {group_id}"
-                raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
-            self._check_new_share_group(group_id)
-            new = ShareGroup(group_id, self._settings().share_groups)
-        return self.share_groups.heartbeat(group_id, request, topics, answered, new)
-
-    def _upgraded(self, classic: ClassicGroup, topics: Topics) -> ConsumerGroup:
-        """The consumer group that a classic group with members becomes."""
-        settings, generation = self._settings().consumer_groups, classic.snapshot()
-        if (
-            not settings.may_upgrade
-            or classic.protocol_type != CONSUMER
-            or classic.size > settings.max_size
-        ):
-            text = f"{classic.group_id} is a classic group, and cannot become one of the other kind"
-            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
-        if classic.state is not GroupState.STABLE or generation is None:
-            text = f"{classic.group_id} is a classic group that is rebalancing"
-            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
-        now_us = self._reactor.now_us()
-        return classic_members.upgrade(classic.group_id, settings, generation, topics, now_us)
-
-    def _downgraded(self, group_id: str, generation: GroupSnapshot) -> None:
-        value = encode_group(GroupValue(generation, self._reactor.wall_ms()))
-        self._submit([Change(GroupKey(group_id), value)], lambda error: None)
-        self._restore_group(group_id, generation)
-        self._groups[group_id].rebalance(self._reactor.now_us())
-        self._after(self._groups[group_id])
-
-    # --- members of classic groups
+        return group
 
     def join(
-        self, group_id: str, requester: Requester, request: JoinRequest, topics: Topics
+        self, group_id: str, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """A code other than NONE is the answer; otherwise `requester` gets one, now or later."""
-        if not self._settings().groups.allows_session(request.session_timeout_ms):
+        """See `Group.join`. A classic group begins with its first member."""
+        if not self.settings().groups.allows_session(request.session_timeout_ms):
             return ErrorCode.INVALID_SESSION_TIMEOUT
-        consumer_group = self.consumer_groups.get(group_id)
-        streams_group = self.streams_groups.get(group_id)
-        if self.share_groups.get(group_id) or (streams_group and streams_group.members):
-            return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-        if consumer_group is not None and consumer_group.members:
-            if not self._has_room(size_of(request.protocols)):
-                return ErrorCode.POLICY_VIOLATION
-            self.consumer_groups.join(consumer_group, requester, request, topics)
-            return ErrorCode.NONE
-        group = self._find(group_id)
-        if group is None and request.member_id:
-            return ErrorCode.UNKNOWN_MEMBER_ID
-        if consumer_group is not None:
-            self.consumer_groups.erase(consumer_group)
-        if streams_group is not None:
-            self.streams_groups.erase(streams_group)
-        if not self._held.has_room(size_of(request.protocols)):
-            return ErrorCode.GROUP_MAX_SIZE_REACHED
-        group = group or self._obtain(group_id)
-        if group is None:
-            return ErrorCode.POLICY_VIOLATION
-        group.join(self._reactor.now_us(), requester, request)
-        self._after(group)
-        return ErrorCode.NONE
-
-    def sync(self, group_id: str, requester: Requester, request: SyncRequest) -> ErrorCode:
-        """A code other than NONE is the answer; otherwise `requester` gets one, now or later."""
-        consumer_group = self.consumer_groups.get(group_id)
-        if consumer_group is not None:
-            self.consumer_groups.sync(consumer_group, requester, request)
-            return ErrorCode.NONE
-        group = self._find(group_id)
-        if group is None:
-            return ErrorCode.UNKNOWN_MEMBER_ID
-        assigned = sum(map(len, (request.assignments or {}).values()))
-        if not self._held.has_room(assigned):
-            return ErrorCode.GROUP_MAX_SIZE_REACHED
-        group.sync(self._reactor.now_us(), requester, request)
-        self._after(group)
-        return ErrorCode.NONE
-
-    def forget(self, group_id: str, requester: Requester) -> None:
-        """The client behind `requester` has left."""
-        group = self._groups.get(group_id)
-        if group is not None:
-            group.forget(self._reactor.now_us(), requester)
-            self._after(group)
-
-    def heartbeat(self, group_id: str, request: HeartbeatRequest) -> ErrorCode:
-        """The answer to a heartbeat."""
-        consumer_group = self.consumer_groups.get(group_id)
-        if consumer_group is not None:
-            return self.consumer_groups.classic_heartbeat(consumer_group, request)
-        group = self._find(group_id)
-        if group is None:
-            return ErrorCode.UNKNOWN_MEMBER_ID
-        error = group.heartbeat(self._reactor.now_us(), request)
-        self._after(group)
-        return error
-
-    def leave(self, group_id: str, requests: list[LeaveRequest]) -> list[ErrorCode]:
-        """One answer per member."""
-        consumer_group = self.consumer_groups.get(group_id)
-        if consumer_group is not None:
-            return self.consumer_groups.leave(consumer_group, requests)
-        group = self._find(group_id)
-        if group is None:
-            return [ErrorCode.UNKNOWN_MEMBER_ID] * len(requests)
-        errors = group.leave(self._reactor.now_us(), requests)
-        self._after(group)
-        return errors
+        group = self.find(group_id)
+        if group is None or group.gives_way:
+            if request.member_id:
+                return ErrorCode.UNKNOWN_MEMBER_ID
+            if group is not None:
+                group.delete()
+            group = self._obtain(group_id)
+        return ErrorCode.POLICY_VIOLATION if group is None else group.join(ticket, request, topics)
 
     # --- offsets
 
     def commit(
         self,
         group_id: str,
-        member: Member,
+        sender: Committer,
         offsets: Mapping[TopicPartition, CommittedOffset],
         done: Done,
         producer: Producer = NO_PRODUCER,
     ) -> ErrorCode:
         """A code other than NONE is the answer; otherwise `done` is called later. With a producer,
         the offsets are part of its transaction."""
-        error = self._check_commit(group_id, member, offsets, transactional=producer != NO_PRODUCER)
+        is_member = sender.generation >= 0
+        group = self.find(group_id) if is_member else self._obtain(group_id)
+        if group is None:
+            return ErrorCode.ILLEGAL_GENERATION if is_member else ErrorCode.POLICY_VIOLATION
+        error = group.check_commit(sender, offsets, transactional=producer != NO_PRODUCER)
         if error is ErrorCode.NONE and self._is_full(self._live_bytes() > LIVE_BYTES_MAX):
             # Every open transaction has values of its own, also for offsets that exist.
             is_new = producer != NO_PRODUCER and self._open.size_bytes > LIVE_BYTES_MAX
@@ -470,38 +278,6 @@ class Coordinator(PartitionCoordinator):
             changes = [Change(OffsetKey(group_id, *place), v) for place, v in offsets.items()]
             self._submit(changes, done, producer)
         return error
-
-    def _check_commit(
-        self,
-        group_id: str,
-        member: Member,
-        places: Iterable[TopicPartition],
-        *,
-        transactional: bool,
-    ) -> ErrorCode:
-        assigned = self.assigned.get(group_id)
-        if assigned is not None:
-            if self.share_groups.get(group_id) is not None:
-                return ErrorCode.GROUP_ID_NOT_FOUND
-            if transactional and member == Member():
-                return ErrorCode.NONE  # producers need not say for which member they commit
-            error = assigned.check_commit(member.member_id, member.generation, places)
-            is_stale = transactional and error is ErrorCode.STALE_MEMBER_EPOCH
-            return ErrorCode.ILLEGAL_GENERATION if is_stale else error
-        group = self._find(group_id)
-        if group is None and member.generation >= 0:
-            return ErrorCode.ILLEGAL_GENERATION
-        group = group or self._obtain(group_id)
-        if group is None:
-            return ErrorCode.POLICY_VIOLATION
-        error = group.check_commit(self._reactor.now_us(), *member, transactional=transactional)
-        self._after(group)
-        return error
-
-    def check_fetch(self, group_id: str, member_id: str, epoch: int) -> ErrorCode:
-        """May this member fetch offsets? Members of classic groups do not say who they are."""
-        group = self.assigned.get(group_id)
-        return ErrorCode.NONE if group is None else group.check_fetch(member_id, epoch)
 
     def in_transaction(self, producer: Producer) -> bool:
         """Has the producer an open transaction in this partition?"""
@@ -541,49 +317,15 @@ class Coordinator(PartitionCoordinator):
             keys, done, late=late
         )
 
-    def topics_in_use(self, group_id: str) -> frozenset[str] | None:
-        """Topics that members of the group subscribe to; None if unknown, then it may be any."""
-        assigned = self.assigned.get(group_id)
-        if assigned is not None:
-            return assigned.topics
-        group = self._groups.get(group_id)
-        if group is None:
-            return frozenset()
-        self._after(group)  # `exists` may have made it
-        return group.topics
-
     # --- whole groups
-
-    def exists(self, group_id: str) -> bool:
-        """Is there such a group, of any kind?"""
-        return self.assigned.get(group_id) is not None or self._find(group_id) is not None
-
-    def describe(self, group_id: str) -> GroupDescription | None:
-        """The description of a classic group; None if there is none."""
-        group = self._find(group_id)
-        if group is None:
-            return None
-        description = group.describe()
-        self._after(group)
-        return description
 
     def delete(self, group_id: str, done: Done) -> ErrorCode:
         """A code other than NONE is the answer; otherwise `done` is called later."""
-        assigned = self.assigned.get(group_id)
-        if assigned is not None:
-            if assigned.members:
-                return ErrorCode.NON_EMPTY_GROUP
-            key = ConsumerKey(group_id, assigned.layout.group)
-            done = offset_deletion.unless_it_stays(self._committed, key, done)
-            self.assigned.erase(assigned)
-            error = ErrorCode.NONE
-        else:
-            group = self._find(group_id)
-            if group is None:
-                return ErrorCode.GROUP_ID_NOT_FOUND
-            error = group.delete()
-            done = offset_deletion.unless_it_stays(self._committed, GroupKey(group_id), done)
-            self._after(group)
+        group = self.find(group_id)
+        if group is None:
+            return ErrorCode.GROUP_ID_NOT_FOUND
+        done = offset_deletion.unless_it_stays(self._committed, group.key, done)
+        error = group.delete()
         if error is ErrorCode.NONE:
             self._emptied.pop(group_id, None)
             keys = [OffsetKey(group_id, *place) for place in self.offsets(group_id)]
@@ -620,34 +362,23 @@ class Coordinator(PartitionCoordinator):
     def expire(self) -> None:
         """Delete offsets that have expired (KIP-211)."""
         self._emptied.clear()
-        for group_id in list(self.ids()):
-            self._expire(group_id)
+        for group_id, committed in list(self._committed.groups.items()):
+            self._expire(self.or_empty(group_id), committed)
 
-    def _expire(self, group_id: str) -> None:
-        committed, in_use = self._committed.groups.get(group_id), self.topics_in_use(group_id)
-        if committed is None or in_use is None:
+    def _expire(self, group: Group, committed: CommittedGroup) -> None:
+        group_id, in_use = group.machine.group_id, group.machine.topics
+        if in_use is None:
             return
-        if committed.members is not None and self.assigned.get(group_id) is not None:
-            # refused when the group became one of the new kind
-            self._submit([Change(GroupKey(group_id), None)], lambda error: None)
-        now_ms, retention_ms = self._reactor.wall_ms(), self._settings().retention_ms
+        if committed.members is not None and group.key != GroupKey(group_id):
+            # refused when the group changed its kind
+            self.submit([Change(GroupKey(group_id), None)])
+        now_ms, retention_ms = self._reactor.wall_ms(), self.settings().retention_ms
         left_ms = -1
-        if committed.members is not None and not self.members(group_id):
+        if committed.members is not None and not group.machine.size:
             left_ms = decode_group(committed.members).since_ms
         places = expired(committed, in_use, left_ms, now_ms, retention_ms)
         if places:
             # refused deletions are repeated at the next check
             self._remove([OffsetKey(group_id, *place) for place in places], lambda error: None)
         elif not committed.offsets:
-            self._delete_unused(group_id)
-
-    def _delete_unused(self, group_id: str) -> None:
-        """Delete the records of a group without members and offsets."""
-        assigned, group = self.assigned.get(group_id), self._find(group_id)
-        if assigned is not None and not assigned.members:
-            if self.share_groups.get(group_id) is None:  # they have states elsewhere
-                self.assigned.erase(assigned)
-        if group is not None:
-            if group.idle and group.snapshot() is not None:
-                group.delete()
-            self._after(group)
+            group.expire()

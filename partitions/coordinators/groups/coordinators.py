@@ -8,8 +8,8 @@ from typing import Any
 
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.rpc import Answer, OnAnswer, Rpc
-from partitions.coordinators.groups.coordinator import Coordinator
-from partitions.coordinators.groups.member_memory import MemberMemory
+from partitions.coordinators.groups.coordinator import Coordinator, MemberMemory
+from partitions.coordinators.groups.kinds import Share
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.runtime.coordinator import State
 from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
@@ -122,7 +122,7 @@ class ShareGroupExistence:
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         (group_id,) = arguments
         try:
-            exists = self._coordinators.find(group_id).share_groups.get(group_id) is not None
+            exists = self._coordinators.find(group_id).get(group_id, Share) is not None
             error = ErrorCode.NONE if exists else ErrorCode.GROUP_ID_NOT_FOUND
         except KafkaError as refused:
             error = refused.code

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from itertools import islice
+from typing import NamedTuple
 
 from partitions.coordinators.groups.consumer.records import ConsumerKey
 from partitions.coordinators.groups.records import (
@@ -26,6 +27,15 @@ EXPIRED_MAX = 10_000
 """Offsets of one group that expire at one time, which limits the pending records."""
 
 
+class Committer(NamedTuple):
+    """The sender of an offset commit: a member of the group, or a client outside it (generation -1,
+    no id)."""
+
+    member_id: str = ""
+    group_instance_id: str | None = None
+    generation: int = -1
+
+
 class CommittedGroup:
     """One group's committed records."""
 
@@ -36,7 +46,7 @@ class CommittedGroup:
         self.members: bytes | None = None
         """The value of a classic group's own record (`records.decode_group`)."""
         self.consumer: dict[ConsumerKey, bytes] = {}
-        """The records of a group of the protocol `consumer`."""
+        """The records of a consumer, share or streams group, the latest one last."""
 
     @property
     def empty(self) -> bool:

@@ -31,7 +31,7 @@ def _no_own_sharing(group_id: str) -> Sharing | None:
 
 @dataclass(frozen=True, slots=True)
 class ConsumerGroupSettings:
-    """Of groups of the protocol `consumer`."""
+    """Of groups of the protocol `consumer`; share and streams groups have the like."""
 
     session_timeout_ms: int = 45_000
     """group.consumer.session.timeout.ms: a member that is silent for so long is removed."""
@@ -60,8 +60,6 @@ class StreamsGroupSettings(ConsumerGroupSettings):
     """Of streams groups."""
 
     assignors: tuple[str, ...] = ("sticky",)
-    may_upgrade: bool = False
-    may_downgrade: bool = False
     standby_replicas: int = 0
     """group.streams.num.standby.replicas: copies of each task with state."""
     initial_rebalance_delay_ms: int = 3_000
@@ -124,8 +122,6 @@ class CoordinatorSettings(NamedTuple):
     retention_ms: int = 7 * 24 * 3600 * 1000
     """offsets.retention.minutes."""
     consumer_groups: ConsumerGroupSettings = ConsumerGroupSettings()
-    share_groups: ConsumerGroupSettings = ConsumerGroupSettings(
-        max_size=200, assignors=("simple",), may_upgrade=False, may_downgrade=False
-    )
+    share_groups: ConsumerGroupSettings = ConsumerGroupSettings(max_size=200, assignors=("simple",))
     """group.share.session.timeout.ms and so on."""
     streams_groups: StreamsGroupSettings = StreamsGroupSettings()

@@ -1,11 +1,11 @@
-"""The members of a consumer group: what each subscribes to, and what it reads."""
+"""The members of a group: what each subscribes to, and what it reads."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
 
 from partitions.coordinators.groups.classic.members import size_of as protocols_size
 
@@ -78,6 +78,7 @@ class Subscription:
 
 
 _NEW = ClassicProtocols(0, ())
+S = TypeVar("S", bound=Subscription)
 
 
 class Position(NamedTuple):
@@ -98,11 +99,11 @@ class Position(NamedTuple):
 
 
 @dataclass(eq=False, slots=True)
-class Member:
-    """One member. `ConsumerGroup` counts: change it there."""
+class Member(Generic[S]):
+    """One member. Its group counts: change it there."""
 
     member_id: str
-    subscription: Subscription = Subscription()
+    subscription: S
     position: Position = Position()
     session_end_us: int = 0
     revocation_end_us: int | None = None

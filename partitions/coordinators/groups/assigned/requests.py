@@ -1,18 +1,12 @@
-"""The heartbeats of members, and what a group asks and tells about itself."""
+"""The heartbeats of members, their answers, and the topics that a group looks up."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
-from partitions.coordinators.groups.assigned.members import (
-    NOTHING,
-    Assignment,
-    Position,
-    Subscription,
-    size_of,
-)
+from partitions.coordinators.groups.assigned.members import Assignment, Subscription, size_of
 
 JOINS = 0
 """The epoch of a member that joins."""
@@ -43,14 +37,6 @@ class Heartbeat:
     def size(self) -> int:
         """Size of the subscription in a record, if it has changed."""
         return size_of(self.topics or ()) + len(self.pattern or "")
-
-    @property
-    def is_full(self) -> bool:
-        """Has it every field? Members send such a one when they join, and after errors."""
-        subscribes = self.topics is not None or self.pattern is not None
-        return self.epoch == JOINS or (
-            self.rebalance_timeout_ms != -1 and subscribes and self.owned is not None
-        )
 
     def applied_to(self, known: Subscription) -> Subscription:
         """What is known of the member after this heartbeat."""
@@ -100,22 +86,3 @@ class Topics(Protocol):
     def matching(self, pattern: str) -> frozenset[str]:
         """The topics that match a regular expression and that the member may describe. Raises
         KafkaError if it is not valid."""
-
-
-class MemberDescription(NamedTuple):
-    """One member for ConsumerGroupDescribe."""
-
-    member_id: str
-    subscription: Subscription
-    position: Position
-    target: Assignment = NOTHING
-
-
-class ConsumerGroupDescription(NamedTuple):
-    """A group for ConsumerGroupDescribe."""
-
-    state: str
-    epoch: int
-    target_epoch: int
-    assignor: str
-    members: tuple[MemberDescription, ...]

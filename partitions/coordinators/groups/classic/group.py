@@ -381,7 +381,7 @@ class ClassicGroup:
             self.state,
             phases.protocol_type or "",
             protocol or "",
-            tuple(member.describe(protocol) for member in phases.members),
+            tuple(member.snapshot(protocol, member.assignment) for member in phases.members),
         )
 
     def snapshot(self) -> GroupSnapshot | None:

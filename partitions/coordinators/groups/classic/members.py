@@ -6,9 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from partitions.coordinators.groups.classic.messages import (
-    JoinedMember,
     JoinRequest,
-    MemberDescription,
     MemberSnapshot,
     Protocols,
     Ticket,
@@ -86,7 +84,7 @@ class Member:
         return b""
 
     def snapshot(self, protocol: str | None, assignment: bytes) -> MemberSnapshot:
-        """The member in the record of a generation with `protocol`."""
+        """The member in a generation with `protocol`."""
         return MemberSnapshot(
             self.member_id,
             self.group_instance_id,
@@ -96,21 +94,6 @@ class Member:
             self.session_timeout_ms,
             self.metadata(protocol),
             assignment,
-        )
-
-    def joined(self, protocol: str | None) -> JoinedMember:
-        """The member as shown to the leader of a generation with `protocol`."""
-        return JoinedMember(self.member_id, self.group_instance_id, self.metadata(protocol))
-
-    def describe(self, protocol: str | None) -> MemberDescription:
-        """The member in DescribeGroups; `protocol` is None if none is in use."""
-        return MemberDescription(
-            self.member_id,
-            self.group_instance_id,
-            self.client_id,
-            self.client_host,
-            self.metadata(protocol),
-            self.assignment,
         )
 
 

@@ -3,21 +3,31 @@ write, and descriptions."""
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import NamedTuple, TypeAlias
+from typing import Any, Protocol, TypeAlias, TypeVar
 
 from partitions.errors import ErrorCode
 
-Ticket: TypeAlias = Hashable
-"""The caller's identifier of a request that waits for its answer; never None."""
 Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
 """(name, the member's metadata for that protocol), the preferred one first."""
 UNKNOWN_MEMBER = ""
 """The member id of a client that has none yet."""
-NO_GENERATION = -1
-"""The generation of an offset commit that comes from outside the group."""
+
+
+_A_contra = TypeVar("_A_contra", contravariant=True)
+
+
+class Requester(Protocol[_A_contra]):
+    """A client that waits for a JoinGroup or SyncGroup response."""
+
+    def answered(self, answer: _A_contra) -> None:
+        """Deliver the answer; called once."""
+
+
+Ticket: TypeAlias = Requester[Any]
+"""Either of them: state machines only compare tickets."""
 
 
 class GroupState(Enum):
@@ -32,7 +42,7 @@ class GroupState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class MemberSnapshot:
-    """One member in GroupMetadataValue."""
+    """One member, as the group's record, its leader and operators get it."""
 
     member_id: str
     group_instance_id: str | None
@@ -56,14 +66,6 @@ class GroupSnapshot:
     members: tuple[MemberSnapshot, ...] = ()
 
 
-class JoinedMember(NamedTuple):
-    """A member in the JoinGroup response of the leader."""
-
-    member_id: str
-    group_instance_id: str | None
-    metadata: bytes
-
-
 @dataclass(frozen=True, slots=True)
 class JoinAnswer:
     """The answer to a join. With an error, only `member_id` is set as well."""
@@ -76,7 +78,7 @@ class JoinAnswer:
     protocol_name: str | None = None
     leader: str = ""
     skip_assignment: bool = False
-    members: tuple[JoinedMember, ...] = ()
+    members: tuple[MemberSnapshot, ...] = ()
     """For the leader: all members. For others: none."""
 
 
@@ -105,19 +107,6 @@ Effect: TypeAlias = JoinAnswer | SyncAnswer | Persist
 
 
 @dataclass(frozen=True, slots=True)
-class MemberDescription:
-    """One member for DescribeGroups."""
-
-    member_id: str
-    group_instance_id: str | None
-    client_id: str
-    client_host: str
-    metadata: bytes
-    """Its metadata for the group's protocol; empty unless the group is stable."""
-    assignment: bytes
-
-
-@dataclass(frozen=True, slots=True)
 class GroupDescription:
     """A group for DescribeGroups."""
 
@@ -127,7 +116,8 @@ class GroupDescription:
     """Empty for a group that never had a member."""
     protocol: str
     """Empty unless the group is stable."""
-    members: tuple[MemberDescription, ...]
+    members: tuple[MemberSnapshot, ...]
+    """Their subscriptions are empty unless the group is stable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +139,6 @@ class JoinRequest:
     protocol_type: str
     protocols: Protocols
     """In order of preference."""
-    reason: str | None = None
     requires_known_member_id: bool = True
     """The version has MEMBER_ID_REQUIRED (JoinGroup 4 and later)."""
     can_skip_assignment: bool = False
@@ -186,4 +175,3 @@ class LeaveRequest:
 
     member_id: str
     group_instance_id: str | None = None
-    reason: str | None = None

@@ -143,7 +143,7 @@ class Phases:
             self.protocol_type,
             self.protocol,
             self.members.leader or "",
-            members=tuple(m.joined(self.protocol) for m in self.members) if leads else (),
+            members=tuple(m.snapshot(self.protocol, b"") for m in self.members) if leads else (),
         )
 
     def assignment_for(self, member: Member, ticket: Ticket) -> SyncAnswer:
@@ -392,13 +392,13 @@ class PendingAnswers:
 
     def answer_join(self, members: Members, member: Member, answer: JoinAnswer) -> None:
         """Answer the member's JoinGroup."""
-        del self._by_ticket[member.join_ticket]
+        del self._by_ticket[answer.ticket]
         members.set_join_ticket(member, None)
         self.effects.append(answer)
 
     def answer_sync(self, member: Member, answer: SyncAnswer) -> None:
         """Answer the member's SyncGroup."""
-        del self._by_ticket[member.sync_ticket]
+        del self._by_ticket[answer.ticket]
         member.sync_ticket = None
         self.effects.append(answer)
 
@@ -426,7 +426,7 @@ class PendingAnswers:
         return member
 
     def _register(self, ticket: Ticket, member: Member) -> None:
-        if ticket is None or ticket in self._by_ticket:
+        if ticket in self._by_ticket:
             raise ValueError(f"ticket {ticket!r} is in use: every request needs its own")
         self._by_ticket[ticket] = member
 

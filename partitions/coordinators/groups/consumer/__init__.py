@@ -1,12 +1,5 @@
 """Consumer groups of the protocol `consumer` (KIP-848): the broker assigns the partitions.
 
-Members only send heartbeats. A change of the group leads to a new target assignment, and every
-member goes there by itself: first it gives up what it has to, then it gets what others have given
-up. Members whose partitions stay the same notice nothing.
-
-`ConsumerGroup` is the state machine of one group. Its inputs are heartbeats with the time and the
-cluster's topics, its effects are answers and records to write. Its state is what its records say:
-there is nothing that only one coordinator knows, except when sessions end.
-
-Start reading at `group`, then `reconciliation` and `assignors`.
+`group` has what they add to `partitions.coordinators.groups.assigned`. While the clients of a group
+move from one protocol to the other, it has `classic_members` too.
 """

@@ -73,7 +73,7 @@ def join(
     )
 
 
-def _joining(group: ConsumerGroup, request: JoinRequest) -> Member | None:
+def _joining(group: ConsumerGroup, request: JoinRequest) -> Member[Subscription] | None:
     """The member that joins again, or is replaced; None if it is new."""
     holder = group.static_member(request.group_instance_id)
     if holder is not None and request.member_id not in ("", holder.member_id):
@@ -159,7 +159,7 @@ def heartbeat(group: ConsumerGroup, now_us: int, request: HeartbeatRequest) -> E
     return ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def _has_to_join(group: ConsumerGroup, member: Member) -> bool:
+def _has_to_join(group: ConsumerGroup, member: Member[Subscription]) -> bool:
     position = member.position
     if position.state is MemberState.UNRELEASED_PARTITIONS and not group.waits(member):
         return True
@@ -168,7 +168,7 @@ def _has_to_join(group: ConsumerGroup, member: Member) -> bool:
 
 def _sender(
     group: ConsumerGroup, member_id: str, instance_id: str | None, generation: int
-) -> Member | ErrorCode:
+) -> Member[Subscription] | ErrorCode:
     holder = group.static_member(instance_id)
     if holder is not None and holder.member_id != member_id:
         return ErrorCode.FENCED_INSTANCE_ID

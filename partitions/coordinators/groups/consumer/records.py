@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Generic, NamedTuple, TypeAlias
 
 from partitions.coordinators.groups.assigned.members import (
     Assignment,
     ClassicProtocols,
     MemberState,
     Position,
+    S,
     Subscription,
     by_topic,
 )
@@ -91,7 +92,7 @@ Since: TypeAlias = Mapping[tuple[Any, int], int]
 """The epoch of a member when it got each of its partitions."""
 
 
-class Layout(NamedTuple):
+class Layout(NamedTuple, Generic[S]):
     """The records of one kind of groups."""
 
     group: Kind
@@ -101,8 +102,8 @@ class Layout(NamedTuple):
     position: Kind
     encode_group_epoch: Callable[[GroupEpoch], bytes]
     decode_group_epoch: Callable[[bytes], GroupEpoch]
-    encode_subscription: Callable[[Any], bytes]
-    decode_subscription: Callable[[bytes], Subscription]
+    encode_subscription: Callable[[S], bytes]
+    decode_subscription: Callable[[bytes], S]
     encode_position: Callable[[Position, Since], bytes]
     decode_position: Callable[[bytes], tuple[Position, Since]]
     encode_target: Callable[[Assignment], bytes]

@@ -2,28 +2,69 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Set
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from partitions.coordinators.groups.assigned.assignors import Assignor
-from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, Member
+from partitions.coordinators.groups.assigned.assignors import (
+    Assignments,
+    Assignor,
+    Subscriber,
+    assign_uniform,
+    by_subscribers,
+)
+from partitions.coordinators.groups.assigned.members import (
+    NOTHING,
+    Assignment,
+    Member,
+    Subscription,
+    TopicIdPartition,
+)
 from partitions.coordinators.groups.assigned.requests import Heartbeat
-from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.share.assignor import assign_simple
+from partitions.coordinators.groups.assigned.subscribers import SubscriberGroup
 from partitions.coordinators.groups.share.records import LAYOUT
 
 
-class ShareGroup(ConsumerGroup):
+def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
+    """Kafka's assignor `simple`: as if there were so many copies of each partition that every
+    member gets one."""
+    copies: dict[bytes, int] = {}
+    for subscribers, topics in by_subscribers(members).items():
+        partitions = max(1, sum([sizes[topic] for topic in topics]))
+        copies.update(dict.fromkeys(topics, -(-len(subscribers) // partitions)))
+    used = Counter[TopicIdPartition]()
+
+    def with_copies(assigned: Assignment) -> Assignment:
+        """Copy 2 of partition 1 of 5 is 11."""
+        found = []
+        for topic, partition in assigned:
+            size, copy = sizes.get(topic, 0), used[topic, partition]
+            if partition < size and copy < copies.get(topic, 0):
+                used[topic, partition] += 1
+                found.append((topic, partition + copy * size))
+        return frozenset(found)
+
+    found = assign_uniform(
+        [member._replace(assigned=with_copies(member.assigned)) for member in members],
+        {topic: sizes[topic] * number for topic, number in copies.items()},
+    )
+    return {
+        member_id: frozenset([(topic, copy % sizes[topic]) for topic, copy in places])
+        for member_id, places in found.items()
+    }
+
+
+class ShareGroup(SubscriberGroup):
     """Its members share partitions."""
 
-    layout: ClassVar = LAYOUT
+    layout = LAYOUT
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
 
-    def _is_full(self, request: Heartbeat) -> bool:
+    def is_full(self, request: Heartbeat) -> bool:
         """Its topics are all that a member says."""
         return request.topics is not None
 
-    def _claims(self, member: Member, places: Assignment) -> Set[object]:
+    def claims(self, member: Member[Subscription], places: Assignment) -> Assignment:
         """Others may read these partitions, too."""
         return NOTHING
 

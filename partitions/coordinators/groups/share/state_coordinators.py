@@ -25,10 +25,7 @@ from typing import Any, NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.rpc import Answer, OnAnswer, Rpc
-from partitions.coordinators.groups.share.state_coordinator import (
-    OnSnapshot,
-    ShareStateCoordinator,
-)
+from partitions.coordinators.groups.share.state_coordinator import OnSnapshot, ShareStateCoordinator
 from partitions.coordinators.groups.share.state_records import (
     ShareKey,
     ShareSnapshot,

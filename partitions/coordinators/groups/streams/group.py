@@ -1,4 +1,4 @@
-"""One streams group as a state machine: a consumer group whose members share tasks.
+"""One streams group as a state machine: its members share tasks.
 
 A new epoch also begins when the topics of the application are there at last, or have another number
 of partitions, and when a setting of the assignor has changed.
@@ -6,9 +6,12 @@ of partitions, and when a setting of the assignor has changed.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Set
-from typing import ClassVar, Self
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Set
+from itertools import groupby
 
+from partitions.coordinators.groups.assigned.assignors import Assignments
+from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     Assignment,
@@ -17,26 +20,17 @@ from partitions.coordinators.groups.assigned.members import (
     Position,
     Subscription,
 )
-from partitions.coordinators.groups.assigned.requests import (
-    JOINS,
-    Heartbeat,
-    HeartbeatAnswer,
-    Topics,
-)
-from partitions.coordinators.groups.consumer.group import WAITING_MS, ConsumerGroup
-from partitions.coordinators.groups.consumer.records import ConsumerKey, Kind
-from partitions.coordinators.groups.settings import (
-    ConsumerGroupSettings,
-    Sharing,
-    StreamsGroupSettings,
-)
+from partitions.coordinators.groups.assigned.requests import JOINS, Topics
+from partitions.coordinators.groups.consumer.records import Kind
+from partitions.coordinators.groups.settings import Sharing, StreamsGroupSettings
 from partitions.coordinators.groups.streams import records
 from partitions.coordinators.groups.streams.assignor import Worker, assign_sticky
-from partitions.coordinators.groups.streams.endpoints import Endpoints, endpoint_of
 from partitions.coordinators.groups.streams.internal_topics import Plan, check, plan
 from partitions.coordinators.groups.streams.records import Assessed
 from partitions.coordinators.groups.streams.requests import (
+    Endpoint,
     Instance,
+    Located,
     Status,
     StatusCode,
     StreamsAnswer,
@@ -50,12 +44,15 @@ FIRST_EPOCH = 1
 """The epoch of members that wait for the first assignment: 0 would mean that they join."""
 
 
-class StreamsGroup(ConsumerGroup):
-    """One group. See `ConsumerGroup`."""
+class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
+    """One group."""
 
-    layout: ClassVar = records.LAYOUT
+    layout = records.LAYOUT
+    blank = Instance()
+    outer_records = (Kind.STREAMS_TOPOLOGY,)
+    settings: StreamsGroupSettings
 
-    def __init__(self, group_id: str, settings: ConsumerGroupSettings) -> None:
+    def __init__(self, group_id: str, settings: StreamsGroupSettings) -> None:
         super().__init__(group_id, settings)
         self.topology = Topology()
         self._plan = Plan()
@@ -70,32 +67,13 @@ class StreamsGroup(ConsumerGroup):
         """The member that has asked all others to stop."""
         self._endpoints = Endpoints()
 
-    @classmethod
-    def restored(
-        cls,
-        group_id: str,
-        settings: ConsumerGroupSettings,
-        committed: Mapping[ConsumerKey, bytes],
-        now_us: int,
-    ) -> Self:
-        group = super().restored(group_id, settings, committed, now_us)
-        for (_, kind, _), value in committed.items():
-            if kind is Kind.STREAMS_TOPOLOGY:
-                group._set_topology(records.decode_topology(value))
-            elif kind is Kind.STREAMS_GROUP:
-                group._assessed = records.decode_group(value)[1]
-        group._topics.subscribe(group._subscriptions())
-        return group
-
     # --- heartbeats
 
-    def heartbeat(self, now_us: int, request: Heartbeat, topics: Topics) -> HeartbeatAnswer:
-        """See `ConsumerGroup.heartbeat`."""
-        assert isinstance(request, StreamsHeartbeat)
+    def heartbeat(self, now_us: int, request: StreamsHeartbeat, topics: Topics) -> StreamsAnswer:
         member = self._sender(request)
         self._check_said(member, request)
-        subscription = request.applied_to(Subscription() if member is None else member.subscription)
-        moves = member is not None and _process_of(member) != subscription.process_id
+        subscription = request.instance_after(self.blank if member is None else member.subscription)
+        moves = member is not None and member.subscription.process_id != subscription.process_id
         if moves and request.epoch != JOINS:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "process_id: only changes when it joins")
         self._take_topology(member, request.topology)
@@ -111,7 +89,7 @@ class StreamsGroup(ConsumerGroup):
             self._stopped_by = self._stopped_by or member.member_id
         return self._answer(now_us, member, request, before)
 
-    def _check_said(self, member: Member | None, request: StreamsHeartbeat) -> None:
+    def _check_said(self, member: Member[Instance] | None, request: StreamsHeartbeat) -> None:
         """Clients only say what has changed. One that was told to give up a task before it had it
         says nothing, and others would have to wait until it is removed. So it has to join again:
         then it says that it has no tasks. The same goes for what only a former coordinator knew."""
@@ -124,7 +102,7 @@ class StreamsGroup(ConsumerGroup):
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, text)
 
     def _answer(
-        self, now_us: int, member: Member, request: StreamsHeartbeat, before: Assignment
+        self, now_us: int, member: Member[Instance], request: StreamsHeartbeat, before: Assignment
     ) -> StreamsAnswer:
         """It has the member's tasks if they were others `before`, or if the member says what it
         has: it may not have got the last answer."""
@@ -145,7 +123,7 @@ class StreamsGroup(ConsumerGroup):
             missing=self._plan.missing,
         )
 
-    def _take_topology(self, member: Member | None, new: Topology | None) -> None:
+    def _take_topology(self, member: Member[Instance] | None, new: Topology | None) -> None:
         """The first member says what the application is. KafkaError if this one knows another."""
         if new is None or new == self.topology:
             return
@@ -182,9 +160,8 @@ class StreamsGroup(ConsumerGroup):
             interval_ms = min(interval_ms, -(-(self._delay_end_us - now_us) // 1000))
         return interval_ms
 
-    def _statuses(self, member: Member) -> Iterator[Status]:
+    def _statuses(self, member: Member[Instance]) -> Iterator[Status]:
         instance = member.subscription
-        assert isinstance(instance, Instance)
         if instance.topology_epoch < self.topology.epoch:
             text = f"the group's topology has epoch {self.topology.epoch}"
             yield Status(StatusCode.STALE_TOPOLOGY, f"{text}, not {instance.topology_epoch}")
@@ -197,29 +174,26 @@ class StreamsGroup(ConsumerGroup):
             text = f"member {self._stopped_by} has failed, and asks all others to stop"
             yield Status(StatusCode.SHUTDOWN_APPLICATION, text)
 
-    def leave(self, now_us: int, request: Heartbeat) -> HeartbeatAnswer:
-        """See `ConsumerGroup.leave`."""
-        assert isinstance(request, StreamsHeartbeat)
-        answer = super().leave(now_us, request)
+    def leave(self, now_us: int, request: StreamsHeartbeat) -> StreamsAnswer:
+        member_id = self._leave(now_us, request)
         if request.shuts_down and self.members:
-            self._stopped_by = self._stopped_by or answer.member_id
-        return StreamsAnswer(answer.member_id, answer.epoch)
+            self._stopped_by = self._stopped_by or member_id
+        return StreamsAnswer(member_id, request.epoch)
 
     # --- epochs and targets
 
     @property
     def _sharing(self) -> Sharing:
-        assert isinstance(self.settings, StreamsGroupSettings)
         return self.settings.sharing(self.group_id)
 
-    def _subscriptions(self) -> Iterable[Subscription]:
+    def subscriptions(self) -> Iterable[Subscription]:
         return [Subscription(topics=tuple(self.topology.topics))]
 
-    def _update_epoch(self, topics: Topics) -> None:
+    def update_epoch(self, topics: Topics) -> None:
         configs = (("num.standby.replicas", str(self._sharing.standby_replicas)),)
         changed = self._resubscribed or configs != self._assessed.configs
         if self._resubscribed:
-            self._topics.subscribe(self._subscriptions())
+            self._topics.subscribe(self.subscriptions())
             self._resubscribed = False
         elif self._topics.is_current(topics) and not changed:
             return
@@ -232,50 +206,38 @@ class StreamsGroup(ConsumerGroup):
             self._assessed = assessed
             self._begin_epoch(topics_hash)
 
-    def _update_targets(self) -> None:
-        if self._delay_end_us is not None or self._target_epoch == self._epoch.epoch:
-            return
+    def assign(self) -> Assignments | None:
+        if self._delay_end_us is not None:
+            return None
         workers = [
-            Worker(member_id, _process_of(member), self._targets.get(member_id, NOTHING))
+            Worker(member_id, member.subscription.process_id, self.target(member))
             for member_id, member in self.members.items()
         ]
         stateful = {part.name for part in self.topology.subtopologies if part.changelogs}
         copies = self._sharing.standby_replicas
-        self._set_targets(assign_sticky(workers, self._plan.tasks, stateful, copies))
+        return assign_sticky(workers, self._plan.tasks, stateful, copies)
 
     # --- who has what
 
-    def _claims(self, member: Member, places: Assignment) -> Set[object]:
-        return claims(_process_of(member), places)
+    def claims(self, member: Member[Instance], places: Assignment) -> Set[object]:
+        return claims(member.subscription.process_id, places)
 
-    def _taken(self, member: Member, places: Assignment) -> Assignment:
-        owners, me = self._owners, member.member_id
-        return frozenset(
-            [
-                task
-                for task in places
-                if any(owners.get(claim, me) != me for claim in claims(_process_of(member), [task]))
-            ]
-        )
+    def on_position(self, member: Member[Instance], new: Position) -> None:
+        if member.subscription.endpoint and new.assigned != member.position.assigned:
+            self._endpoints.changed()
 
-    def _set_position(self, now_us: int, member: Member, new: Position) -> None:
-        if new.assigned != member.position.assigned:
-            self._endpoints.changed(member.subscription)
-        super()._set_position(now_us, member, new)
+    def on_subscription(self, member: Member[Instance], new: Instance) -> None:
+        if new.endpoint != member.subscription.endpoint:
+            self._endpoints.changed()
 
-    def _set_subscription(self, member: Member, new: Subscription) -> None:
-        if endpoint_of(new) != endpoint_of(member.subscription):
-            self._endpoints.changed(member.subscription, new)
-        super()._set_subscription(member, new)
-
-    def _drop(self, member: Member) -> None:
-        super()._drop(member)
+    def on_removed(self, member: Member[Instance]) -> None:
         self._said.pop(member.member_id, None)
-        self._endpoints.changed(member.subscription)
+        if member.subscription.endpoint:
+            self._endpoints.changed()
         if not self.members:
             self._stopped_by = ""
 
-    def _places_of(self, partitions: Iterable[tuple[str, int]]) -> Iterable[Task]:
+    def places_of(self, partitions: Iterable[tuple[str, int]]) -> Iterable[Task]:
         part_of = {name: part.name for part in self.topology.subtopologies for name in part.sources}
         return [(Work(Role.ACTIVE, part_of.get(name, "")), number) for name, number in partitions]
 
@@ -283,36 +245,72 @@ class StreamsGroup(ConsumerGroup):
 
     @property
     def state(self) -> str:
-        """Kafka's name of the state."""
         if self.members and self._assessed.topology_epoch != self.topology.epoch:
             return "NotReady"
         return super().state
 
     @property
     def topics(self) -> frozenset[str]:
-        """Names of the topics that members read."""
         return self.topology.sources if self.members else frozenset()
 
-    def erase(self) -> None:
-        """See `ConsumerGroup.erase`."""
-        super().erase()
+    @property
+    def named_topics(self) -> frozenset[str]:
+        return self.topology.topics
+
+    def encode_record(self, kind: Kind) -> bytes:
+        if kind is Kind.STREAMS_TOPOLOGY:
+            return records.encode_topology(self.topology)
+        return records.encode_group(self._epoch, self._assessed)
+
+    def on_record(self, kind: Kind, value: bytes) -> None:
+        if kind is Kind.STREAMS_TOPOLOGY:
+            self._set_topology(records.decode_topology(value))
+        elif kind is Kind.STREAMS_GROUP:
+            self._assessed = records.decode_group(value)[1]
+
+    def on_erased(self) -> None:
         self._set_topology(Topology())
-        self._change(Kind.STREAMS_TOPOLOGY)
-
-    def _place(self, key: ConsumerKey) -> int:
-        """The topology is there before the group, and deleted after it."""
-        if key.kind is Kind.STREAMS_TOPOLOGY:
-            return 4 if self.is_erased else -1
-        return super()._place(key)
-
-    def _value(self, key: ConsumerKey) -> bytes | None:
-        if key.kind is Kind.STREAMS_TOPOLOGY:
-            return None if self.is_erased else records.encode_topology(self.topology)
-        if key.kind is Kind.STREAMS_GROUP and not self.is_erased:
-            return records.encode_group(self._epoch, self._assessed)
-        return super()._value(key)
 
 
-def _process_of(member: Member) -> str:
-    instance = member.subscription
-    return instance.process_id if isinstance(instance, Instance) else ""
+class Endpoints:
+    """Which instance has which partitions, for interactive queries. Members are told when the
+    epoch has changed."""
+
+    def __init__(self) -> None:
+        self.epoch = 0
+        self._located: tuple[Located, ...] | None = None
+
+    def changed(self) -> None:
+        """An endpoint has come or gone, or has other tasks now."""
+        self.epoch += 1
+        self._located = None
+
+    def located(
+        self, members: Iterable[Member[Instance]], topology: Topology, sizes: dict[str, int]
+    ) -> tuple[Located, ...]:
+        """Each endpoint once, also if several members are there. `sizes`: the number of partitions
+        of each topic."""
+        if self._located is None:
+            found: dict[Endpoint, Located] = {}
+            sources = {
+                part.name: sorted(
+                    [(sizes.get(topic, 0), topic) for topic in set(part.sources)], reverse=True
+                )
+                for part in topology.subtopologies
+            }
+            for member in members:
+                endpoint = member.subscription.endpoint
+                if endpoint is None:
+                    continue
+                one = found.setdefault(endpoint, Located(endpoint, {}, {}))
+                assigned = groupby(sorted(member.position.assigned), lambda task: task[0])
+                for (role, subtopology), tasks in assigned:
+                    partitions = one.active if role is Role.ACTIVE else one.standby
+                    numbers = [number for _, number in tasks]
+                    for size, topic in sources.get(subtopology, ()):
+                        known = numbers[: bisect_left(numbers, size)]
+                        if not known:
+                            break  # the others are smaller
+                        partitions.setdefault(topic, []).extend(known)
+            self._located = tuple(found.values())
+        return self._located

@@ -71,10 +71,8 @@ class StreamsHeartbeat(Heartbeat):
         topology = self.topology.size if self.topology else 0
         return topology + tags + len(self.endpoint[0] if self.endpoint else "")
 
-    def applied_to(self, known: Subscription) -> Instance:
+    def instance_after(self, known: Instance) -> Instance:
         """What is known of the member after this heartbeat."""
-        if not isinstance(known, Instance):
-            known = Instance()
         timeout_ms = self.rebalance_timeout_ms
         return Instance(
             instance_id=self.instance_id or known.instance_id,

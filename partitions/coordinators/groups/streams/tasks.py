@@ -34,6 +34,15 @@ Task: TypeAlias = tuple[Work, int]
 Tasks: TypeAlias = frozenset[Task]
 
 
+def by_subtopology(tasks: Tasks, role: Role) -> dict[str, list[int]]:
+    """The sorted partitions of the tasks in this role."""
+    found: dict[str, list[int]] = {}
+    for work, number in sorted(tasks):
+        if work.role is role:
+            found.setdefault(work.subtopology, []).append(number)
+    return found
+
+
 def claims(process_id: str, tasks: Iterable[Task]) -> frozenset[object]:
     """What nobody else may have while a member in this process has the tasks."""
     found: set[object] = set()

@@ -237,7 +237,8 @@ class Stage:
     def do_describe(self) -> str:
         group = self.group.describe()
         members = [
-            f"{m.member_id}({m.client_id} {m.client_host})={text(m.metadata)}->{text(m.assignment)}"
+            f"{m.member_id}({m.client_id} {m.client_host})"
+            f"={text(m.subscription)}->{text(m.assignment)}"
             for m in group.members
         ]
         names = [group.state.value, group.protocol_type or "-", group.protocol or "-"]
@@ -268,7 +269,7 @@ class Stage:
                 client.member_id = answer.member_id
             return f"{name}: {answer.error.name} {answer.member_id}".rstrip()
         client.member_id, client.generation = answer.member_id, answer.generation_id
-        told = [f"{m.member_id}={m.metadata.decode()}" for m in answer.members]
+        told = [f"{m.member_id}={m.subscription.decode()}" for m in answer.members]
         words = [f"{answer.member_id} in {answer.generation_id} {answer.protocol_name}"]
         words += [f"led by {answer.leader}", *told, *(["skip"] if answer.skip_assignment else [])]
         return f"{name}: {' '.join(words)}"

@@ -16,7 +16,12 @@ from partitions.coordinators.groups.classic.messages import (
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.errors import ErrorCode
-from tests.partitions.coordinators.groups.consumer.test_group import SETTINGS, Group, refused
+from tests.partitions.coordinators.groups.consumer.test_group import (
+    SETTINGS,
+    Group,
+    described,
+    refused,
+)
 
 EVERYTHING = [("t", 0), ("t", 1), ("t", 2), ("t", 3)]
 
@@ -126,8 +131,8 @@ def test_a_classic_group_changes_its_kind_and_back() -> None:
     upgraded = classic_members.upgrade("g", SETTINGS, before, group.topics, 0)
     assert classic_members.downgrade(upgraded, names.get) == before
     committed = {key: value for key, value in upgraded.changes() if value is not None}
-    restored = ConsumerGroup.restored("g", SETTINGS, committed, 0)
-    assert restored.describe() == upgraded.describe()
+    restored = ConsumerGroup("g", SETTINGS).restore(committed, 0)
+    assert described(restored) == described(upgraded)
     group.group = restored
     group.join("new")
     assert classic_members.downgrade(restored, names.get) is None

@@ -51,6 +51,13 @@ class Group:
         return frozenset([(self.topics.ids["t"], number) for number in partitions])
 
 
+def described(group: ConsumerGroup) -> tuple[object, ...]:
+    """All that operators see of a group."""
+    members = group.members.values()
+    seen = [(one.member_id, one.subscription, one.position, group.target(one)) for one in members]
+    return group.state, group.epoch, group.target_epoch, group.assignor, seen
+
+
 def told(answer: HeartbeatAnswer) -> tuple[str, int, Assignment | None]:
     return answer.member_id, answer.epoch, answer.assigned
 
@@ -252,7 +259,7 @@ def test_who_may_commit() -> None:
     assert check("a", 1, first) is ErrorCode.NONE, "it was sent before the new epoch"
     assert check("a", 1, third) is ErrorCode.STALE_MEMBER_EPOCH, "it is somebody else's now"
     assert check("a", 3, first) is ErrorCode.STALE_MEMBER_EPOCH
-    group.group = ConsumerGroup.restored("g", SETTINGS, dict(group.group.changes()), 0)
+    group.group = ConsumerGroup("g", SETTINGS).restore(dict(group.group.changes()), 0)
     group.beat("a", 2)
     assert group.group.check_commit("a", 1, first) is ErrorCode.NONE
     assert group.group.check_commit("a", 1, third) is ErrorCode.STALE_MEMBER_EPOCH
@@ -264,8 +271,8 @@ def test_a_new_coordinator_goes_on() -> None:
     group.join("b")
     group.beat("a", 1, instance_id="one")
     committed = {key: value for key, value in group.group.changes() if value is not None}
-    restored = ConsumerGroup.restored("g", SETTINGS, committed, SECOND_US)
-    assert restored.describe() == group.group.describe()
+    restored = ConsumerGroup("g", SETTINGS).restore(committed, SECOND_US)
+    assert described(restored) == described(group.group)
     assert restored.held_bytes == group.group.held_bytes
     assert restored.members["a"].position.state is MemberState.UNREVOKED_PARTITIONS
     assert not restored.has_changes
@@ -284,7 +291,7 @@ def test_what_was_deleted_in_part_is_deleted_by_the_next_coordinator() -> None:
     gone = [key for key, _ in group.group.changes()]
     for end in range(len(gone)):
         left = {key: value for key, value in committed.items() if key not in gone[:end]}
-        restored = ConsumerGroup.restored("g", SETTINGS, left, 0)
+        restored = ConsumerGroup("g", SETTINGS).restore(left, 0)
         if restored.members:
             restored.leave(0, Heartbeat("a", LEAVES))
         restored.erase()

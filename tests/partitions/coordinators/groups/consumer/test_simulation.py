@@ -169,7 +169,7 @@ class World:
         return False
 
     def replace_coordinator(self) -> None:
-        self.group = ConsumerGroup.restored("g", SETTINGS, self.committed, self.now_us)
+        self.group = ConsumerGroup("g", SETTINGS).restore(self.committed, self.now_us)
         for client in self.clients:
             client.heard_us = self.now_us
 

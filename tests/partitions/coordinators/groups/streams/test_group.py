@@ -145,7 +145,7 @@ def test_offsets_are_committed_by_who_has_the_task() -> None:
     assert check("b", 2, mine) is not ErrorCode.NONE
     assert check("", -1, mine) is ErrorCode.UNKNOWN_MEMBER_ID
     committed: dict[ConsumerKey, bytes] = dict(group.group.changes())
-    restored = StreamsGroup.restored("g", SETTINGS, committed, 0)
+    restored = StreamsGroup("g", SETTINGS).restore(committed, 0)
     assert restored.check_commit("a", 2, mine) is ErrorCode.NONE
     assert restored.check_commit("a", 1, mine) is ErrorCode.STALE_MEMBER_EPOCH
 
@@ -185,7 +185,7 @@ def test_another_number_of_copies_begins_an_epoch() -> None:
     group.join("b")
     group.group.settings = replace(SETTINGS, standby_replicas=1)
     group.beat("b", 3)
-    target = frozenset().union(*[each.target for each in group.group.describe().members])
+    target = frozenset().union(*map(group.group.target, group.group.members.values()))
     assert tasks(Role.STANDBY, "1", 0, 1) <= target
 
 

@@ -94,7 +94,7 @@ class World:
         return False
 
     def replace_coordinator(self) -> None:
-        self.group = StreamsGroup.restored("g", self.settings, self.committed, self.now_us)
+        self.group = StreamsGroup("g", self.settings).restore(self.committed, self.now_us)
         if self.group.is_erased:
             self.group = StreamsGroup("g", self.settings)
         for client in self.clients:

@@ -1,0 +1,90 @@
+"""Groups whose members subscribe to topics and get partitions: consumer and share groups."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Iterable, Mapping
+from typing import ClassVar
+
+from partitions.coordinators.groups.assigned.assignors import Assignments, Assignor, Subscriber
+from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup
+from partitions.coordinators.groups.assigned.members import (
+    NOTHING,
+    MemberState,
+    Subscription,
+    TopicIdPartition,
+)
+from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
+from partitions.coordinators.groups.consumer.records import Kind
+
+
+class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):
+    """A kind of these groups has its records, its assignors and its `claims`."""
+
+    blank = Subscription()
+    assignors: ClassVar[Mapping[str, Assignor]]
+
+    @abstractmethod
+    def is_full(self, request: Heartbeat) -> bool:
+        """Has the request every field? Then the member may have missed an answer, and is told its
+        partitions again."""
+
+    def heartbeat(self, now_us: int, request: Heartbeat, topics: Topics) -> HeartbeatAnswer:
+        member = self._sender(request)
+        subscription = request.applied_to(self.blank if member is None else member.subscription)
+        pattern = subscription.pattern
+        if pattern and pattern not in self._topics.matches:
+            self._topics.match(pattern, topics)  # the last step that may refuse the request
+            self._change(Kind.PATTERN, pattern)
+        before = NOTHING if member is None else member.position.assigned
+        member = self.admit(now_us, request.member_id, member, subscription, request.owned, topics)
+        position = member.position
+        tells = self.is_full(request) or position.assigned != before
+        waits = position.state is MemberState.UNRELEASED_PARTITIONS
+        interval_ms = self.settings.times(self.group_id).heartbeat_interval_ms
+        return HeartbeatAnswer(
+            member.member_id,
+            position.epoch,
+            position.assigned if tells else None,
+            min(interval_ms, WAITING_MS) if waits else interval_ms,
+        )
+
+    def leave(self, now_us: int, request: Heartbeat) -> HeartbeatAnswer:
+        return HeartbeatAnswer(self._leave(now_us, request), request.epoch)
+
+    def update_epoch(self, topics: Topics) -> None:
+        """Begin a new epoch if members, their topics, or the sizes of these have changed."""
+        rematched = self._topics.match_again(topics)
+        for pattern in rematched:
+            self._change(Kind.PATTERN, pattern)
+        changed = self._resubscribed or bool(rematched)
+        if changed:
+            self._topics.subscribe(self.subscriptions())
+            self._resubscribed = False
+        elif self._topics.is_current(topics):
+            return
+        topics_hash = self._topics.look_up(topics)
+        if changed or topics_hash != self._epoch.topics_hash or not self._epoch.epoch:
+            self._begin_epoch(topics_hash)
+
+    def subscriptions(self) -> Iterable[Subscription]:
+        return [member.subscription for member in self.members.values()]
+
+    @property
+    def topics(self) -> frozenset[str]:
+        return frozenset().union(*map(self._topics.names_of, self.subscriptions()))
+
+    def assign(self) -> Assignments:
+        members = [
+            Subscriber(
+                member_id,
+                member.subscription.instance_id,
+                self._topics.ids_of(member.subscription),
+                self.target(member),
+            )
+            for member_id, member in self.members.items()
+        ]
+        return self.assignors[self.assignor](members, self._topics.sizes)
+
+    def places_of(self, partitions: Iterable[tuple[str, int]]) -> list[TopicIdPartition]:
+        return [(self._topics.id_of(name), number) for name, number in partitions]

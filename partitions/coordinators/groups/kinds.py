@@ -1,0 +1,563 @@
+"""The kinds of groups, behind one interface for their coordinator.
+
+A `Group` drives one state machine: it gives it the time, writes its records, and delivers its
+answers. An empty group of one kind gives way to another when such a member joins, and classic and
+consumer groups turn into each other with their members.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Any, ClassVar, Generic, Protocol, TypeVar
+
+from partitions.coordinators.groups.assigned.group import MEMBER_BYTES, A, AssignedGroup, R
+from partitions.coordinators.groups.assigned.requests import (
+    JOINS,
+    LEAVES,
+    LEAVES_FOR_NOW,
+    Heartbeat,
+    HeartbeatAnswer,
+    Topics,
+)
+from partitions.coordinators.groups.classic.consumer_metadata import CONSUMER
+from partitions.coordinators.groups.classic.group import ClassicGroup
+from partitions.coordinators.groups.classic.members import size_of
+from partitions.coordinators.groups.classic.messages import (
+    GroupSnapshot,
+    GroupState,
+    HeartbeatRequest,
+    JoinAnswer,
+    JoinRequest,
+    LeaveRequest,
+    Persist,
+    Requester,
+    SyncAnswer,
+    SyncRequest,
+    Ticket,
+)
+from partitions.coordinators.groups.consumer import classic_members
+from partitions.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.coordinators.groups.consumer.records import ConsumerKey, Kind
+from partitions.coordinators.groups.offsets import CommittedGroup, Committer, TopicPartition
+from partitions.coordinators.groups.records import (
+    GroupKey,
+    GroupValue,
+    Key,
+    decode_group,
+    encode_group,
+)
+from partitions.coordinators.groups.settings import CoordinatorSettings
+from partitions.coordinators.groups.share.group import ShareGroup
+from partitions.coordinators.groups.share.records import SHARE_KINDS
+from partitions.coordinators.groups.streams.group import StreamsGroup
+from partitions.coordinators.groups.streams.records import STREAMS_KINDS
+from partitions.coordinators.groups.streams.requests import StreamsAnswer, StreamsHeartbeat
+from partitions.coordinators.runtime.state import Change, Done
+from partitions.errors import ErrorCode, KafkaError
+from raftlog.seams import Reactor
+
+RETRY_US = 1_000_000
+"""Records that were refused are written again after this time."""
+
+G = TypeVar("G", bound="Group")
+
+
+class Host(Protocol):
+    """The coordinator, for its groups."""
+
+    reactor: Reactor
+    settings: Callable[[], CoordinatorSettings]
+    name_of: classic_members.TopicName
+
+    def get(self, group_id: str, kind: type[G]) -> G | None:
+        """The group, if there is one of this kind."""
+
+    def changed(self, group: Group, retry_us: int | None = None) -> None:
+        """The group takes its place in the table, or leaves it if it is gone. It gets a `tick` at
+        its deadline, and at `retry_us`."""
+
+    def submit(self, changes: list[Change], done: Done = ...) -> None:
+        """Write records; `done` is called later."""
+
+    def may_write(self, size: int) -> bool:
+        """Is there room for a record of this size?"""
+
+    def may_hold(self, size: int) -> bool:
+        """May members take so much more memory?"""
+
+
+class Machine(Protocol):
+    """What the state machines of all kinds have."""
+
+    group_id: str
+
+    @property
+    def size(self) -> int:
+        """Number of members."""
+
+    @property
+    def topics(self) -> frozenset[str] | None:
+        """Those that members read; None if unknown, then it may be any."""
+
+    @property
+    def held_bytes(self) -> int:
+        """Approximate memory of its members."""
+
+    @property
+    def deadline(self) -> int | None:
+        """The time for the next `tick`."""
+
+    def tick(self, now_us: int) -> None:
+        """Handle expired deadlines."""
+
+
+class Group(ABC):
+    """A group of any kind. Unless the kind says otherwise, it has no members of the classic
+    protocol."""
+
+    name: ClassVar[str]
+    """The kind, as clients see it."""
+    has_offsets: ClassVar[bool] = True
+    machine: Machine
+    key: Key
+    """Of the record with which the group exists."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._now_us = host.reactor.now_us
+
+    @property
+    @abstractmethod
+    def state(self) -> str:
+        """Kafka's name of the state."""
+
+    @property
+    def protocol_type(self) -> str:
+        return self.name
+
+    @property
+    @abstractmethod
+    def gone(self) -> bool:
+        """Is nothing left of the group, except perhaps offsets?"""
+
+    @property
+    def gives_way(self) -> bool:
+        """Does a JoinGroup replace it by a classic group?"""
+        return False
+
+    def settle(self) -> None:
+        """Carry out the effects of calls to the state machine."""
+        self._host.changed(self)
+
+    def tick(self, passed_us: int) -> None:
+        """Deadlines until this time have passed."""
+        deadline = self.machine.deadline
+        if deadline is not None and deadline <= passed_us:
+            self.machine.tick(self._now_us())
+        self.settle()
+
+    def drop(self, error: ErrorCode) -> None:  # noqa: B027
+        """Requests that wait for other members get this answer."""
+
+    @abstractmethod
+    def delete(self) -> ErrorCode:
+        """Begin to delete the group's own records, unless it has members."""
+
+    @abstractmethod
+    def expire(self) -> None:
+        """The group has no offsets: delete it if it is unused."""
+
+    @abstractmethod
+    def check_commit(
+        self, sender: Committer, places: Iterable[TopicPartition], *, transactional: bool
+    ) -> ErrorCode:
+        """May the sender commit offsets in these partitions?"""
+
+    def check_fetch(self, member_id: str, epoch: int) -> ErrorCode:
+        """May this member fetch offsets? Members of classic groups do not say who they are."""
+        return ErrorCode.NONE
+
+    def has_epoch(self, member_id: str) -> bool:
+        """Does this member commit offsets with an epoch, and not with a generation?"""
+        return False
+
+    def join(
+        self, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
+    ) -> ErrorCode:
+        """A code other than NONE is the answer; otherwise `ticket` gets one, now or later."""
+        return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+
+    def sync(self, ticket: Requester[SyncAnswer], request: SyncRequest) -> ErrorCode:
+        """A code other than NONE is the answer; otherwise `ticket` gets one, now or later."""
+        return ErrorCode.UNKNOWN_MEMBER_ID
+
+    def forget(self, ticket: Ticket) -> None:  # noqa: B027
+        """The client behind `ticket` has left."""
+
+    def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
+        return ErrorCode.UNKNOWN_MEMBER_ID
+
+    def leave(self, requests: Sequence[LeaveRequest]) -> list[ErrorCode]:
+        """One answer per member."""
+        return [ErrorCode.UNKNOWN_MEMBER_ID] * len(requests)
+
+
+class Classic(Group):
+    """Its members are only partly in the log."""
+
+    name = "classic"
+    machine: ClassicGroup
+
+    def __init__(self, host: Host, group_id: str, snapshot: GroupSnapshot | None = None) -> None:
+        super().__init__(host)
+        self.key = GroupKey(group_id)
+        settings = host.settings().groups
+        if snapshot is None:
+            self.machine = ClassicGroup(group_id, settings)
+        else:
+            self.machine = ClassicGroup.restored(group_id, settings, snapshot, self._now_us())
+
+    @property
+    def state(self) -> str:
+        return self.machine.state.value
+
+    @property
+    def protocol_type(self) -> str:
+        return self.machine.protocol_type or ""
+
+    @property
+    def gone(self) -> bool:
+        return self.machine.gone or (self.machine.idle and self.machine.snapshot() is None)
+
+    def settle(self) -> None:
+        """Answers first."""
+        persists = []
+        for effect in self.machine.effects():
+            if isinstance(effect, Persist):
+                persists.append(effect)
+            else:
+                effect.ticket.answered(effect)
+        for persist in persists:
+            self._persist(persist)
+        super().settle()
+
+    def _persist(self, persist: Persist) -> None:
+        def done(error: ErrorCode) -> None:
+            self.machine.persisted(self._now_us(), persist.token, error)
+            self.settle()
+
+        change = self.record(persist.snapshot)
+        if change.value is None or self._host.may_write(len(change.value)):
+            self._host.submit([change], done)
+        else:
+            self._host.reactor.call_soon(partial(done, ErrorCode.MESSAGE_TOO_LARGE))
+
+    def record(self, snapshot: GroupSnapshot | None) -> Change:
+        """The group's record, or its tombstone."""
+        now_ms = self._host.reactor.wall_ms()
+        return Change(self.key, snapshot and encode_group(GroupValue(snapshot, now_ms)))
+
+    def drop(self, error: ErrorCode) -> None:
+        self.machine.drop(error)
+        self.settle()
+
+    def delete(self) -> ErrorCode:
+        error = self.machine.delete()
+        self.settle()
+        return error
+
+    def expire(self) -> None:
+        if self.machine.idle and self.machine.snapshot() is not None:
+            self.delete()
+
+    def check_commit(
+        self, sender: Committer, places: Iterable[TopicPartition], *, transactional: bool
+    ) -> ErrorCode:
+        error = self.machine.check_commit(self._now_us(), *sender, transactional=transactional)
+        self.settle()
+        return error
+
+    def join(
+        self, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
+    ) -> ErrorCode:
+        if not self._host.may_hold(size_of(request.protocols)):
+            return ErrorCode.GROUP_MAX_SIZE_REACHED
+        self.machine.join(self._now_us(), ticket, request)
+        self.settle()
+        return ErrorCode.NONE
+
+    def sync(self, ticket: Requester[SyncAnswer], request: SyncRequest) -> ErrorCode:
+        if not self._host.may_hold(sum(map(len, (request.assignments or {}).values()))):
+            return ErrorCode.GROUP_MAX_SIZE_REACHED
+        self.machine.sync(self._now_us(), ticket, request)
+        self.settle()
+        return ErrorCode.NONE
+
+    def forget(self, ticket: Ticket) -> None:
+        self.machine.forget(self._now_us(), ticket)
+        self.settle()
+
+    def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
+        error = self.machine.heartbeat(self._now_us(), request)
+        self.settle()
+        return error
+
+    def leave(self, requests: Sequence[LeaveRequest]) -> list[ErrorCode]:
+        errors = self.machine.leave(self._now_us(), requests)
+        self.settle()
+        return errors
+
+
+class Assigned(Group, Generic[R, A]):
+    """The broker assigns its partitions. A deleted group leaves the table at once, and goes on
+    until its tombstones are committed."""
+
+    machine: AssignedGroup[Any, R, A]
+
+    def __init__(self, host: Host, group_id: str) -> None:
+        super().__init__(host)
+        self.machine = self.new_machine(group_id, host.settings())
+        self.key = ConsumerKey(group_id, self.machine.layout.group)
+        self._writes = 0
+        """Those that are not committed."""
+        self._former: Classic | None = None
+        """The group that it replaces with its first write."""
+
+    @abstractmethod
+    def new_machine(self, group_id: str, settings: CoordinatorSettings) -> AssignedGroup[Any, R, A]:
+        """Without members."""
+
+    def succeed(self, former: Group, topics: Topics) -> None:
+        """Prepare to take the place of another group. Raises KafkaError."""
+        if not isinstance(former, Classic):
+            raise self.missing(former.machine.group_id)
+        if not former.machine.idle:
+            self.take_members(former.machine, topics)
+        self._former = former
+
+    def take_members(self, former: ClassicGroup, topics: Topics) -> None:
+        """Raises KafkaError."""
+        text = (
+            f"{former.group_id} is a classic group: first, the sessions of its members have to end"
+        )
+        again = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS  # the last one has just left
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if former.size else again, text)
+
+    @classmethod
+    def missing(cls, group_id: str) -> KafkaError:
+        return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no {cls.name} group {group_id}")
+
+    @property
+    def state(self) -> str:
+        return self.machine.state
+
+    @property
+    def gone(self) -> bool:
+        return self.machine.is_erased
+
+    @property
+    def gives_way(self) -> bool:
+        """Share groups stay: they have states elsewhere."""
+        return self.has_offsets and not self.machine.members
+
+    def group_heartbeat(
+        self, request: R, topics: Topics, answered: Callable[[A | ErrorCode], None]
+    ) -> A | None:
+        """The answer, if the group has no uncommitted changes. Otherwise `answered` is called when
+        they are committed. Raises KafkaError."""
+        if request.epoch in (LEAVES, LEAVES_FOR_NOW):
+            answer = self.machine.leave(self._now_us(), request)
+        else:
+            self._check_memory(request.size + MEMBER_BYTES * (request.epoch == JOINS))
+            answer = self.machine.heartbeat(self._now_us(), request, topics)
+        if self.machine.has_changes or self._writes:
+            self.write(lambda error: answered(error or answer))
+            return None
+        self.settle()
+        return answer
+
+    def _check_memory(self, size: int) -> None:
+        if size and not self._host.may_hold(size):
+            text = "the members of all groups take too much memory"
+            raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, text)
+
+    def write(self, done: Done = lambda error: None) -> None:
+        """Write the group's changes."""
+        changes, former, self._former = self.machine.changes(), self._former, None
+
+        def written(error: ErrorCode) -> None:
+            self._writes -= 1
+            if error is not ErrorCode.NONE:
+                # a new group of the same name may have begun since
+                now = self._host.get(self.machine.group_id, type(self)) or self
+                now.machine.write_again(changes)
+                now.settle()
+            done(error)
+
+        self._writes += 1
+        replaced = [former.record(None)] if former and former.machine.snapshot() else []
+        self._host.submit([*replaced, *changes], written)
+        self.settle()
+        if former is not None:
+            former.drop(ErrorCode.REBALANCE_IN_PROGRESS)
+
+    def settle(self) -> None:
+        self._host.changed(self, self._now_us() + RETRY_US if self.machine.has_changes else None)
+
+    def tick(self, passed_us: int) -> None:
+        super().tick(passed_us)
+        if self.machine.has_changes:
+            self.write()
+
+    def delete(self) -> ErrorCode:
+        if self.machine.members:
+            return ErrorCode.NON_EMPTY_GROUP
+        self.machine.erase()
+        self.write()
+        return ErrorCode.NONE
+
+    def expire(self) -> None:
+        if self.gives_way:
+            self.delete()
+
+    def check_commit(
+        self, sender: Committer, places: Iterable[TopicPartition], *, transactional: bool
+    ) -> ErrorCode:
+        if not self.has_offsets:
+            return ErrorCode.GROUP_ID_NOT_FOUND
+        if transactional and sender == Committer():
+            return ErrorCode.NONE  # producers need not say for which member they commit
+        error = self.machine.check_commit(sender.member_id, sender.generation, places)
+        is_stale = transactional and error is ErrorCode.STALE_MEMBER_EPOCH
+        return ErrorCode.ILLEGAL_GENERATION if is_stale else error
+
+    def check_fetch(self, member_id: str, epoch: int) -> ErrorCode:
+        return self.machine.check_fetch(member_id, epoch)
+
+    def has_epoch(self, member_id: str) -> bool:
+        member = self.machine.members.get(member_id)
+        return self.has_offsets and member is not None and member.subscription.classic is None
+
+
+class Consumer(Assigned[Heartbeat, HeartbeatAnswer]):
+    """It serves members of the classic protocol too."""
+
+    name = CONSUMER
+    machine: ConsumerGroup
+
+    def new_machine(self, group_id: str, settings: CoordinatorSettings) -> ConsumerGroup:
+        return ConsumerGroup(group_id, settings.consumer_groups)
+
+    def take_members(self, former: ClassicGroup, topics: Topics) -> None:
+        group_id, settings, generation = former.group_id, self.machine.settings, former.snapshot()
+        fits = former.protocol_type == CONSUMER and former.size <= settings.max_size
+        if not (settings.may_upgrade and fits):
+            text = f"{group_id} is a classic group, and cannot become one of the other kind"
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
+        if former.state is not GroupState.STABLE or generation is None:
+            text = f"{group_id} is a classic group that is rebalancing"
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
+        now_us = self._now_us()
+        self.machine = classic_members.upgrade(group_id, settings, generation, topics, now_us)
+
+    def write(self, done: Done = lambda error: None) -> None:
+        """If all members that are left use the classic protocol, it becomes a classic group."""
+        generation = None
+        if self.machine.has_lost_members and self.machine.settings.may_downgrade:
+            generation = classic_members.downgrade(self.machine, self._host.name_of)
+        if generation is not None:
+            self.machine.erase()
+        super().write(done)
+        if generation is not None:
+            successor = Classic(self._host, self.machine.group_id, generation)
+            self._host.submit([successor.record(generation)])
+            successor.machine.rebalance(self._now_us())
+            successor.settle()
+
+    def join(
+        self, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
+    ) -> ErrorCode:
+        """Raises KafkaError."""
+        if not self._host.may_write(size_of(request.protocols)):
+            return ErrorCode.POLICY_VIOLATION
+        self._check_memory(MEMBER_BYTES + size_of(request.protocols))
+        answer = classic_members.join(self.machine, self._now_us(), ticket, request, topics)
+
+        def done(error: ErrorCode) -> None:
+            ticket.answered(JoinAnswer(ticket, error, answer.member_id) if error else answer)
+
+        if self.machine.has_changes:
+            self.write(done)
+        else:
+            done(ErrorCode.NONE)
+        return ErrorCode.NONE
+
+    def sync(self, ticket: Requester[SyncAnswer], request: SyncRequest) -> ErrorCode:
+        now_us, name_of = self._now_us(), self._host.name_of
+        ticket.answered(classic_members.sync(self.machine, now_us, ticket, request, name_of))
+        return ErrorCode.NONE
+
+    def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
+        error = classic_members.heartbeat(self.machine, self._now_us(), request)
+        self.settle()
+        return error
+
+    def leave(self, requests: Sequence[LeaveRequest]) -> list[ErrorCode]:
+        errors = [classic_members.leave(self.machine, request) for request in requests]
+        if self.machine.has_changes:
+            self.write()
+        return errors
+
+
+class Share(Assigned[Heartbeat, HeartbeatAnswer]):
+    name = "share"
+    has_offsets = False
+    machine: ShareGroup
+
+    def new_machine(self, group_id: str, settings: CoordinatorSettings) -> ShareGroup:
+        return ShareGroup(group_id, settings.share_groups)
+
+    def succeed(self, former: Group, topics: Topics) -> None:
+        """Other groups do not become share groups, even if they are empty: they have offsets."""
+        text = f"{former.machine.group_id} is not a share group"
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
+
+
+class Streams(Assigned[StreamsHeartbeat, StreamsAnswer]):
+    name = "streams"
+    machine: StreamsGroup
+
+    def new_machine(self, group_id: str, settings: CoordinatorSettings) -> StreamsGroup:
+        return StreamsGroup(group_id, settings.streams_groups)
+
+
+ASSIGNED_KINDS = (Consumer, Share, Streams)
+_KIND_OF: dict[Kind, type[Assigned[Any, Any]]] = {
+    **dict.fromkeys(Kind, Consumer),
+    **dict.fromkeys(SHARE_KINDS, Share),
+    **dict.fromkeys(STREAMS_KINDS, Streams),
+}
+
+
+def restore(host: Host, group_id: str, committed: CommittedGroup) -> list[Group]:
+    """The group from its records. If there are some of several kinds, a change from one to the
+    other was written in part: the latest one with members stays, and the others are gone."""
+    by_kind: dict[type[Assigned[Any, Any]], dict[ConsumerKey, bytes]] = {
+        _KIND_OF[key.kind]: {} for key in reversed(committed.consumer)
+    }
+    for key, value in committed.consumer.items():
+        by_kind[_KIND_OF[key.kind]][key] = value
+    is_mixed = committed.members is not None or len(by_kind) > 1
+    groups: list[Group] = []
+    for kind, own in by_kind.items():
+        group = kind(host, group_id)
+        machine = group.machine.restore(own, host.reactor.now_us())
+        is_late = group.gone or not all(each.gone for each in groups)
+        if is_late if machine.members else is_mixed:
+            machine.erase()
+        groups.append(group)
+    if committed.members is not None and all(each.gone for each in groups):
+        groups.append(Classic(host, group_id, decode_group(committed.members).snapshot))
+    return groups
