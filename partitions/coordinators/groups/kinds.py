@@ -10,7 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, ClassVar, Generic, Protocol, TypeVar
+from typing import Any, ClassVar, Generic, Protocol, Self, TypeVar
 
 from partitions.coordinators.groups.assigned.group import MEMBER_BYTES, A, AssignedGroup, R
 from partitions.coordinators.groups.assigned.requests import (
@@ -390,10 +390,7 @@ class Assigned(Group, Generic[R, A]):
         def written(error: ErrorCode) -> None:
             self._writes -= 1
             if error is not ErrorCode.NONE:
-                # a new group of the same name may have begun since
-                now = self._host.get(self.machine.group_id, type(self)) or self
-                now.machine.write_again(changes)
-                now.settle()
+                self._write_again(changes).settle()
             done(error)
 
         self._writes += 1
@@ -403,13 +400,21 @@ class Assigned(Group, Generic[R, A]):
         if former is not None:
             former.drop(ErrorCode.REBALANCE_IN_PROGRESS)
 
+    def _write_again(self, changes: list[Change]) -> Self:
+        """Returns the group that has to. If a new one of this name has begun, the records are its
+        own now: this one's tombstones would delete it."""
+        group = self._host.get(self.machine.group_id, type(self)) or self
+        group.machine.write_again(changes)
+        return group
+
     def settle(self) -> None:
         self._host.changed(self, self._now_us() + RETRY_US if self.machine.has_changes else None)
 
     def tick(self, passed_us: int) -> None:
         super().tick(passed_us)
         if self.machine.has_changes:
-            self.write()
+            group = self._write_again(self.machine.changes()) if self.gone else self
+            group.write()
 
     def delete(self) -> ErrorCode:
         if self.machine.members:

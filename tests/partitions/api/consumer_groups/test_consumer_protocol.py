@@ -433,13 +433,17 @@ def test_a_group_that_keeps_its_kind(
     assert Client(services).ask(68, 1, join_request()).error_code == error
 
 
-def test_a_deletion_that_is_refused_spares_a_new_group_of_the_same_name() -> None:
+@pytest.mark.parametrize("joins_before_refusal", [True, False])
+def test_a_deletion_that_is_refused_spares_a_new_group_of_the_same_name(
+    joins_before_refusal: bool,
+) -> None:
     services, replica = coordinating(*consumer_group_records("new"))
     leave(services)
     replica.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "no")
     deletion, member = Client(services, connection_id=1), Client(services, connection_id=2)
     deletion.send(42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=["new"]))
-    member.send(68, 1, join_request())
+    if joins_before_refusal:
+        member.send(68, 1, join_request())
     services.reactor.settle()
     replica.refusal = None
     assert ask(services, 68, 1, join_request()).error_code == 0

@@ -11,6 +11,7 @@ from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
 from partitions.coordinators.groups.consumer.records import ConsumerKey, GroupEpoch, Kind
 from partitions.coordinators.groups.settings import CoordinatorSettings, StreamsGroupSettings
+from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.records import Assessed, encode_group
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode
@@ -31,6 +32,8 @@ from tests.partitions.api.groupkit import (
     record,
 )
 from tests.partitions.api.streams_groups.kit import M, describe, heartbeat, topology
+from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
+from tests.partitions.coordinators.groups.streams.application import joining
 
 AT_ONCE = CoordinatorSettings(streams_groups=StreamsGroupSettings(initial_rebalance_delay_ms=0))
 
@@ -180,6 +183,27 @@ def test_a_change_of_the_kind_that_was_written_in_part() -> None:
     describing = wire.messages(69).ConsumerGroupDescribeRequest(group_ids=["new"])
     (group,) = ask(services, 69, 1, describing).groups
     assert [member.member_id for member in group.members] == [MEMBER]
+
+
+@pytest.mark.parametrize("latest", ["streams", "consumer"])
+def test_of_two_kinds_with_members_in_the_log_the_latest_one_stays(latest: str) -> None:
+    group = StreamsGroup("app", AT_ONCE.streams_groups)
+    group.heartbeat(0, joining("a"), FakeTopics())
+    streams, consumer = list(map(record, group.changes())), consumer_group_records("app")
+    services, replica = coordinating(
+        *(consumer + streams if latest == "streams" else streams + consumer)
+    )
+    for _ in range(2):  # the second coordinator also reads the tombstones of the other kind
+        (found,) = ask(services, 16, 5, wire.messages(16).ListGroupsRequest()).groups
+        assert (
+            found.group_type,
+            len(services.groups.find("app").groups["app"].machine.members),
+        ) == (latest, 1)
+        services.reactor.advance(1_000_000)
+        go_on(services)
+        replica.leader_epoch += 1
+        services.groups.leadership(replica)
+        go_on(services)
 
 
 def test_offsets_of_members() -> None:
