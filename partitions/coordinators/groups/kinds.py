@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, ClassVar, Generic, Protocol, Self, TypeVar
 
 from partitions.coordinators.groups.assigned.group import MEMBER_BYTES, A, AssignedGroup, R
+from partitions.coordinators.groups.assigned.records import ConsumerKey, Kind
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
@@ -39,7 +40,6 @@ from partitions.coordinators.groups.classic.messages import (
 )
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.records import ConsumerKey, Kind
 from partitions.coordinators.groups.offsets import CommittedGroup, Committer, TopicPartition
 from partitions.coordinators.groups.records import (
     GroupKey,

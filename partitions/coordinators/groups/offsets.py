@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from partitions.coordinators.groups.consumer.records import ConsumerKey
+from partitions.coordinators.groups.assigned.records import ConsumerKey
 from partitions.coordinators.groups.records import (
     CommittedOffset,
     GroupKey,

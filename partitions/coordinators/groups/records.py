@@ -1,7 +1,7 @@
 """Records of `__consumer_offsets` as bytes: Kafka's own schemas, so that Kafka's tools read them.
 
 Keys begin with an int16 for their type (0 and 1: a committed offset, 2: a classic group, from 3 on:
-`consumer.records`), values with the version of their layout. A null value is a tombstone. Offsets
+`assigned.records`), values with the version of their layout. A null value is a tombstone. Offsets
 are written in version 4, which has a field for the topic's id, and classic groups in version 3:
 their version 4 differs only in being flexible.
 
@@ -13,8 +13,8 @@ from __future__ import annotations
 from struct import Struct
 from typing import NamedTuple
 
+from partitions.coordinators.groups.assigned.records import KINDS_WITH_NAME, ConsumerKey, Kind
 from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
-from partitions.coordinators.groups.consumer.records import KINDS_WITH_NAME, ConsumerKey, Kind
 from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
 from partitions.coordinators.runtime.state import BadRecord, Change
 from partitions.wire import encode_data, record_keys

@@ -8,16 +8,18 @@ from typing import Any
 from metadata.cluster.image import Cluster
 from partitions import wire
 from partitions.coordinators.groups.assigned.members import Position, Subscription
-from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
-from partitions.coordinators.groups.consumer.records import (
+from partitions.coordinators.groups.assigned.records import (
     ConsumerKey,
     GroupEpoch,
     Kind,
+    encode_target,
+    encode_target_epoch,
+)
+from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
+from partitions.coordinators.groups.consumer.records import (
     encode_group_epoch,
     encode_position,
     encode_subscription,
-    encode_target,
-    encode_target_epoch,
 )
 from partitions.coordinators.groups.records import (
     CommittedOffset,

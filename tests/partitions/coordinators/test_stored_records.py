@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.consumer import records as consumer
+from partitions.coordinators.groups.assigned import records as assigned
 from partitions.coordinators.groups.records import (
     CommittedOffset,
     OffsetKey,
@@ -132,5 +132,5 @@ def test_keys_as_others_write_them_are_told_apart() -> None:
 
 def test_a_record_may_have_more_elements_than_a_request() -> None:
     count = REQUEST_ELEMENTS_MAX + 1
-    matches = consumer.Matches(frozenset(map(str, range(count))))
-    assert consumer.decode_matches(consumer.encode_matches(matches)) == matches
+    matches = assigned.Matches(frozenset(map(str, range(count))))
+    assert assigned.decode_matches(assigned.encode_matches(matches)) == matches

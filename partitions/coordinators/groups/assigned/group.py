@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping, Set
 from math import inf
 from typing import Any, ClassVar, Generic, Self, TypeVar
 
+from partitions.coordinators.groups.assigned import records
 from partitions.coordinators.groups.assigned.assignors import Assignments
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
@@ -24,6 +25,13 @@ from partitions.coordinators.groups.assigned.members import (
     Subscription,
 )
 from partitions.coordinators.groups.assigned.reconciliation import reconcile
+from partitions.coordinators.groups.assigned.records import (
+    ConsumerKey,
+    GroupEpoch,
+    Kind,
+    Layout,
+    Since,
+)
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES_FOR_NOW,
@@ -32,14 +40,6 @@ from partitions.coordinators.groups.assigned.requests import (
     Topics,
 )
 from partitions.coordinators.groups.assigned.subscribed_topics import SubscribedTopics
-from partitions.coordinators.groups.consumer import records
-from partitions.coordinators.groups.consumer.records import (
-    ConsumerKey,
-    GroupEpoch,
-    Kind,
-    Layout,
-    Since,
-)
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError

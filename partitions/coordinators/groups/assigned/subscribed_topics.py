@@ -7,8 +7,8 @@ from hashlib import blake2b
 from typing import Final
 
 from partitions.coordinators.groups.assigned.members import Subscription
+from partitions.coordinators.groups.assigned.records import Matches
 from partitions.coordinators.groups.assigned.requests import Topics
-from partitions.coordinators.groups.consumer.records import Matches
 from partitions.errors import KafkaError
 
 REFRESH_MS_MIN: Final = 10_000

@@ -14,8 +14,8 @@ from partitions.coordinators.groups.assigned.members import (
     Subscription,
     TopicIdPartition,
 )
+from partitions.coordinators.groups.assigned.records import Kind
 from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
-from partitions.coordinators.groups.consumer.records import Kind
 
 
 class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):

@@ -11,9 +11,10 @@ from partitions.coordinators.groups.assigned.members import (
     Position,
     Subscription,
 )
+from partitions.coordinators.groups.assigned.records import GroupEpoch, Kind
 from partitions.coordinators.groups.assigned.requests import JOINS, Heartbeat
 from partitions.coordinators.groups.assigned.subscribers import SubscriberGroup
-from partitions.coordinators.groups.consumer.records import LAYOUT, GroupEpoch, Kind
+from partitions.coordinators.groups.consumer.records import LAYOUT
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 
 

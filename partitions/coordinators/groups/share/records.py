@@ -4,7 +4,7 @@ groups, with fewer fields."""
 from __future__ import annotations
 
 from partitions.coordinators.groups.assigned.members import MemberState, Position, Subscription
-from partitions.coordinators.groups.consumer.records import (
+from partitions.coordinators.groups.assigned.records import (
     GroupEpoch,
     Kind,
     Layout,

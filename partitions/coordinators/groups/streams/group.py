@@ -20,8 +20,8 @@ from partitions.coordinators.groups.assigned.members import (
     Position,
     Subscription,
 )
+from partitions.coordinators.groups.assigned.records import Kind
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
-from partitions.coordinators.groups.consumer.records import Kind
 from partitions.coordinators.groups.settings import Sharing, StreamsGroupSettings
 from partitions.coordinators.groups.streams import records
 from partitions.coordinators.groups.streams.assignor import Worker, assign_sticky

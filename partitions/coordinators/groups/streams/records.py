@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from partitions.coordinators.groups.assigned.members import Position
-from partitions.coordinators.groups.consumer.records import (
+from partitions.coordinators.groups.assigned.records import (
     GroupEpoch,
     Kind,
     Layout,

@@ -9,7 +9,7 @@ import pytest
 from metadata.cluster.feature_levels import STREAMS_GROUPS
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
-from partitions.coordinators.groups.consumer.records import ConsumerKey, GroupEpoch, Kind
+from partitions.coordinators.groups.assigned.records import ConsumerKey, GroupEpoch, Kind
 from partitions.coordinators.groups.settings import CoordinatorSettings, StreamsGroupSettings
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.records import Assessed, encode_group

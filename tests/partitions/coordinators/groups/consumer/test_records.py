@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from partitions.coordinators.groups.assigned import records as shared
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     ClassicProtocols,
@@ -15,8 +16,14 @@ from partitions.coordinators.groups.assigned.members import (
     Position,
     Subscription,
 )
+from partitions.coordinators.groups.assigned.records import (
+    KINDS_WITH_NAME,
+    ConsumerKey,
+    GroupEpoch,
+    Kind,
+    Matches,
+)
 from partitions.coordinators.groups.consumer import records
-from partitions.coordinators.groups.consumer.records import ConsumerKey, GroupEpoch, Kind, Matches
 from partitions.coordinators.groups.records import decode, encode_key
 from partitions.coordinators.runtime.state import BadRecord, Change
 
@@ -55,8 +62,9 @@ CASES: list[tuple[str, Any, str]] = [
 
 @pytest.mark.parametrize("name, value, written", CASES)
 def test_values(name: str, value: Any, written: str) -> None:
-    encode: Callable[[Any], bytes] = getattr(records, f"encode_{name}")
-    read: Callable[[bytes], Any] = getattr(records, f"decode_{name}")
+    module = records if hasattr(records, f"encode_{name}") else shared
+    encode: Callable[[Any], bytes] = getattr(module, f"encode_{name}")
+    read: Callable[[bytes], Any] = getattr(module, f"decode_{name}")
     assert encode(value).hex() == written
     assert read(bytes.fromhex(written)) == value
     with pytest.raises(BadRecord):
@@ -87,7 +95,7 @@ def test_a_state_of_a_newer_release() -> None:
 
 def test_keys() -> None:
     assert encode_key(ConsumerKey("g", Kind.GROUP)) == b"\0\3\0\1g"
-    for kind in records.KINDS_WITH_NAME:
+    for kind in KINDS_WITH_NAME:
         key = ConsumerKey("g", kind, "name")
         assert encode_key(key) == bytes([0, kind]) + b"\0\1g\0\4name"
         assert decode(encode_key(key), b"value") == Change(key, b"value")

@@ -10,6 +10,7 @@ import pytest
 from partitions import wire
 from partitions.coordinators.groups.assigned import reconciliation
 from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, Position
+from partitions.coordinators.groups.assigned.records import ConsumerKey
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
@@ -24,7 +25,6 @@ from partitions.coordinators.groups.classic.messages import (
 )
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.consumer.records import ConsumerKey
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from partitions.coordinators.groups.assigned.records import ConsumerKey
 from partitions.coordinators.groups.assigned.requests import LEAVES
-from partitions.coordinators.groups.consumer.records import ConsumerKey
 from partitions.coordinators.groups.settings import StreamsGroupSettings
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.requests import (

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from partitions.coordinators.groups.assigned.members import MemberState, Position
-from partitions.coordinators.groups.consumer.records import GroupEpoch
+from partitions.coordinators.groups.assigned.records import GroupEpoch
 from partitions.coordinators.groups.streams import records
 from partitions.coordinators.groups.streams.records import Assessed
 from partitions.coordinators.groups.streams.requests import Instance

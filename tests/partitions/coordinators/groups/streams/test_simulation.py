@@ -10,8 +10,8 @@ from random import Random
 import pytest
 
 from partitions.coordinators.groups.assigned import reconciliation
+from partitions.coordinators.groups.assigned.records import ConsumerKey
 from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES, LEAVES_FOR_NOW
-from partitions.coordinators.groups.consumer.records import ConsumerKey
 from partitions.coordinators.groups.settings import StreamsGroupSettings
 from partitions.coordinators.groups.streams import group as streams_group
 from partitions.coordinators.groups.streams.group import StreamsGroup

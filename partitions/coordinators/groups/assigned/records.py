@@ -1,0 +1,164 @@
+"""What the records of consumer, share and streams groups in `__consumer_offsets` have in common.
+
+Each member has three: what it subscribes to, its target assignment, and how far it is on the way to
+it. The group has its epoch, the epoch of its target assignment, and the topics that each regular
+expression matches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from enum import IntEnum
+from typing import Any, Generic, NamedTuple, TypeAlias
+
+from partitions.coordinators.groups.assigned.members import (
+    Assignment,
+    MemberState,
+    Position,
+    S,
+    by_topic,
+)
+from partitions.coordinators.runtime.record_codec import read_value
+from partitions.wire import consumer_records as schema
+from partitions.wire import encode_data
+
+
+class Kind(IntEnum):
+    """The types of keys."""
+
+    GROUP = 3
+    SUBSCRIPTION = 5
+    TARGET_EPOCH = 6
+    TARGET = 7
+    POSITION = 8
+    SHARE_SUBSCRIPTION = 10
+    SHARE_GROUP = 11
+    SHARE_TARGET_EPOCH = 12
+    SHARE_TARGET = 13
+    SHARE_POSITION = 14
+    PATTERN = 16
+    STREAMS_GROUP = 17
+    STREAMS_MEMBER = 19
+    STREAMS_TARGET_EPOCH = 20
+    STREAMS_TARGET = 21
+    STREAMS_POSITION = 22
+    STREAMS_TOPOLOGY = 23
+
+
+class ConsumerKey(NamedTuple):
+    """The key of one record."""
+
+    group: str
+    kind: Kind
+    name: str = ""
+    """The member's id, or the regular expression; empty for the group's own records."""
+
+
+KINDS_WITH_NAME = (
+    Kind.SUBSCRIPTION,
+    Kind.TARGET,
+    Kind.POSITION,
+    Kind.PATTERN,
+    Kind.SHARE_SUBSCRIPTION,
+    Kind.SHARE_TARGET,
+    Kind.SHARE_POSITION,
+    Kind.STREAMS_MEMBER,
+    Kind.STREAMS_TARGET,
+    Kind.STREAMS_POSITION,
+)
+
+
+class GroupEpoch(NamedTuple):
+    """The group's own record."""
+
+    epoch: int = 0
+    topics_hash: int = 0
+    """Changes with the ids and sizes of the topics that members subscribe to."""
+
+
+class Matches(NamedTuple):
+    """The topics that match a regular expression."""
+
+    topics: frozenset[str] = frozenset()
+    image: int = -1
+    """The position in the metadata log at which they were looked up."""
+    time_ms: int = -1
+    """Wall-clock time."""
+
+
+Since: TypeAlias = Mapping[tuple[Any, int], int]
+"""The epoch of a member when it got each of its partitions."""
+
+
+class Layout(NamedTuple, Generic[S]):
+    """The records of one kind of groups."""
+
+    group: Kind
+    subscription: Kind
+    target_epoch: Kind
+    target: Kind
+    position: Kind
+    encode_group_epoch: Callable[[GroupEpoch], bytes]
+    decode_group_epoch: Callable[[bytes], GroupEpoch]
+    encode_subscription: Callable[[S], bytes]
+    decode_subscription: Callable[[bytes], S]
+    encode_position: Callable[[Position, Since], bytes]
+    decode_position: Callable[[bytes], tuple[Position, Since]]
+    encode_target: Callable[[Assignment], bytes]
+    decode_target: Callable[[bytes], Assignment]
+
+
+def encode_target_epoch(epoch: int) -> bytes:
+    return encode_data(schema.TargetEpochValue(epoch=epoch), 0)
+
+
+def decode_target_epoch(data: bytes) -> int:
+    return read_value(schema.TargetEpochValue, data).epoch
+
+
+def encode_target(value: Assignment) -> bytes:
+    return encode_data(schema.TargetValue(topics=topics_of(value)), 0)
+
+
+def decode_target(data: bytes) -> Assignment:
+    return assignment_of(read_value(schema.TargetValue, data).topics, {})
+
+
+def encode_matches(value: Matches) -> bytes:
+    topics, image, time_ms = value
+    return encode_data(schema.PatternValue(topics=sorted(topics), image=image, time_ms=time_ms), 0)
+
+
+def decode_matches(data: bytes) -> Matches:
+    value = read_value(schema.PatternValue, data)
+    return Matches(frozenset(value.topics), value.image, value.time_ms)
+
+
+def state_of(number: int) -> MemberState:
+    """An unknown state is one of a newer release, whose partitions are the same."""
+    known = number in MemberState._value2member_map_
+    return MemberState(number) if known else MemberState.UNRELEASED_PARTITIONS
+
+
+def topics_of(value: Assignment, since: Since | None = None) -> list[schema.TopicPartitions]:
+    """An assignment as records have it."""
+    return [
+        schema.TopicPartitions(
+            topic_id=topic,
+            partitions=partitions,
+            epochs=None if since is None else [since[topic, each] for each in partitions],
+        )
+        for topic, partitions in by_topic(value).items()
+    ]
+
+
+def assignment_of(
+    topics: Sequence[schema.TopicPartitions], since: dict[tuple[Any, int], int]
+) -> Assignment:
+    """The reverse. `since` gets the epochs of those partitions that have one."""
+    found = []
+    for topic in topics:
+        places = [(topic.topic_id, each) for each in topic.partitions]
+        found += places
+        since.update(zip(places, topic.epochs or (), strict=False))
+    return frozenset(found)
