@@ -47,8 +47,9 @@ from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.security import acls, credentials, logins, quotas
 from partitions.api.security.services import SecurityServices
-from partitions.api.share_groups import acknowledge, members
+from partitions.api.share_groups import acknowledge
 from partitions.api.share_groups import fetch as share_fetch
+from partitions.api.share_groups import members as share
 from partitions.api.share_groups import offsets as share_offsets
 from partitions.api.share_groups.services import ShareServices
 from partitions.api.streams_groups import describe as streams
@@ -179,10 +180,8 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
     ),
 ]
 SHARE_GROUPS: list[Api[ShareServices]] = [
-    _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, members.heartbeat, members.HEARTBEATS.refuse),
-    _api(
-        ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, members.DESCRIPTIONS.handle, members.DESCRIPTIONS.refuse
-    ),
+    _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, share.heartbeat, share.HEARTBEATS.refuse),
+    _api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share.DESCRIPTIONS.handle, share.DESCRIPTIONS.refuse),
     _api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
     _api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
     _api(

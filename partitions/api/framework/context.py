@@ -9,18 +9,13 @@ connection, CloseConnection.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple, TypeAlias, TypeVar
 
 from partitions.pending import Pending
 from partitions.security import Principal
 from raftlog.types import Buffer
 
-if TYPE_CHECKING:
-    import typing_extensions
-
-    R = typing_extensions.TypeVar("R", default=Any)
-else:
-    R = TypeVar("R")
+R = TypeVar("R")
 """The type of a response."""
 
 
@@ -87,8 +82,5 @@ class CancellablePending(Pending[R | Failed]):
 class CloseConnection(Exception):
     """Close the connection instead of answering; the text is one sentence for the log."""
 
-
-Body = Any
-"""A response struct of `wire.messages(api_key)`; these classes are made at run time."""
 
 Answer: TypeAlias = R | EncodedBody | Pending[R] | CancellablePending[R] | None

@@ -36,6 +36,7 @@ RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 """Records are read and locked in one pass of the loop."""
 _Request = share_fetch.ShareFetchRequest
 _Response = share_fetch.ShareFetchResponse
+_Fetched = _Response | CancellablePending[_Response]
 _Part = share_fetch.PartitionData
 _Parts = list[tuple[Place, _Part]]
 
@@ -54,6 +55,7 @@ def handle(
         return _later(services, context, request, error)
     services.share_state_topic.ensure(lambda: None)
     is_last = request.share_session_epoch == FINAL_EPOCH
+    fetch: Callable[[], _Fetched]
     if is_last or request.is_renew_ack:
         fetch = partial(_response, services, name, [], [])
     else:
@@ -118,7 +120,7 @@ class _Acknowledging(CancellablePending[_Response]):
 
     __slots__ = ("_fetch", "_missing", "_pending", "_results", "_timeout")
 
-    def __init__(self, fetch: Callable[[], Answer[_Response]]) -> None:
+    def __init__(self, fetch: Callable[[], _Fetched]) -> None:
         super().__init__()
         self._fetch = fetch
         self._results: dict[Place, KafkaError | None] = {}
@@ -150,6 +152,7 @@ class _Acknowledging(CancellablePending[_Response]):
     def _go_on(self) -> None:
         if self.done or self._pending is not None:
             return
+        fetched: _Fetched | Failed
         try:
             fetched = self._fetch()
         except Exception as error:
@@ -196,7 +199,7 @@ def _acknowledge(
     context: RequestContext,
     request: _Request,
     name: Name,
-    fetch: Callable[[], Answer[_Response]],
+    fetch: Callable[[], _Fetched],
 ) -> Answer[_Response]:
     """The response to both; `fetch` makes one without acknowledgements."""
     parts = _acknowledged(request)
@@ -333,7 +336,7 @@ class SharePlan:
 
 def _fetch(
     services: ShareServices, context: RequestContext, request: _Request, session: ShareSession
-) -> Answer[_Response]:
+) -> _Fetched:
     plan = SharePlan(services, context, request, session)
     address = context.peer.rpartition(":")[0]
     is_short = services.poll_budget.is_short(address) or _acknowledged(request)
