@@ -67,7 +67,7 @@ def run(
 ) -> T:
     """The result of an operation with a new client. Raises CommandFailed."""
     with connected(target) as client:
-        complete(_prefer_responding(client))
+        complete(_greet(client))
         return complete(operation(client, *args, **kwargs))
 
 
@@ -108,16 +108,19 @@ def security(target: Target) -> Security:
     return parse(dict(target.client_settings), target.timeout_s)
 
 
-async def _prefer_responding(client: Client) -> None:
-    """A broker that hangs, or whose machine is off, must not take the whole time limit."""
+async def _greet(client: Client) -> None:
+    """Find a broker that serves, so that a wrong address or login is told before anything is
+    changed. One that hangs, or whose machine is off, must not take the whole time limit."""
     addresses = client.routes.bootstrap
     limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
     for address in addresses[:-1]:
         with suppress(ClientError):
             request = wire.api_versions.ApiVersionsRequest()
             await client.send(address, request, version=0, timeout_s=limit_s)
-            return
+            break
         client.routes.rotate()
+    with waiting(f"waiting for a response from {client.routes.in_turn()[0]}"):
+        await client.brokers()
 
 
 # --- single brokers, which may be down

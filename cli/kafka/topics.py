@@ -7,7 +7,6 @@ from typing import Any
 
 from cli.kafka.connecting import doing
 from cli.kafka.topic_partitions import PartitionSelection, existing, no_topic, positions
-from cli.terminal.progress import waiting
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, topics
 from partitions.client.offsets import EARLIEST, LATEST
@@ -15,8 +14,7 @@ from partitions.client.offsets import EARLIEST, LATEST
 
 async def described(client: Client) -> dict[str, Sequence[wire.metadata.MetadataResponsePartition]]:
     """The partitions of all topics."""
-    with waiting(f"waiting for a response from {client.routes.in_turn()[0]}"):
-        return {each.name or "": each.partitions for each in (await client.metadata()).topics}
+    return {each.name or "": each.partitions for each in (await client.metadata()).topics}
 
 
 async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
@@ -61,7 +59,6 @@ async def create(
 ) -> dict[str, ClientError | None]:
     """The error of each topic, if it has one."""
     with doing(f"creating {_named(names)}"):
-        await client.brokers()  # or each topic would fail for want of a cluster
         return await topics.create_all(
             client, names, partitions, replication_factor, configs, idempotent=exist_ok
         )
@@ -72,7 +69,6 @@ async def delete(
 ) -> dict[str, ClientError | None]:
     """The error of each topic, if it has one."""
     with doing(f"deleting {_named(names)}"):
-        await client.brokers()
         return await topics.delete_all(client, names, idempotent=missing_ok)
 
 

@@ -18,6 +18,7 @@ from typing import Any, Final, TypeVar
 from partitions import wire
 from partitions.client import Address, ClientError, Connection, Failure
 from partitions.client.dialing import dial, left_s, resolve
+from partitions.client.retry import READS
 from partitions.client.security import Security
 
 T = TypeVar("T")
@@ -56,8 +57,8 @@ class Sockets:
     ) -> None:
         """`lookup_s`: the time for a name server, if that is more than a connection has.
 
-        `doubts_settings`: until a broker has responded, a connection that is closed at its first
-        request means that the port wants TLS or a login.
+        `doubts_settings`: until a broker has served a request, a connection that is closed at a
+        read means that the port wants TLS or a login. ApiVersions is served without a login.
         """
         self.client_id = client_id
         self.security = security
@@ -185,13 +186,15 @@ class _Connection:
             try:
                 response = self._exchange(self._socket, request, version, timeout_s)
             except (OSError, wire.MalformedFrame) as error:
-                self._failure = self._explained(error)
+                self._failure = self._explained(error, request.API_KEY)
                 self.close()
                 raise self._failure from None
             except BaseException:  # Ctrl-C: the response may still come
                 self.close()
                 raise
-            self._has_responded, self._network.doubts_settings = True, False
+            self._has_responded = True
+            if request.API_KEY is not wire.ApiKey.API_VERSIONS:
+                self._network.doubts_settings = False
             return response
 
     def _exchange(
@@ -208,11 +211,11 @@ class _Connection:
                 assert isinstance(response, request.RESPONSE)
                 return response
 
-    def _explained(self, error: Exception) -> Exception:
+    def _explained(self, error: Exception, key: wire.ApiKey) -> Exception:
         """A port that wants another protocol closes the connection at the first request, or
         responds with bytes of TLS. TLS 1.3 refuses a client's certificate only then."""
-        if self._has_responded:
-            return error
+        if key not in READS and key is not wire.ApiKey.SASL_HANDSHAKE:
+            return error  # its outcome is unknown
         security, closed = self._network.security, isinstance(error, ConnectionError)
         if security.tls is not None:
             import ssl
@@ -220,7 +223,7 @@ class _Connection:
             from partitions.client.security import tls
 
             closed = isinstance(error, tls.CLOSED)
-            if isinstance(error, ssl.SSLError) and not closed:
+            if isinstance(error, ssl.SSLError) and not closed and not self._has_responded:
                 return ClientError(tls.advice(error), Failure.SETTINGS)
         if not self._network.doubts_settings or (isinstance(error, OSError) and not closed):
             return error

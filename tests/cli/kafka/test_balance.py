@@ -64,6 +64,7 @@ def test_the_document_counts_only_what_is_copied() -> None:
 
 
 @pytest.mark.parametrize(("stuck", "code", "begun"), [(None, 0, [2, 2, 1]), (3, 4, [2, 2])])
+@pytest.mark.usefixtures("simulated")
 def test_batches_follow_each_other_until_one_does_not_end(
     quorate: Runner,
     monkeypatch: pytest.MonkeyPatch,

@@ -181,6 +181,7 @@ def test_a_level_that_can_be_raised_is_shown(
 
 
 @pytest.mark.parametrize(("options", "present"), [((), 2), (("--dry-run",), 1)])
+@pytest.mark.usefixtures("simulated")
 def test_an_upgrade_tells_programs_the_level(
     monkeypatch: pytest.MonkeyPatch, quorate: Runner, options: tuple[str, ...], present: int
 ) -> None:

@@ -20,6 +20,7 @@ from cli.input.security import parse
 from cli.kafka import connecting
 from cli.kafka.cluster_description import running
 from cli.shared_options import Address, Target
+from partitions import wire
 from partitions.client import Failure
 from partitions.client.security.logins import Password
 
@@ -61,6 +62,20 @@ def test_tls_to_a_port_without_it(answer: bytes) -> None:
 
     with server(serve) as address:
         assert "does not respond in TLS" in why_not(address, security_protocol="SSL")
+
+
+def test_a_port_with_logins_tells_its_versions_first(quorate) -> None:
+    def serve(connection: socket.socket) -> None:
+        header, _ = wire.decode_request(connection.recv(4096)[4:])
+        served = [wire.api_versions.ApiVersion(api_key=key, max_version=9) for key in wire.ApiKey]
+        response = wire.api_versions.ApiVersionsResponse(api_keys=served)
+        parts = wire.encode_response(response.API_KEY, 0, header.correlation_id, response)
+        connection.sendall(b"".join(parts))
+        connection.recv(4096)
+
+    with server(serve) as address:
+        result = quorate("acl", "add", "alice", "--produce", "t", "-b", str(address))
+    assert (result.code, "set security.protocol" in result.err) == (1, True), result
 
 
 def tls(leaf: trustme.LeafCert, **more: Any) -> Callable[[socket.socket], None]:
