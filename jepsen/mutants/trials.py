@@ -47,7 +47,7 @@ SIMULATED: Final = (
     Trial("forget-single-records-on-failover", "simulated", "share", workload="share"),
     Trial("count-deliveries-anew-on-failover", "simulated", "share", workload="share"),
     Trial("take-acknowledgements-without-a-lock", "simulated", "share", workload="share"),
-    Trial("lose-dead-letters", "simulated", "share", workload="share"),
+    Trial("lose-dead-letters", "simulated", "share", 30, "share"),
     Trial("take-offsets-for-records", "simulated", "share-compacted", workload="share"),
     Trial("fence-members-that-join-again", "simulated", "rejoin", workload="offsets"),
     Trial("delete-replicas-before-the-move", "simulated", "reassign"),
