@@ -36,6 +36,9 @@ VERSIONS: Final = {
     ApiKey.CREATE_PARTITIONS: 2,
     ApiKey.DESCRIBE_CONFIGS: 4,
     ApiKey.INCREMENTAL_ALTER_CONFIGS: 1,
+    ApiKey.SHARE_GROUP_HEARTBEAT: 1,
+    ApiKey.SHARE_FETCH: 2,
+    ApiKey.SHARE_ACKNOWLEDGE: 2,
 }
 """Fixed, so that a seed gives the same run when brokers get newer versions."""
 
