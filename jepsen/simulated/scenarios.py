@@ -138,6 +138,12 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         workloads=["share"],
         cold=True,
     ),
+    "share-letters": Scenario(
+        lambda random: in_turn(
+            [f"{random.choice(SUPERSEDED)} letters" for _ in range(2)], random, (1, 3)
+        ),
+        workloads=["share"],
+    ),
     "share-compacted": Scenario(
         lambda random: overlapping(
             [f"{random.choice(SUPERSEDED)} {random.choice(SHARING)}" for _ in range(4)], random

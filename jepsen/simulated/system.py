@@ -10,7 +10,7 @@ from typing import Final
 from jepsen.clients.client import AsyncClient
 from jepsen.clients.groups import GroupClient, static_name
 from jepsen.clients.members import Group
-from jepsen.clients.share_groups import ShareClient
+from jepsen.clients.share_groups import LETTERS, ShareClient
 from jepsen.clients.tables import TableClient
 from jepsen.clients.topics import TopicsClient
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
@@ -209,6 +209,8 @@ def select_node(cluster: SimCluster, whom: str, random: Random) -> int | None:
         return int(whom)
     if whom == "controller":
         broker = cluster.controller()
+    elif whom == "letters":
+        broker = cluster.leader(LETTERS, 0)
     elif whom in COORDINATED:
         topic, partitions = COORDINATED[whom]
         broker = cluster.leader(topic, random.randrange(partitions))
