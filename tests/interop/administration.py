@@ -7,12 +7,13 @@ import re
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import redirect_stderr, redirect_stdout
+from contextlib import closing, redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import NamedTuple
 
 from cli.main import main
 from jepsen.systems.kafka import Kafka
+from tests.interop import groups
 from tests.interop.results import FAILED, PASSED, Result
 
 NAME = "quorate's commands against Kafka"
@@ -66,7 +67,37 @@ STEPS = (
     Step("security check", "no problems found"),
     Step("debug bundle --output-file {directory}/bundle.tar.gz", "settings.json"),
 )
-READING = {"list", "describe", "get", "status", "health"}
+GROUP_STEPS = (
+    Step("group list", r"(?s)classic +Stable +Classic.*Consumer.*Share.*Streams"),
+    Step("group describe classic --members", r"rdkafka +- +1 +t:0"),
+    Step("group describe consumer", r"type\W+Consumer"),
+    Step("group describe share", r"type\W+Share"),
+    Step("group describe streams", r"(?s)type\W+Streams.*\n0 +t +0"),
+    Step("group describe nobody", "no such group", 1),
+    Step("group reset-offsets classic --topic t --to-latest --execute", "with 1 member", 1),
+    Step("group delete-offsets classic --topic t", "GROUP_SUBSCRIBED_TO_TOPIC", 1),
+    Step("group delete share", "NON_EMPTY_GROUP", 1),
+    Step("group reset-offsets new --topic t --to-offset 2 --execute", "it was created"),
+    Step("group reset-offsets new --all-topics --by-duration 1h --execute", r"t +0 +2 +0"),
+    Step("group describe new", r"t +0 +0 +5 +5"),
+    Step("group delete-offsets new --topic t", r"t +0 +deleted"),
+    Step("group delete new nobody --if-exists", r"nobody +did not exist"),
+    Step("txn list --state Ongoing", r"till +Ongoing"),
+    Step("txn describe till", r"t +0 +4"),
+    Step("txn describe nobody", "there is no transactional id", 1),
+    Step("txn list --hanging --longer-than 0"),
+    Step("txn abort t 0 --start-offset 4 --yes", "coordinators know those of till", 1),
+    Step("txn abort --id till --yes", "aborted"),
+    Step("queue create jobs", "created"),
+    Step("queue send jobs one two"),
+    Step("queue work jobs --until-end true", "2 accepted"),
+    Step("queue stats jobs", r"jobs +0 +0 +2"),
+    Step("group reset-offsets jobs --all-topics --to-earliest --execute", r"jobs +0 +\d +0"),
+    Step("group delete-offsets jobs --topic jobs", "deleted"),
+    Step("group delete jobs", "deleted"),
+)
+"""With what `groups.prepare` has made."""
+READING = {"list", "describe", "get", "stats", "status", "health"}
 """Kafka's brokers learn of a change after its response, so these commands are repeated."""
 
 
@@ -77,6 +108,8 @@ def run(settings: Mapping[str, str]) -> Iterator[tuple[str, list[Result]]]:
         try:
             kafka.start()
             failures = "".join(failure(step, kafka.bootstrap(), name) for step in STEPS)
+            with closing(groups.prepare(kafka.bootstrap())):
+                failures += "".join(failure(step, kafka.bootstrap(), name) for step in GROUP_STEPS)
         finally:
             kafka.stop()
     yield NAME, [Result(FAILED if failures else PASSED, failures)]
