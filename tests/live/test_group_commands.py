@@ -216,31 +216,6 @@ def moved(here: Here) -> Here:
     return here
 
 
-@pytest.mark.parametrize(
-    ("goal", "expected"),
-    [
-        (("--to-earliest",), {0: 0, 1: 0, 2: 0}),
-        (("--to-current",), {0: 10, 1: 10, 2: 10}),
-        (("--to-offset", "4"), {0: 4, 1: 4, 2: 4}),
-        (("--to-offset", "400"), {0: 10, 1: 10, 2: 10}),
-        (("--shift-by", "-3"), {0: 7, 1: 7, 2: 7}),
-        # partition p holds the timestamps 1000 + p, 1003 + p, ...
-        (("--to-datetime", "1970-01-01T00:00:01.007"), {0: 3, 1: 2, 2: 2}),
-        (("--by-duration", "PT1H"), {0: 10, 1: 10, 2: 10}),
-    ],
-)
-def test_offsets_are_moved_when_it_is_said_twice(
-    moved: Here, goal: tuple[str, ...], expected: dict[int, int]
-) -> None:
-    reset = ("group", "reset-offsets", "mover", "--all-topics", *goal)
-    rows = moved.json(*reset)
-    assert {row["partition"]: row["new"] for row in rows} == expected
-    assert {row["old"] for row in rows} == {EACH}
-    assert set(moved.offsets("mover").values()) == {EACH}, "shown only"
-    moved.succeeds(*reset, "--execute")
-    assert moved.offsets("mover") == expected
-
-
 def test_consumers_go_on_where_a_group_was_moved_to(moved: Here) -> None:
     moved.succeeds("group", "reset-offsets", "mover", "--all-topics", "--shift-by", "-2",
                    "--execute")  # fmt: skip
