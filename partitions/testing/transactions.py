@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from partitions import wire
-from partitions.client import ClientError, Coordinator, KeyType
+from partitions.client import Coordinator, KeyType
 from partitions.testing.client import VERSIONS, ProducerIdentity, SimClient
 from partitions.testing.network import SimNetwork
 from partitions.wire import ApiKey
@@ -85,16 +85,7 @@ class TransactionalProducer(SimClient):
                 for topic, number in fresh
             ],
         )
-
-        async def attempt() -> None:
-            """`request` only finds codes whose field is called `error_code`."""
-            for topic in (await self.send(self._home, request)).results_by_topic_v3_and_below:
-                for part in topic.results_by_partition:
-                    if part.partition_error_code:
-                        self.forget(self._home)
-                        raise ClientError.of(part.partition_error_code)
-
-        await self.retrying(attempt)
+        await self.request(self._home, request)
 
     async def commit_offsets(self, who: Committer, offsets: Mapping[tuple[str, int], int]) -> None:
         """Commit offsets of a group as a part of the transaction."""

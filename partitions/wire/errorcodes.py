@@ -12,7 +12,8 @@ from typing import Any
 
 from partitions.wire.schema import Schema, load_index, load_schema
 
-_FIELD = "error_code"
+_FIELDS = ("error_code", "partition_error_code")
+"""Not `acknowledge_error_code` and `topic_config_error_code`: beside those, the rest succeeds."""
 Find = Callable[[Any], list[int]]
 
 
@@ -33,7 +34,7 @@ def _lines(schema: Schema, struct: str, name: str, depth: int) -> Iterator[str]:
     indent = "    " * depth
     for field in schema.structs[struct]:
         place = f"{name}.{field.name}"
-        if field.name == _FIELD:
+        if field.name in _FIELDS:
             yield f"{indent}if {place}:"
             yield f"{indent}    found.append({place})"
         elif field.element in schema.structs:

@@ -39,7 +39,7 @@ def test_no_field_of_any_schema_is_missed(key: int) -> None:
         values: dict[str, object] = {}
         count = 0
         for field in schema.structs[struct]:
-            if field.name == "error_code":
+            if field.name in ("error_code", "partition_error_code"):
                 values[field.name], count = 42, count + 1
             elif field.element in schema.structs:
                 inner, below = filled(field.element)
