@@ -17,6 +17,6 @@ SEEDS = range(1, 13)
 def test_mutant_is_caught(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
     MUTANTS[trial.mutant].patch(monkeypatch)
     found = (run_seed(trial.workload, trial.faults, seed).verdict for seed in (trial.seen, *SEEDS))
-    verdict = next((verdict for verdict in found if not verdict.valid), None)
+    verdict = next((verdict for verdict in found if verdict.valid is False), None)
     assert verdict is not None, f"no seed of {trial.faults} noticed"
     print(verdict.anomalies)
