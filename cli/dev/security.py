@@ -77,14 +77,7 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
 
 def _make(plan: Plan, place: Path) -> None:
     """Create the directory with all its files at once: a run that is killed leaves none."""
-    try:
-        from cli.dev.certificates import Authority
-    except ModuleNotFoundError as error:
-        raise CommandFailed(
-            "--secure makes certificates, which needs the extra `secure`: "
-            "pip install cryptography (docs/start/install.md)",
-            ExitCode.PRECONDITION,
-        ) from error
+    from cli.dev.certificates import Authority
     from raftlog.host.mesh import node_uri
 
     authority = Authority()

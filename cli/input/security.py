@@ -101,9 +101,6 @@ def _context(given: Mapping[str, str]) -> ssl.SSLContext:
     named = _one_of(given, "ssl.endpoint.identification.algorithm", ("https", "none")) == "https"
     context.check_hostname = verify and named
     context.verify_mode = ssl.CERT_REQUIRED if verify else ssl.CERT_NONE
-    if given.get("ssl.keystore.location"):
-        cause = "this command reads PKCS12 only with the extra `secure` (docs/start/install.md)"
-        raise _wrong("ssl.keystore.location", cause)
     if own := given.get("ssl.certificate.pem"):
         # With a function, OpenSSL does not ask for the password on the terminal.
         load = partial(context.load_cert_chain, password=lambda: given.get("ssl.key.password", ""))

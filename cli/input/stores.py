@@ -26,10 +26,6 @@ _INLINE: Final = {
 }
 
 
-class _NeedsCryptography(InvalidFile):
-    """The file is PKCS12, and the library for that is not installed."""
-
-
 def with_contents(settings: Mapping[str, str]) -> dict[str, str]:
     """The settings with `ssl.ca.pem`, `ssl.certificate.pem` and `ssl.key.pem` instead of files.
     CommandFailed (USAGE) if one cannot be used."""
@@ -56,15 +52,7 @@ def _own(found: dict[str, str]) -> None:
     for name in ("ssl.keystore.location", "ssl.certificate.location", "ssl.key.location"):
         if not (path := found.pop(name, "")):
             continue
-        try:
-            text = _read(name, path, password)
-        except CommandFailed as error:
-            if name != "ssl.keystore.location" or not isinstance(
-                error.__cause__, _NeedsCryptography
-            ):
-                raise
-            found[name] = path  # librdkafka reads it too
-            return
+        text = _read(name, path, password)
         if name != "ssl.key.location":
             found["ssl.certificate.pem"] = _needed(text, _CERTIFICATE, name, path)
         if name != "ssl.certificate.location" or _blocks(text, _KEY):
@@ -82,12 +70,9 @@ def _read(name: str, path: str, password: str) -> str:
 
 
 def _from_pkcs12(data: bytes, path: str, password: str) -> str:
-    try:
-        from cryptography.hazmat.primitives import serialization
-        from cryptography.hazmat.primitives.serialization import pkcs12
-    except ModuleNotFoundError:
-        cause = "it is a PKCS12 store, which needs the extra `secure` (docs/start/install.md)"
-        raise _NeedsCryptography(path, cause) from None
+    from cryptography.hazmat.primitives import serialization
+    from cryptography.hazmat.primitives.serialization import pkcs12
+
     try:
         with warnings.catch_warnings(action="ignore"):  # about BER, which older tools write
             key, own, others = pkcs12.load_key_and_certificates(data, password.encode() or None)

@@ -51,8 +51,8 @@ def test_hints_name_all_packages_of_their_extra():
     hint = re.compile(r"the extra `(\w+)`[^\n]*pip install([^\n]*)")
     hints = [each for _, text in texts(*OURS) for each in hint.findall(text)]
     rows = re.findall(r"^\| `(\w+)` \| (`.*)", page, re.MULTILINE)
-    assert {extra for extra, _ in hints} >= {"etcd", "kerberos", "ldap", "oauth", "secure"}
-    assert {extra for extra, _ in rows} == set(project["optional-dependencies"]) - {"dev"}
+    assert {extra for extra, _ in hints} >= {"etcd", "kerberos", "ldap", "oauth"}
+    assert {extra for extra, _ in rows} == set(project["optional-dependencies"]) - {"dev", "secure"}
     for extra, text in hints + rows:
         for requirement in project["optional-dependencies"][extra]:
             assert re.match(r"[\w-]+", requirement)[0] in text, extra

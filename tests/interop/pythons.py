@@ -30,7 +30,7 @@ def _attempt(base, directory):
     python = directory / "env/bin/python"
     for command in (
         [base, "-m", "venv", directory / "env"],
-        [python, "-m", "pip", "install", "--quiet", f"{ROOT}[secure]", "pytest"],
+        [python, "-m", "pip", "install", "--quiet", str(ROOT), "pytest"],
     ):
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:

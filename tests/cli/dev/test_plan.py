@@ -349,12 +349,3 @@ def test_an_open_cluster_does_not_become_secure(tmp_path: Path) -> None:
     directories.prepare(plan, tmp_path / plans.PLAN_FILE, fsync=True)
     with pytest.raises(CommandFailed, match="was made without it"):
         plans.obtain(tmp_path, None, None, secure=True)
-
-
-def test_the_library_for_certificates_is_optional(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setitem(sys.modules, "cli.dev.certificates", None)
-    plan = plans.obtain(tmp_path, 1, 0, secure=True)
-    with pytest.raises(CommandFailed, match="the extra `secure`"):
-        directories.prepare(plan, tmp_path / plans.PLAN_FILE, fsync=True)
