@@ -17,7 +17,7 @@ from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from tests.cli.conftest import Runner, answering
 
-Q, D = wire.messages(wire.ApiKey.DESCRIBE_QUORUM), wire.messages(wire.ApiKey.DESCRIBE_LOG_DIRS)
+Q, D = wire.describe_quorum, wire.describe_log_dirs
 AT = Address("host", 9001)
 
 

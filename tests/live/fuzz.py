@@ -124,7 +124,7 @@ def _tidy(client: ConfluentClient, cluster: Cluster) -> None:
 
 
 def _topic_id(address: Address, topic: str) -> bytes:
-    types = wire.messages(ApiKey.METADATA)
+    types = wire.metadata
     wanted = types.MetadataRequest(topics=[types.MetadataRequestTopic(name=topic)])
     with connected(address) as connection:
         (found,) = connection.ask(ApiKey.METADATA, METADATA_VERSION, wanted).topics

@@ -111,7 +111,7 @@ class Story:
 
     def _ask(self, key: ApiKey, version: int, body: Any) -> Any:
         """The coordinator's answer; None while there is none."""
-        types = wire.messages(ApiKey.FIND_COORDINATOR)
+        types = wire.find_coordinator
         wanted = types.FindCoordinatorRequest(key=self.group.name, key_type=0)
         try:
             with connected(next(iter(self.group.cluster.brokers.values())).kafka) as any_broker:
@@ -125,7 +125,7 @@ class Story:
 
     def shared(self, *sizes: int) -> bool:
         """Is the group stable, each member with so many partitions?"""
-        wanted = wire.messages(ApiKey.DESCRIBE_GROUPS).DescribeGroupsRequest(
+        wanted = wire.describe_groups.DescribeGroupsRequest(
             groups=[self.group.name], include_authorized_operations=False
         )
         answer = self._ask(ApiKey.DESCRIBE_GROUPS, 5, wanted)
@@ -136,7 +136,7 @@ class Story:
 
     def committed(self) -> dict[int, int]:
         """By partition; empty while the coordinator does not say."""
-        wanted = wire.messages(ApiKey.OFFSET_FETCH).OffsetFetchRequest(
+        wanted = wire.offset_fetch.OffsetFetchRequest(
             group_id=self.group.name, topics=None, require_stable=False
         )
         answer = self._ask(ApiKey.OFFSET_FETCH, 7, wanted)

@@ -99,7 +99,7 @@ def connected(address: Address) -> Iterator[Connection]:
 
 def leaders(address: Address, topic: str) -> list[int]:
     """The leader of each partition as this broker knows it, -1 for none; [] if no such topic."""
-    types = wire.messages(ApiKey.METADATA)
+    types = wire.metadata
     wanted = types.MetadataRequest(
         topics=[types.MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False
     )

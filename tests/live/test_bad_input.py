@@ -19,7 +19,7 @@ pytestmark = pytest.mark.live
 
 PATIENCE_S = 60.0
 TLS_HELLO = bytes.fromhex("1603010200010001fc0303") + bytes(range(200))
-METADATA = wire.messages(ApiKey.METADATA)
+METADATA = wire.metadata
 
 
 def framed(content: bytes) -> bytes:
@@ -138,7 +138,7 @@ def test_the_version_question_of_a_newer_client_is_answered(broker: Broker) -> N
         assert answer.error_code == 35
         (own,) = [each for each in answer.api_keys if each.api_key == ApiKey.API_VERSIONS]
         assert own.max_version >= 3
-        types = wire.messages(ApiKey.API_VERSIONS)
+        types = wire.api_versions
         wanted = types.ApiVersionsRequest(client_software_name="t", client_software_version="1")
         assert connection.ask(ApiKey.API_VERSIONS, 3, wanted).error_code == 0
 

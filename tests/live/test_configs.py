@@ -158,7 +158,7 @@ def test_a_topic_with_every_setting_of_kafka(shared_cluster: Cluster) -> None:
 
 def test_loggers_of_one_broker_change_while_it_runs(shared_cluster: Cluster) -> None:
     """librdkafka has no such resource."""
-    m, d = wire.messages(ApiKey.INCREMENTAL_ALTER_CONFIGS), wire.messages(ApiKey.DESCRIBE_CONFIGS)
+    m, d = wire.incremental_alter_configs, wire.describe_configs
 
     def alter_root(connection: Any, operation: int, level: str | None) -> None:
         change = m.AlterableConfig(name="root", config_operation=operation, value=level)
@@ -342,7 +342,7 @@ def test_the_commands_of_a_settings_life(shared_cluster: Cluster, shared_quorate
 
 def produced(address: Address, topic: str) -> int:
     """The error code of one record sent to a broker: librdkafka hides those it tries again."""
-    m = wire.messages(ApiKey.PRODUCE)
+    m = wire.produce
     records = bytes(build_batch([PlainRecord(value=b"x")], base_timestamp=1))
     part = m.PartitionProduceData(index=0, records=records)
     data = m.TopicProduceData(name=topic, partition_data=[part])

@@ -34,7 +34,7 @@ RESPONSES_MAX = 128 * MIB * 5 // 4
 """Of one address: half of the budget of responses, with its overdraft."""
 LARGE = "large"
 RECORD_BYTES = 900_000
-METADATA = wire.messages(ApiKey.METADATA)
+METADATA = wire.metadata
 ASKED = request(ApiKey.METADATA, METADATA_VERSION, METADATA.MetadataRequest(topics=()))
 
 
@@ -185,7 +185,7 @@ def _deaf(broker: Broker) -> socket.socket:
 
 def _fetch() -> bytes:
     """A request for the large records."""
-    types = wire.messages(ApiKey.FETCH)
+    types = wire.fetch
     parts = [
         types.FetchPartition(
             partition=0,

@@ -47,7 +47,7 @@ def librdkafka_admin(cluster: Cluster) -> AdminClient:
 
 def replicas(cluster: Cluster, topic: str) -> list[list[int]]:
     """Replica nodes by partition, paged so that every partition is an answer of its own."""
-    types, found, cursor = wire.messages(ApiKey.DESCRIBE_TOPIC_PARTITIONS), [], None
+    types, found, cursor = wire.describe_topic_partitions, [], None
     with connected(cluster.brokers[1].kafka) as connection:
         while True:
             question = types.DescribeTopicPartitionsRequest(
@@ -113,7 +113,7 @@ def test_assignments_that_cannot_be_are_refused_and_leave_nothing(shared_cluster
     for assignment in ([[1, 2, 9]], [[1, 2]], [[1, 2, 2]]):
         more = NewPartitions("grows", 2, replica_assignment=assignment)
         assert refusal(admin.create_partitions([more])["grows"]) == wrong
-    types = wire.messages(ApiKey.CREATE_PARTITIONS)
+    types = wire.create_partitions
     rows = [types.CreatePartitionsAssignment(broker_ids=[1, 2, 3])]
     for count in (1, 3):  # not more than there are; not as many as the assignments
         topic = types.CreatePartitionsTopic(name="grows", count=count, assignments=rows)
@@ -245,7 +245,7 @@ def test_an_unclean_election_is_refused_by_name(cluster: Cluster) -> None:
     made(admin, NewTopic("elected", 1, replica_assignment=[[3]]))
     assert wait_for_leaders(cluster, "elected") == [3]
     cluster.kill(3)
-    types = wire.messages(ApiKey.ELECT_LEADERS)
+    types = wire.elect_leaders
     body = types.ElectLeadersRequest(
         election_type=1,
         topic_partitions=[types.TopicPartitions(topic="elected", partitions=[0])],

@@ -96,7 +96,7 @@ class Watermarks:
             self.looks += 1
 
     def _look(self, broker: int, connection: Connection) -> None:
-        types = wire.messages(ApiKey.LIST_OFFSETS)
+        types = wire.list_offsets
         wanted = [
             types.ListOffsetsPartition(partition_index=n, current_leader_epoch=-1, timestamp=LATEST)
             for n in range(PARTITIONS)

@@ -35,13 +35,13 @@ def ask(system: Quorate, node: int, key: ApiKey, version: int, body: object):
 
 
 def partition(system: Quorate, node: int, topic: str = TOPIC):
-    m = wire.messages(ApiKey.METADATA)
+    m = wire.metadata
     body = m.MetadataRequest(topics=[m.MetadataRequestTopic(name=topic)])
     return ask(system, node, ApiKey.METADATA, 9, body).topics[0].partitions[0]
 
 
 def assign(system: Quorate, topic: str, nodes: list[int]) -> None:
-    m = wire.messages(ApiKey.ALTER_PARTITION_REASSIGNMENTS)
+    m = wire.alter_partition_reassignments
     part = m.ReassignablePartition(partition_index=0, replicas=nodes)
     wanted = [m.ReassignableTopic(name=topic, partitions=[part])]
     body = m.AlterPartitionReassignmentsRequest(topics=wanted, timeout=30_000)
@@ -56,7 +56,7 @@ def is_assigned(system: Quorate) -> bool:
 
 def elect(system: Quorate, node: int) -> bool:
     """Make the preferred replica `node` the leader."""
-    m = wire.messages(ApiKey.ELECT_LEADERS)
+    m = wire.elect_leaders
     named = [m.TopicPartitions(topic=TOPIC, partitions=[0])]
     body = m.ElectLeadersRequest(topic_partitions=named, timeout=5000)
     ask(system, node, ApiKey.ELECT_LEADERS, 1, body)
@@ -79,7 +79,7 @@ def system(tmp_path: Path) -> Iterator[Quorate]:
             admin = AdminClient({"bootstrap.servers": five.bootstrap()})
             topic = NewTopic(TOPIC, 1, replica_assignment=[[4, 5, 1]])
             admin.create_topics([topic])[TOPIC].result(WAIT_S)
-            find = wire.messages(ApiKey.FIND_COORDINATOR).FindCoordinatorRequest(key="any")
+            find = wire.find_coordinator.FindCoordinatorRequest(key="any")
             ask(five, 1, ApiKey.FIND_COORDINATOR, 2, find)  # creates the topic
             assign(five, OFFSETS, [4, 5, 1])
             wait_for(lambda: elect(five, 4), WAIT_S, "leader 4")

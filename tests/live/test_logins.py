@@ -284,8 +284,8 @@ def test_many_failed_logins_leave_others_alone(broker: LoginBroker) -> None:
     async def fail(number: int) -> None:
         reader, writer = await asyncio.open_connection(*broker.closed.split(":"))
         side = wire.Client(f"client-{number}")
-        chosen = wire.messages(17).SaslHandshakeRequest(mechanism="PLAIN")
-        guess = wire.messages(36).SaslAuthenticateRequest(auth_bytes=b"\0alice\0%d" % number)
+        chosen = wire.sasl_handshake.SaslHandshakeRequest(mechanism="PLAIN")
+        guess = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=b"\0alice\0%d" % number)
         writer.write(side.ask(17, 1, chosen) + side.ask(36, 1, guess))
         answers = await reader.read()  # until the broker closes the connection
         assert b"not accepted" in answers

@@ -29,7 +29,7 @@ DRIBBLE = 1000
 """Bytes that an attacker sends one by one."""
 MARGIN = 32 * MIB
 """The normal client's traffic, socket objects, and what the allocator keeps for itself."""
-METADATA = wire.messages(ApiKey.METADATA)
+METADATA = wire.metadata
 
 
 @pytest.fixture

@@ -20,9 +20,9 @@ from tests.live.waiting import wait_for
 pytestmark = pytest.mark.live
 
 TOPIC = "refusing"
-PRODUCE = wire.messages(ApiKey.PRODUCE)
-FETCH = wire.messages(ApiKey.FETCH)
-LIST = wire.messages(ApiKey.LIST_OFFSETS)
+PRODUCE = wire.produce
+FETCH = wire.fetch
+LIST = wire.list_offsets
 PRODUCE_VERSION, FETCH_VERSION, LIST_VERSION = 9, 11, 7
 CRC_AT, MAGIC_AT, LENGTH_AT, COUNT_AT = 17, 16, 8, 57
 PATIENCE_S = 60.0

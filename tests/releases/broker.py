@@ -13,13 +13,13 @@ from typing import Any
 
 from cli.shared_options import Address
 from cli.supervision import processes
-from partitions import wire
 from partitions.wire import ApiKey
 from partitions.wire.messages import Message
 from raftlog import free_ports
 from tests.live import raw
 from tests.live.cluster import controller_named_by
 from tests.live.waiting import wait_for
+from tests.partitions.wire.bodies import classes_of
 from tests.releases import ROOT
 
 PATIENCE_S = 60.0
@@ -137,7 +137,7 @@ class Broker:
         """The response as plain data, which has no error. `body` gets the API's message types."""
 
         def attempt() -> Any:
-            response = plain(self._connection.ask(key, version, body(wire.messages(key))))
+            response = plain(self._connection.ask(key, version, body(classes_of(key))))
             errors = set(_errors(response))
             assert errors <= NOT_YET, response
             return None if errors else response

@@ -26,8 +26,8 @@ from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from tests.cli.conftest import answering
 
-D = wire.messages(wire.ApiKey.DESCRIBE_CONFIGS)
-M = wire.messages(wire.ApiKey.METADATA)
+D = wire.describe_configs
+M = wire.metadata
 
 
 def settings_of(name: str, kind: int, code: int, **values: int) -> Any:

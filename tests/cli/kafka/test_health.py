@@ -24,7 +24,7 @@ from tests.cli.conftest import Runner, answering
 AT = {node: Address("host", 9000 + node) for node in (1, 2, 3)}
 REFUSED = ClientError("connection refused", Failure.UNREACHABLE)
 SLOW = ClientError("no response within 3 s", Failure.NO_RESPONSE)
-_M = wire.messages(wire.ApiKey.METADATA)
+_M = wire.metadata
 
 
 def topic(*leaders: int, live: tuple[int, ...] = (1, 2, 3)) -> Any:

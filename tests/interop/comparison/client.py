@@ -15,6 +15,7 @@ from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.schema import Schema, load_index, load_schema
 from tests.interop.comparison.normalization import Normalizer
+from tests.partitions.wire.bodies import classes_of
 
 RESPONSE_S = 60.0
 SETTLE_S = 20.0
@@ -274,4 +275,4 @@ def _build(schema: Schema, kind: str, value: Any) -> Any:
         return [_build(schema, kind[2:], each) for each in value]
     kinds = {each.name: each.type for each in schema.structs[kind]}
     fields = {name: _build(schema, kinds[name], each) for name, each in value.items()}
-    return getattr(wire.messages(schema.key), kind)(**fields)
+    return getattr(classes_of(schema.key), kind)(**fields)

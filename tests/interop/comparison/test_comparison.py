@@ -12,7 +12,7 @@ from tests.interop.comparison.differences import HEADING, PAGE, listed
 from tests.interop.comparison.normalization import Normalizer
 from tests.interop.comparison.run import Played, Report
 
-M = wire.messages(ApiKey.DESCRIBE_PRODUCERS)
+M = wire.describe_producers
 ROW = "| DescribeProducers 0 | `error_code` | `NONE` | `INVALID_REQUEST` | twice | a reason |"
 
 

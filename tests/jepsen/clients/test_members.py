@@ -7,7 +7,7 @@ import json
 from jepsen.clients.members import shares
 from partitions import wire
 
-_JOIN = wire.messages(wire.ApiKey.JOIN_GROUP)
+_JOIN = wire.join_group
 
 
 def test_keys_go_in_turn_to_members_that_want_them() -> None:

@@ -50,7 +50,7 @@ class Cluster:
         return answers[question.API_KEY]()
 
     def _topics(self) -> Any:
-        m = wire.messages(ApiKey.METADATA)
+        m = wire.metadata
         topics = [
             m.MetadataResponseTopic(
                 error_code=0,
@@ -73,7 +73,7 @@ class Cluster:
         return m.MetadataResponse(brokers=[], topics=topics)
 
     def _assign(self, question: Any) -> Any:
-        m = wire.messages(ApiKey.ALTER_PARTITION_REASSIGNMENTS)
+        m = wire.alter_partition_reassignments
         for topic in question.topics:
             for part in topic.partitions:
                 self.replicas[topic.name][part.partition_index] = part.replicas
@@ -82,13 +82,13 @@ class Cluster:
         )
 
     def _moving(self) -> Any:
-        m = wire.messages(ApiKey.LIST_PARTITION_REASSIGNMENTS)
+        m = wire.list_partition_reassignments
         return m.ListPartitionReassignmentsResponse(
             error_code=0, error_message=None, topics=self.moving
         )
 
     def _quorum(self) -> Any:
-        m = wire.messages(ApiKey.DESCRIBE_QUORUM)
+        m = wire.describe_quorum
 
         def members(nodes: Sequence[int]) -> list[Any]:
             return [m.ReplicaState(replica_id=node, log_end_offset=1) for node in nodes]

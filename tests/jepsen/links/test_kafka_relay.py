@@ -13,7 +13,7 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.wire import ApiKey, Client
 
-P, M = wire.messages(ApiKey.PRODUCE), wire.messages(ApiKey.METADATA)
+P, M = wire.produce, wire.metadata
 METADATA = M.MetadataRequest(topics=None)
 
 

@@ -127,7 +127,7 @@ def commit_request(
     group: str, *offsets: tuple[int, int], topic_id: bytes = bytes(16), **fields: Any
 ) -> Any:
     """An OffsetCommit of (partition, offset) in topic `t`; with version 10 on give its id."""
-    m = wire.messages(8)
+    m = wire.offset_commit
     parts = [
         m.OffsetCommitRequestPartition(
             partition_index=partition, committed_offset=offset, committed_metadata="note"
@@ -141,7 +141,7 @@ def commit_request(
 def fetched(services: FakeServices, group: str, version: int = 5) -> dict[int, int]:
     """Committed offsets in topic `t`, by partition."""
     answer = ask(
-        services, 9, version, wire.messages(9).OffsetFetchRequest(group_id=group, topics=None)
+        services, 9, version, wire.offset_fetch.OffsetFetchRequest(group_id=group, topics=None)
     )
     assert answer.error_code == 0
     return {

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from metadata.quorum.description import QuorumView
-from partitions import wire
 from partitions.api import APIS, ControllerReply, ItemOutcome, ProducerIdReply, QuorumReply
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome, EpochEnd, TrimOutcome
@@ -30,6 +29,7 @@ from tests.partitions.api.transactionkit import (
     transaction_record,
     transaction_requests,
 )
+from tests.partitions.wire.bodies import classes_of
 
 EVERY_VERSION = [(api, version) for api in APIS for version in range(api.first, api.last + 1)]
 IDS = [f"{api.key.name.lower()}-{version}" for api, version in EVERY_VERSION]
@@ -37,7 +37,7 @@ IDS = [f"{api.key.name.lower()}-{version}" for api, version in EVERY_VERSION]
 
 def request(key: int, version: int, topic_id: bytes) -> Any:
     """An ordinary request of each API about topic `t`."""
-    m = wire.messages(key)
+    m = classes_of(key)
     makers: dict[int, Any] = {
         0: lambda: produce(("t", 0, batch()), topic_id=topic_id),
         1: lambda: fetch(("t" if version < 13 else "", 0, 0), topic_id=topic_id),
@@ -161,7 +161,7 @@ def _admin_requests(m: Any) -> dict[int, Any]:
 def group_request(key: int, version: int, topic_id: bytes) -> Any:
     """The same of group `g`, whose member is MEMBER, of `empty`, which has none, and of `new`, a
     consumer group."""
-    m = wire.messages(key)
+    m = classes_of(key)
     member = {"group_id": "g", "member_id": MEMBER}
     makers: dict[int, Any] = {
         8: lambda: commit_request(

@@ -8,8 +8,8 @@ from partitions import wire
 from partitions.records import build_batch
 from partitions.records.record import Record
 
-PRODUCE = wire.messages(0)
-FETCH = wire.messages(1)
+PRODUCE = wire.produce
+FETCH = wire.fetch
 
 
 def batch(count: int = 1, value: bytes = b"value", **identity: Any) -> bytes:

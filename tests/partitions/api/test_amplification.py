@@ -157,7 +157,7 @@ def test_a_description_of_settings_ends_somewhere() -> None:
     for number in range(1, count):
         services.topics[f"t{number}"] = replace(services.topics["t0"], name=f"t{number}")
     services.refresh()
-    m = wire.messages(32)
+    m = wire.describe_configs
     resources = [
         m.DescribeConfigsResource(resource_type=2, resource_name=f"t{number}")
         for number in range(count)
@@ -171,7 +171,7 @@ def test_a_description_of_settings_ends_somewhere() -> None:
 
 def test_kept_answers_of_metadata_are_bounded_in_bytes() -> None:
     cache = MetadataCache()
-    m = wire.messages(3)
+    m = wire.metadata
     topic = m.MetadataResponseTopic(name="n" * 30_000)
     body = m.MetadataResponse(topics=[topic] * 100)
 

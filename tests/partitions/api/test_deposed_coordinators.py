@@ -19,7 +19,7 @@ from tests.partitions.api.transactionkit import (
     transaction_record,
 )
 
-M = wire.messages(26)
+M = wire.end_txn
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,12 @@ from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices
 from tests.partitions.api.transactionkit import PRODUCER, coordinate
 
-DIRS, QUORUM, PAGES, PRODUCERS = map(wire.messages, (35, 55, 75, 61))
+DIRS, QUORUM, PAGES, PRODUCERS = (
+    wire.describe_log_dirs,
+    wire.describe_quorum,
+    wire.describe_topic_partitions,
+    wire.describe_producers,
+)
 DENIED = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
 
 
@@ -301,7 +306,7 @@ def test_only_partitions_that_move_are_listed(services: FakeServices) -> None:
     moving = replace(topic.partitions[1], replicas=(one, three), former=(one, two))
     services.topics["t"] = replace(topic, partitions=(topic.partitions[0], moving))
     services.refresh()
-    m = wire.messages(46)
+    m = wire.list_partition_reassignments
     named = [m.ListPartitionReassignmentsTopics(name="t", partition_indexes=[0, 1])]
     for topics in (None, named):
         body = Client(services).ask(46, 0, m.ListPartitionReassignmentsRequest(topics=topics))
@@ -316,7 +321,7 @@ def test_only_partitions_that_move_are_listed(services: FakeServices) -> None:
 
 def test_no_reassignment_is_under_way(services: FakeServices) -> None:
     services.add_topic("t")
-    m = wire.messages(46)
+    m = wire.list_partition_reassignments
     client = Client(services)
     named = [m.ListPartitionReassignmentsTopics(name="t", partition_indexes=[0])]
     for topics in (None, named):
@@ -328,7 +333,7 @@ def test_no_reassignment_is_under_way(services: FakeServices) -> None:
 
 
 def test_fenced_brokers_are_described_on_request(services: FakeServices) -> None:
-    m = wire.messages(60)
+    m = wire.describe_cluster
     client = Client(services)
 
     def brokers(version: int, **fields: Any) -> list[tuple[int, bool]]:
@@ -340,7 +345,7 @@ def test_fenced_brokers_are_described_on_request(services: FakeServices) -> None
 
 
 def test_operations_on_the_cluster_on_request(services: FakeServices) -> None:
-    m = wire.messages(60)
+    m = wire.describe_cluster
 
     def operations(**fields: Any) -> int:
         body = Client(services).ask(60, 1, m.DescribeClusterRequest(**fields))
@@ -361,7 +366,7 @@ def test_operations_on_the_cluster_on_request(services: FakeServices) -> None:
 def test_producers_have_no_owner_only_if_every_coordinator_says_so(services: FakeServices) -> None:
     """Who aborts transactions without one must not be misled by a log that cannot be read."""
     coordinate(services, Record(key=b"\0", value=b""))
-    m = wire.messages(66)
+    m = wire.list_transactions
     codes = [
         Client(services).ask(66, 0, m.ListTransactionsRequest(producer_id_filters=ids)).error_code
         for ids in ([], [PRODUCER])

@@ -19,7 +19,7 @@ from tests.partitions.api.transactionkit import (
     transaction_record,
 )
 
-M = wire.messages(22)
+M = wire.init_producer_id
 LONG_US = 3_000_000
 
 

@@ -30,7 +30,7 @@ def ask(services: FakeServices, key: int, version: int, body: Any) -> Any:
 
 def test_it_is_not_created_by_clients(name: str) -> None:
     services = FakeServices()
-    c, m = wire.messages(19), wire.messages(3)
+    c, m = wire.create_topics, wire.metadata
     wanted = c.CreatableTopic(name=name, num_partitions=1, replication_factor=1)
     (answer,) = ask(services, 19, 7, c.CreateTopicsRequest(topics=[wanted], timeout=1000)).topics
     assert (answer.error_code, name in answer.error_message) == (REFUSED, True)
@@ -47,17 +47,17 @@ def test_it_is_neither_written_nor_changed(name: str) -> None:
     replica.store(3)
     body = ask(services, 0, 9, produce((name, 0, batch())))
     assert body.responses[0].partition_responses[0].error_code == REFUSED
-    d = wire.messages(20)
+    d = wire.delete_topics
     request = d.DeleteTopicsRequest(topics=[d.DeleteTopicState(name=name)], timeout=1000)
     assert ask(services, 20, 6, request).responses[0].error_code == REFUSED
     by_id = d.DeleteTopicState(name=None, topic_id=replica.topic_id)
     request = d.DeleteTopicsRequest(topics=[by_id], timeout=1000)
     assert ask(services, 20, 6, request).responses[0].error_code == REFUSED
-    p = wire.messages(37)
+    p = wire.create_partitions
     more = p.CreatePartitionsTopic(name=name, count=9, assignments=None)
     request = p.CreatePartitionsRequest(topics=[more], timeout=1000)
     assert ask(services, 37, 3, request).results[0].error_code == REFUSED
-    r = wire.messages(21)
+    r = wire.delete_records
     part = r.DeleteRecordsPartition(partition_index=0, offset=1)
     request = r.DeleteRecordsRequest(
         topics=[r.DeleteRecordsTopic(name=name, partitions=[part])], timeout=1000

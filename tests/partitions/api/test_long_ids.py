@@ -30,13 +30,13 @@ def services() -> FakeServices:
 def test_an_id_that_is_too_long_has_no_coordinator(
     services: FakeServices, kind: int, code: ErrorCode
 ) -> None:
-    body = wire.messages(10).FindCoordinatorRequest(key_type=kind, coordinator_keys=[TOO_LONG])
+    body = wire.find_coordinator.FindCoordinatorRequest(key_type=kind, coordinator_keys=[TOO_LONG])
     assert ask(services, 10, 4, body).coordinators[0].error_code == code
 
 
 def test_a_transactional_id_that_is_too_long_gets_no_producer(services: FakeServices) -> None:
     """The log's record could not have it, and an error there ends the broker."""
-    m, codes = wire.messages(22), []
+    m, codes = wire.init_producer_id, []
     for name in (TOO_LONG, TOO_LONG[1:]):
         client = Client(services)
         client.send(22, 4, m.InitProducerIdRequest(transactional_id=name, transaction_timeout=1000))

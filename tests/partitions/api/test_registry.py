@@ -97,7 +97,7 @@ NO_LOGINS = dict.fromkeys((17, 36), int(ErrorCode.ILLEGAL_SASL_STATE))
 def test_what_is_advertised() -> None:
     """Raising a version, or adding an API, is a decision: it is made here too."""
     services, _ = broker()
-    body = Client(services).ask(18, 0, wire.messages(18).ApiVersionsRequest())
+    body = Client(services).ask(18, 0, wire.api_versions.ApiVersionsRequest())
     listed = {k.api_key: (k.min_version, k.max_version) for k in body.api_keys}
     assert listed == ADVERTISED
     served = {key: (api.first, api.last) for key, api in BY_KEY.items()}
@@ -191,7 +191,7 @@ TELLS_NOTHING = {16, 17, 18, 36, 60, 66}
 def test_software_names_are_checked() -> None:
     services, _ = broker()
     client = Client(services)
-    make = wire.messages(18).ApiVersionsRequest
+    make = wire.api_versions.ApiVersionsRequest
     for name in ("", "-x", "a b", "x" * 300, "\u00fc"):
         body = client.ask(18, 3, make(client_software_name=name, client_software_version="1"))
         assert body.error_code == ErrorCode.INVALID_REQUEST
@@ -205,7 +205,7 @@ def test_software_names_are_checked() -> None:
 def test_producer_ids() -> None:
     services, _ = broker()
     client = Client(services)
-    make = wire.messages(22).InitProducerIdRequest
+    make = wire.init_producer_id.InitProducerIdRequest
     client.send(22, 4, make(transactional_id=None))
     services.allocations.pop()(ProducerIdReply(ErrorCode.NONE, 77))
     ((_, body),) = client.receive()
@@ -220,7 +220,7 @@ def test_producer_ids() -> None:
 
 def test_describe_configs() -> None:
     services, _ = broker()
-    m = wire.messages(32)
+    m = wire.describe_configs
 
     def ask(kind: int, name: str, keys: list[str] | None) -> Any:
         resource = m.DescribeConfigsResource(

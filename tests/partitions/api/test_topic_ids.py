@@ -16,7 +16,7 @@ from tests.partitions.api.groupkit import ask, commit_request, coordinating, off
 from tests.partitions.api.requests import batch, produce
 
 GONE = b"g" * 16
-F = wire.messages(9)
+F = wire.offset_fetch
 
 
 def produced(services: FakeServices, topic_id: bytes) -> tuple[bytes, ErrorCode]:

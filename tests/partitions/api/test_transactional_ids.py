@@ -49,7 +49,7 @@ def test_an_unknown_id_is_described_with_zeros(client: Client) -> None:
 
 
 def test_filters_know_all_states_of_kafka_and_count_from_the_last_start(client: Client) -> None:
-    request = wire.messages(66).ListTransactionsRequest(
+    request = wire.list_transactions.ListTransactionsRequest(
         state_filters=["Dead", "PrepareEpochFence", "CompleteCommit", "done"], duration_filter=0
     )
     response = client.ask(66, 1, request)
@@ -64,7 +64,7 @@ def test_a_marker_for_an_unknown_partition(client: Client) -> None:
 
 
 def test_producers_of_a_topic_with_an_invalid_name(client: Client) -> None:
-    messages = wire.messages(61)
+    messages = wire.describe_producers
     topic = messages.TopicRequest(name="?", partition_indexes=[0])
     response = client.ask(61, 0, messages.DescribeProducersRequest(topics=[topic]))
     assert error_codes(response) == [ErrorCode.INVALID_TOPIC_EXCEPTION]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions import wire
 from partitions.coordinators.runtime.state import Change
 from partitions.coordinators.transactions.records import (
     TransactionKey,
@@ -15,6 +14,7 @@ from partitions.coordinators.transactions.transaction import Status, Transaction
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from partitions.records import Record
 from tests.partitions.api.fakes import FakeReplica, FakeServices
+from tests.partitions.wire.bodies import classes_of
 
 NAME, PRODUCER, EPOCH = "x", 50, 3
 PLACES = frozenset([("t", 0), (CONSUMER_OFFSETS, 0)])
@@ -40,7 +40,7 @@ def coordinate(services: FakeServices, *records: Record) -> FakeReplica:
 
 def transaction_requests(key: int) -> dict[int, Any]:
     """Requests about the open transaction of NAME."""
-    m = wire.messages(key)
+    m = classes_of(key)
     producer = {"producer_id": PRODUCER, "producer_epoch": EPOCH}
     named = {"transactional_id": NAME, **producer}
     return {

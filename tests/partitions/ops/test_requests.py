@@ -19,7 +19,7 @@ def test_a_request_is_counted_with_its_bytes_errors_and_time() -> None:
     services = FakeServices()
     counters = RequestCounters()
     client = Client(services, counters=counters)
-    types = wire.messages(ApiKey.METADATA)
+    types = wire.metadata
     wanted = types.MetadataRequest(
         topics=[types.MetadataRequestTopic(name="nowhere")], allow_auto_topic_creation=False
     )

@@ -129,7 +129,7 @@ def test_lists_refuse_quietly() -> None:
     """To list all topics is no attempt to read a forbidden one."""
     services, _ = broker()
     services.authorizer = AllowNothing()
-    m = wire.messages(3)
+    m = wire.metadata
     with capture_logs() as lines:
         Client(services).ask(3, 9, m.MetadataRequest(topics=None))
         assert lines == []

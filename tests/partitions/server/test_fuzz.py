@@ -47,7 +47,7 @@ def test_no_frame_of_make_fuzz_does_more_than_end_its_own_connection() -> None:
     assert [line for line in logs if line.get("logger") != "audit"] == []
     assert room.statistics() == (0, 0, 0)
     assert services.response_budget.used == 0
-    assert other.ask(18, 0, wire.messages(18).ApiVersionsRequest()).error_code == 0
+    assert other.ask(18, 0, wire.api_versions.ApiVersionsRequest()).error_code == 0
     check_reach(kinds, reached)
 
 

@@ -18,7 +18,7 @@ from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.requests import batch, produce
 
 KIB = 1024
-CLUSTER = wire.messages(60)
+CLUSTER = wire.describe_cluster
 
 
 @pytest.fixture

@@ -18,8 +18,8 @@ from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.groupkit import commit_request
 from tests.partitions.api.requests import batch, fetch, produce
 
-CLUSTER = wire.messages(60)
-VERSIONS = wire.messages(18)
+CLUSTER = wire.describe_cluster
+VERSIONS = wire.api_versions
 SIZE_AND_HEADER = 12
 """Bytes that tell whether a request may be handled beside those that are open."""
 
@@ -109,7 +109,7 @@ def test_mutated_frames_only_ever_close(services: FakeServices, replica: FakeRep
     bodies = [
         (0, 9, produce(("t", 0, batch()))),
         (1, 12, fetch(("t", 0, 0), max_wait=0)),
-        (3, 12, wire.messages(3).MetadataRequest(topics=None)),
+        (3, 12, wire.metadata.MetadataRequest(topics=None)),
     ]
     closed = 0
     for _ in range(600):
@@ -130,8 +130,8 @@ def test_only_produce_may_be_large(services: FakeServices, replica: FakeReplica)
     client = Client(services, SessionLimits(control_request_bytes_max=200))
     client.send(0, 9, produce(("t", 0, batch(value=bytes(1000))), acks=1))
     assert len(client.receive()) == 1
-    names = [wire.messages(3).MetadataRequestTopic(name=f"t{n}") for n in range(100)]
-    client.send(3, 9, wire.messages(3).MetadataRequest(topics=names))
+    names = [wire.metadata.MetadataRequestTopic(name=f"t{n}") for n in range(100)]
+    client.send(3, 9, wire.metadata.MetadataRequest(topics=names))
     assert "too large" in str(client.session.close_reason)
 
 
@@ -172,7 +172,7 @@ def test_librdkafkas_question_for_all_topics(services: FakeServices, version: in
     services.add_topic("a")
     services.add_topic("b")
     client = Client(services)
-    frame = bytearray(client.encode(3, version, wire.messages(3).MetadataRequest(topics=None)))
+    frame = bytearray(client.encode(3, version, wire.metadata.MetadataRequest(topics=None)))
     frame[-4:-4] = bytes(3)
     struct.pack_into(">i", frame, 0, len(frame) - 4)
     client.feed(bytes(frame))

@@ -156,7 +156,7 @@ def test_the_time_of_handlers_counts(services: FakeServices) -> None:
         return services.sessions.handlers[60](context, body)
 
     client = Client(services, handlers={60: slow})
-    body = client.ask(60, 0, wire.messages(60).DescribeClusterRequest())
+    body = client.ask(60, 0, wire.describe_cluster.DescribeClusterRequest())
     assert body.throttle_time == 4_000, "half a second is earned in five, and one was saved"
 
 

@@ -13,6 +13,7 @@ from partitions import wire
 from partitions.testing import SimCluster
 from raftlog.cbor_schema import ANYTHING
 from tests.partitions.sim.test_offline import SECOND_US, ask
+from tests.partitions.wire.bodies import classes_of
 
 CREATE, GROW = wire.ApiKey.CREATE_TOPICS, wire.ApiKey.CREATE_PARTITIONS
 METADATA = wire.ApiKey.METADATA
@@ -21,7 +22,7 @@ TIMEOUT_MS = 20_000
 
 async def create(cluster: SimCluster, name: str, partitions: int = 6, *, through: int = 1) -> None:
     """Send one request to one broker, and take no error for an answer."""
-    m = wire.messages(CREATE)
+    m = classes_of(CREATE)
     topic = m.CreatableTopic(
         name=name, num_partitions=partitions, replication_factor=3, assignments=[], configs=[]
     )
@@ -31,7 +32,7 @@ async def create(cluster: SimCluster, name: str, partitions: int = 6, *, through
 
 
 async def grow(cluster: SimCluster, name: str, count: int) -> None:
-    m = wire.messages(GROW)
+    m = classes_of(GROW)
     topic = m.CreatePartitionsTopic(name=name, count=count, assignments=None)
     body = m.CreatePartitionsRequest(topics=[topic], timeout=TIMEOUT_MS, validate_only=False)
     (grown,) = (await ask(cluster, 1, GROW, 1, body)).results
@@ -69,7 +70,7 @@ def test_every_broker_names_the_leaders_of_new_partitions(seed: int) -> None:
 
 async def named(cluster: SimCluster, node: int) -> int:
     """The controller in a broker's Metadata."""
-    body = wire.messages(METADATA).MetadataRequest(topics=[])
+    body = wire.metadata.MetadataRequest(topics=[])
     return int((await ask(cluster, node, METADATA, 12, body)).controller_id)
 
 

@@ -71,7 +71,7 @@ def test_a_voter_that_the_controller_does_not_reach_follows_another(
 
 async def shown(client: SimClient, node: int) -> int:
     """The high watermark of partition 0 that `node` tells a reader who knows nothing; -1: none."""
-    m = wire.messages(wire.ApiKey.LIST_OFFSETS)
+    m = wire.list_offsets
     part = m.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=LATEST)
     topics = [m.ListOffsetsTopic(name=TOPIC, partitions=[part])]
     body = m.ListOffsetsRequest(replica_id=-1, topics=topics)

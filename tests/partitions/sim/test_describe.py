@@ -24,6 +24,7 @@ from tests.partitions.sim.test_offline import (
     segments,
     started,
 )
+from tests.partitions.wire.bodies import classes_of
 
 MANUAL = {"auto.leader.rebalance.enable": "false"}
 QUORUM, LOG_DIRS, ELECT, PRODUCERS = (
@@ -36,7 +37,7 @@ QUORUM, LOG_DIRS, ELECT, PRODUCERS = (
 
 async def quorum(cluster: SimCluster, node: int) -> Any:
     """The quorum as broker `node` tells it."""
-    m = wire.messages(QUORUM)
+    m = classes_of(QUORUM)
     part = m.RequestPartitionData(partition_index=0)
     topic = m.RequestTopicData(topic_name="__cluster_metadata", partitions=[part])
     answer = await ask(cluster, node, QUORUM, 2, m.DescribeQuorumRequest(topics=[topic]))
@@ -114,7 +115,7 @@ def test_without_a_majority_the_question_is_answered_with_an_error() -> None:
         cluster.brokers[1].kill()
         cluster.brokers[2].kill()
         await cluster.sleep(4 * SECOND_US)
-        m = wire.messages(QUORUM)
+        m = classes_of(QUORUM)
         part = m.RequestPartitionData(partition_index=0)
         topic = m.RequestTopicData(topic_name="__cluster_metadata", partitions=[part])
         return await ask(cluster, 3, QUORUM, 2, m.DescribeQuorumRequest(topics=[topic]))
@@ -127,7 +128,7 @@ def test_without_a_majority_the_question_is_answered_with_an_error() -> None:
 
 async def log_dir(cluster: SimCluster, node: int) -> tuple[Any, dict[int, Any]]:
     """(the one result, partitions of TOPIC by number)"""
-    body = wire.messages(LOG_DIRS).DescribeLogDirsRequest(topics=None)
+    body = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None)
     answer = await ask(cluster, node, LOG_DIRS, 4, body)
     (result,) = answer.results
     topics = {topic.name: topic.partitions for topic in result.topics}
@@ -175,7 +176,7 @@ def test_log_dirs_show_what_each_copy_takes_an_offline_one_too() -> None:
 
 async def elect(cluster: SimCluster, node: int, *partitions: int, kind: int = 0) -> dict[int, Any]:
     """Results by partition; no `partitions`: for all."""
-    m = wire.messages(ELECT)
+    m = classes_of(ELECT)
     named = [m.TopicPartitions(topic=TOPIC, partitions=list(partitions))]
     body = m.ElectLeadersRequest(
         election_type=kind, topic_partitions=named if partitions else None, timeout=10_000
@@ -329,7 +330,7 @@ def test_the_producers_of_a_partition_are_known_to_all_its_replicas() -> None:
         for sequence in range(3):
             await client.produce(TOPIC, 0, produced(identity.producer_id, sequence))
         await cluster.sleep(SECOND_US)
-        m = wire.messages(PRODUCERS)
+        m = classes_of(PRODUCERS)
         body = m.DescribeProducersRequest(
             topics=[m.TopicRequest(name=TOPIC, partition_indexes=[0, 1])]
         )

@@ -85,7 +85,7 @@ async def ask(cluster: SimCluster, node: int, version: int, body: Any) -> Any:
 
 async def described(cluster: SimCluster, node: int) -> Any:
     """Partition 0 as the broker's Metadata shows it."""
-    m = wire.messages(wire.ApiKey.METADATA)
+    m = wire.metadata
     wanted = m.MetadataRequestTopic(topic_id=bytes(16), name=TOPIC)
     body = m.MetadataRequest(topics=[wanted], allow_auto_topic_creation=False)
     answer = await ask(cluster, node, 12, body)
@@ -94,12 +94,12 @@ async def described(cluster: SimCluster, node: int) -> Any:
 
 async def errors(cluster: SimCluster, node: int) -> list[ErrorCode]:
     """What the broker says to Produce, Fetch and ListOffsets of partition 0."""
-    m = wire.messages(wire.ApiKey.PRODUCE)
+    m = wire.produce
     part = m.PartitionProduceData(index=0, records=numbered(0))
     topic = m.TopicProduceData(name=TOPIC, partition_data=[part])
     body = m.ProduceRequest(acks=-1, timeout=1000, topic_data=[topic])
     produced = await ask(cluster, node, 9, body)
-    m = wire.messages(wire.ApiKey.FETCH)
+    m = wire.fetch
     part = m.FetchPartition(
         partition=0,
         fetch_offset=0,
@@ -110,7 +110,7 @@ async def errors(cluster: SimCluster, node: int) -> list[ErrorCode]:
     wanted = m.FetchTopic(topic=TOPIC, partitions=[part])
     body = m.FetchRequest(max_wait=0, min_bytes=1, max_bytes=1000, topics=[wanted])
     fetched = await ask(cluster, node, 12, body)
-    m = wire.messages(wire.ApiKey.LIST_OFFSETS)
+    m = wire.list_offsets
     part = m.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
     body = m.ListOffsetsRequest(
         replica_id=-1, topics=[m.ListOffsetsTopic(name=TOPIC, partitions=[part])]

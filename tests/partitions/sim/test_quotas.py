@@ -16,7 +16,7 @@ SECOND_US = 1_000_000
 
 
 async def set_quota(cluster: SimCluster, node: int, key: str, value: float) -> None:
-    m = wire.messages(ApiKey.ALTER_CLIENT_QUOTAS)
+    m = wire.alter_client_quotas
     entry = m.RequestEntryData(
         entity=[m.EntityData(entity_type="user", entity_name=EVERYBODY)],
         ops=[m.OpData(key=key, value=value, remove=not value)],
@@ -31,7 +31,7 @@ async def create(
     cluster: SimCluster, node: int, version: int, *topics: tuple[str, int]
 ) -> tuple[list[int], int]:
     """The error of each topic, and the time to wait in milliseconds."""
-    m = wire.messages(ApiKey.CREATE_TOPICS)
+    m = wire.create_topics
     wanted = [m.CreatableTopic(name=n, num_partitions=c, replication_factor=3) for n, c in topics]
     body = m.CreateTopicsRequest(topics=wanted, timeout=10_000)
     answer: Any = await ask(cluster, node, ApiKey.CREATE_TOPICS, version, body)
@@ -67,7 +67,7 @@ def test_created_partitions_are_limited_over_all_brokers() -> None:
 def test_topics_that_metadata_creates_are_limited_as_well() -> None:
     cluster = SimCluster(2, 3)
     cluster.start()
-    m = wire.messages(ApiKey.METADATA)
+    m = wire.metadata
 
     async def wanted(*names: str) -> None:
         topics = [m.MetadataRequestTopic(name=name) for name in names]

@@ -24,6 +24,7 @@ from tests.partitions.sim.test_compacted_followers import compact_on, write
 from tests.partitions.sim.test_draining import drain
 from tests.partitions.sim.test_offline import SMALL
 from tests.partitions.sim.test_reassignment import STEP_US, TOPIC, read, settled
+from tests.partitions.wire.bodies import classes_of
 
 SECOND_US = 1_000_000
 
@@ -245,7 +246,7 @@ def test_a_small_request_does_not_close_connections_between_brokers(
     cluster.start()
     client = cluster.client()
     key = wire.ApiKey.ALTER_PARTITION_REASSIGNMENTS
-    m = wire.messages(key)
+    m = classes_of(key)
     parts = [m.ReassignablePartition(partition_index=n, replicas=None) for n in range(50_000)]
     topic = m.ReassignableTopic(name="x" * 249, partitions=parts)
     body = m.AlterPartitionReassignmentsRequest(topics=[topic], timeout=1000)

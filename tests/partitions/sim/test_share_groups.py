@@ -44,7 +44,7 @@ async def ask(cluster: SimCluster, body: Any) -> Any:
 
 async def set_offset(cluster: SimCluster) -> int:
     """The partition's error code."""
-    m = wire.messages(wire.ApiKey.ALTER_SHARE_GROUP_OFFSETS)
+    m = wire.alter_share_group_offsets
     part = m.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=0)
     topic = m.AlterShareGroupOffsetsRequestTopic(topic_name=TOPIC, partitions=[part])
     body = m.AlterShareGroupOffsetsRequest(group_id="other", topics=[topic])

@@ -21,13 +21,18 @@ def schema_of(key: int) -> Schema:
     return load_schema(load_index()[key].name)
 
 
+def classes_of(key: int) -> Any:
+    """`wire.<schema>` of an API."""
+    return getattr(wire, schema_of(key).name)
+
+
 def request_body(key: int, version: int, value: Value, count: Count) -> Any:
     """A request of the API with these values in every field that the version has; no tagged ones.
 
     The elements of one array are the same object.
     """
     schema = schema_of(key)
-    return _struct(schema, wire.messages(key), schema.request, version, value, count, ())
+    return _struct(schema, classes_of(key), schema.request, version, value, count, ())
 
 
 def _struct(

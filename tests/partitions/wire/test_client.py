@@ -9,8 +9,8 @@ import pytest
 from partitions import wire
 from partitions.wire import ApiKey, Client, MalformedFrame
 
-METADATA = wire.messages(ApiKey.METADATA)
-PRODUCE = wire.messages(ApiKey.PRODUCE)
+METADATA = wire.metadata
+PRODUCE = wire.produce
 
 
 def ask(client: Client) -> bytes:

@@ -23,14 +23,14 @@ def test_anything_else_that_follows_a_metadata_request_is_refused(tail: bytes) -
 
 
 def test_other_requests_get_no_such_allowance() -> None:
-    frame = b"".join(wire.encode_request(18, 3, 1, "c", wire.messages(18).ApiVersionsRequest()))
+    frame = b"".join(wire.encode_request(18, 3, 1, "c", wire.api_versions.ApiVersionsRequest()))
     wire.decode_request(frame[4:])
     with pytest.raises(wire.MalformedFrame):
         wire.decode_request(frame[4:] + bytes(3))
 
 
 def test_librdkafkas_last_byte_of_new_credentials_is_ignored() -> None:
-    messages = wire.messages(51)
+    messages = wire.alter_user_scram_credentials
     request = messages.AlterUserScramCredentialsRequest(
         deletions=[messages.ScramCredentialDeletion(name="alice", mechanism=1)]
     )

@@ -7,10 +7,11 @@ import pytest
 from partitions import wire
 from partitions.wire import ApiKey, error_finder
 from partitions.wire.schema import load_index, load_schema
+from tests.partitions.wire.bodies import classes_of
 
 
 def test_those_of_partitions_are_found_in_order() -> None:
-    types = wire.messages(ApiKey.PRODUCE)
+    types = wire.produce
     parts = [types.PartitionProduceResponse(index=n, error_code=c) for n, c in enumerate((0, 6, 7))]
     topics = [
         types.TopicProduceResponse(name="a", partition_responses=parts),
@@ -20,7 +21,7 @@ def test_those_of_partitions_are_found_in_order() -> None:
 
 
 def test_one_at_the_top_counts_beside_those_below_and_null_is_no_list() -> None:
-    types = wire.messages(ApiKey.FETCH)
+    types = wire.fetch
     part = types.PartitionData(partition_index=0, error_code=3, records=b"")
     topic = types.FetchableTopicResponse(topic="a", partitions=[part])
     find = error_finder(ApiKey.FETCH)
@@ -33,7 +34,7 @@ def test_one_at_the_top_counts_beside_those_below_and_null_is_no_list() -> None:
 def test_no_field_of_any_schema_is_missed(key: int) -> None:
     """Every struct of a response that has an error code is reached: filled in, it is found."""
     schema = load_schema(load_index()[key].name)
-    types = wire.messages(key)
+    types = classes_of(key)
 
     def filled(struct: str) -> tuple[object, int]:
         values: dict[str, object] = {}

@@ -10,10 +10,10 @@ import pytest
 from partitions import wire
 from partitions.wire import ApiKey
 
-PRODUCE = wire.messages(ApiKey.PRODUCE)
-FETCH = wire.messages(ApiKey.FETCH)
-METADATA = wire.messages(ApiKey.METADATA)
-API_VERSIONS = wire.messages(ApiKey.API_VERSIONS)
+PRODUCE = wire.produce
+FETCH = wire.fetch
+METADATA = wire.metadata
+API_VERSIONS = wire.api_versions
 
 
 def produce_request(records: bytes, version: int = 9) -> bytes:
@@ -148,7 +148,7 @@ def test_versions_of_the_schemas() -> None:
 
 
 def test_names_with_two_meanings_are_prefixed() -> None:
-    names = vars(wire.messages(ApiKey.VOTE))
+    names = vars(wire.vote)
     assert {"RequestPartitionData", "ResponsePartitionData"} <= set(names)
     assert "PartitionData" not in names
 
@@ -176,7 +176,7 @@ def test_consumer_protocol_is_there_for_those_who_look_inside_groups() -> None:
 
 def test_a_process_that_uses_the_codec_does_not_import_kio() -> None:
     program = (
-        "import sys; from partitions import wire; m = wire.messages(18)\n"
+        "import sys; from partitions import wire; m = wire.api_versions\n"
         "wire.encode_response(18, 3, 1, m.ApiVersionsResponse())\n"
         "print(sorted({name.partition('.')[0] for name in sys.modules}))"
     )

@@ -15,6 +15,7 @@ from partitions.wire.encoding import compile_encoder
 from partitions.wire.schema import Schema, load_schema
 from partitions.wire.varints import read_uvarint, skip_tags, write_uvarint
 from tests.partitions.wire import oracle
+from tests.partitions.wire.bodies import classes_of
 
 
 def head(key: int, version: int, *, flexible: bool) -> bytes:
@@ -56,7 +57,7 @@ def test_memory_is_in_proportion_to_the_frame() -> None:
 
 def _topics_of_partitions(topics: int, partitions: int) -> bytes:
     """A Produce v9 request whose partitions hold null records: seven bytes each."""
-    classes = wire.messages(ApiKey.PRODUCE)
+    classes = wire.produce
     partition = classes.PartitionProduceData(index=1, records=None)
     topic = classes.TopicProduceData(name="", partition_data=[partition] * partitions)
     body = classes.ProduceRequest(acks=1, timeout=1, topic_data=[topic] * topics)
@@ -71,7 +72,7 @@ def test_a_request_has_a_budget_of_elements_over_all_arrays() -> None:
 
 def test_responses_have_no_budget_of_elements() -> None:
     """They come from a broker the client chose, and metadata of a large cluster is large."""
-    classes = wire.messages(ApiKey.METADATA)
+    classes = wire.metadata
     partition = classes.MetadataResponsePartition(replica_nodes=[1] * 120_000)
     topic = classes.MetadataResponseTopic(name="t", partitions=[partition])
     body = classes.MetadataResponse(topics=[topic])
@@ -110,7 +111,7 @@ def test_lengths_beyond_the_frame_are_named() -> None:
 
 def minimal(schema: Schema, version: int, struct: str) -> Any:
     """The message of a struct that takes the fewest bytes."""
-    cls = getattr(wire.messages(schema.key), struct)
+    cls = getattr(classes_of(schema.key), struct)
     values = {}
     for field in schema.fields(struct, version):
         if field.tag is None and field.type in schema.structs:

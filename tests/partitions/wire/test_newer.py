@@ -6,7 +6,7 @@ from partitions import wire
 
 
 def test_api_versions_5() -> None:
-    request = wire.messages(18).ApiVersionsRequest(
+    request = wire.api_versions.ApiVersionsRequest(
         client_software_name="j", client_software_version="4", cluster_id="c", node_id=2
     )
     (frame,) = wire.encode_request(18, 5, 7, "a", request)
@@ -16,7 +16,7 @@ def test_api_versions_5() -> None:
 
 
 def test_delete_groups_3() -> None:
-    m = wire.messages(42)
+    m = wire.delete_groups
     results = [
         m.DeletableGroupResult(group_id="g", error_code=68, error_message="no"),
         m.DeletableGroupResult(group_id="h"),

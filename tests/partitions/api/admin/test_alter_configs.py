@@ -15,7 +15,7 @@ from partitions.security import Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices
 
-A, J, D = wire.messages(33), wire.messages(44), wire.messages(32)
+A, J, D = wire.alter_configs, wire.incremental_alter_configs, wire.describe_configs
 TOPIC, BROKER, LOGGER = 2, 4, 8
 DONE = ItemOutcome(ErrorCode.NONE)
 

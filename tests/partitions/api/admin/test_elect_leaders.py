@@ -14,7 +14,7 @@ from partitions.security import CLUSTER, Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices
 
-E = wire.messages(43)
+E = wire.elect_leaders
 
 
 @pytest.fixture

@@ -14,7 +14,12 @@ from partitions.security import Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices
 
-A, D, J, L = (wire.messages(key) for key in (33, 32, 44, 74))
+A, D, J, L = (
+    wire.alter_configs,
+    wire.describe_configs,
+    wire.incremental_alter_configs,
+    wire.list_config_resources,
+)
 TOPIC, BROKER, LOGGER, METRICS, GROUP = 2, 4, 8, 16, 32
 SET, DELETE, APPEND = 0, 1, 2
 

@@ -13,7 +13,7 @@ from partitions.security import Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing, Denying, FakeServices
 
-C, D, P = wire.messages(19), wire.messages(20), wire.messages(37)
+C, D, P = wire.create_topics, wire.delete_topics, wire.create_partitions
 DONE = ItemOutcome(ErrorCode.NONE)
 
 
@@ -265,7 +265,7 @@ def test_a_validated_topic_is_shown_with_its_own_settings(services: FakeServices
 
 
 def test_a_reassignment_says_whether_it_could_change_the_factor(services: FakeServices) -> None:
-    request = wire.messages(45).AlterPartitionReassignmentsRequest(
+    request = wire.alter_partition_reassignments.AlterPartitionReassignmentsRequest(
         allow_replication_factor_change=False
     )
     assert not Client(services).ask(45, 1, request).allow_replication_factor_change

@@ -9,7 +9,7 @@ from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 
-M = wire.messages(57)
+M = wire.update_features
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ TIMES = 300
 
 def test_an_offset_is_taken_away_once() -> None:
     services, replica = coordinating(offset_record("g", 0, 5))
-    m = wire.messages(47)
+    m = wire.offset_delete
     place = m.OffsetDeleteRequestPartition(partition_index=0)
     topic = m.OffsetDeleteRequestTopic(name="t", partitions=[place] * TIMES)
     before = replica.end_offset
@@ -44,7 +44,7 @@ def test_a_deletion_does_not_look_at_what_others_have_pending(
         raise AssertionError("all changes were looked at")
 
     monkeypatch.setattr(Appender, "unsettled", everything)
-    m = wire.messages(42)
+    m = wire.delete_groups
     names = [f"g{n}" for n in range(20)]
     answer = ask(services, 42, 2, m.DeleteGroupsRequest(groups_names=names))
     assert {result.error_code for result in answer.results} == {0}

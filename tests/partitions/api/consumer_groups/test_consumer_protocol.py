@@ -39,7 +39,7 @@ from tests.partitions.api.transactionkit import (
     transaction_requests,
 )
 
-M = wire.messages(68)
+M = wire.consumer_group_heartbeat
 DAY_US = 24 * 3600 * 1_000_000
 
 
@@ -66,7 +66,7 @@ def partitions(answer: Any) -> list[int]:
 
 
 def listed(services: FakeServices, **filters: Any) -> list[tuple[str, str, str]]:
-    answer = ask(services, 16, 5, wire.messages(16).ListGroupsRequest(**filters))
+    answer = ask(services, 16, 5, wire.list_groups.ListGroupsRequest(**filters))
     return [(g.group_id, g.group_state, g.group_type) for g in answer.groups]
 
 
@@ -186,7 +186,7 @@ def test_topics_that_the_member_may_not_describe() -> None:
 
 
 def describe(services: FakeServices, group: str = "new") -> Any:
-    request = wire.messages(69).ConsumerGroupDescribeRequest(group_ids=[group])
+    request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[group])
     return ask(services, 69, 1, request).groups
 
 
@@ -203,7 +203,7 @@ def test_groups_are_described_and_listed() -> None:
     assert listed(services, types_filter=["Consumer"]) == [("new", "Stable", "consumer")]
     assert listed(services, types_filter=["classic"]) == [("g", "Stable", "classic")]
     assert listed(services, states_filter=["assigning"]) == []
-    classic = wire.messages(15).DescribeGroupsRequest(groups=["new"])
+    classic = wire.describe_groups.DescribeGroupsRequest(groups=["new"])
     assert ask(services, 15, 6, classic).groups[0].error_code == ErrorCode.GROUP_ID_NOT_FOUND
 
 
@@ -218,7 +218,7 @@ def test_offsets_are_committed_and_fetched_in_the_present_epoch() -> None:
     assert committed(services, 1) == 0
     assert committed(services, 0) == ErrorCode.STALE_MEMBER_EPOCH
     assert committed(services, -1, "") == ErrorCode.UNKNOWN_MEMBER_ID
-    m = wire.messages(9)
+    m = wire.offset_fetch
 
     def fetch(member: str | None, epoch: int) -> int:
         group = m.OffsetFetchRequestGroup(
@@ -256,7 +256,7 @@ def leave(services: FakeServices) -> None:
 
 
 def delete(services: FakeServices, group: str = "new") -> int:
-    request = wire.messages(42).DeleteGroupsRequest(groups_names=[group])
+    request = wire.delete_groups.DeleteGroupsRequest(groups_names=[group])
     return int(ask(services, 42, 2, request).results[0].error_code)
 
 
@@ -288,7 +288,7 @@ def test_offsets_of_subscribed_topics_stay() -> None:
     services.groups.leadership(replica)
     services.groups.start()
     go_on(services)
-    m = wire.messages(47)
+    m = wire.offset_delete
     places = [m.OffsetDeleteRequestPartition(partition_index=0)]
     topics = [m.OffsetDeleteRequestTopic(name="t", partitions=places)]
     answer = ask(services, 47, 0, m.OffsetDeleteRequest(group_id="new", topics=topics))
@@ -299,7 +299,7 @@ def test_offsets_of_subscribed_topics_stay() -> None:
         services.reactor.advance(1_800_000_000)
         assert Client(services).ask(68, 1, beat_request(2)).error_code == 0
     go_on(services)
-    answer = ask(services, 9, 5, wire.messages(9).OffsetFetchRequest(group_id="new", topics=None))
+    answer = ask(services, 9, 5, wire.offset_fetch.OffsetFetchRequest(group_id="new", topics=None))
     assert [topic.name for topic in answer.topics] == ["t"]
     leave(services)
     for _ in range(3):
@@ -309,7 +309,7 @@ def test_offsets_of_subscribed_topics_stay() -> None:
 
 
 def classic_join(member: str = "") -> Any:
-    m = wire.messages(11)
+    m = wire.join_group
     subscription = b"\0\0" + b"\0\0\0\1\0\1t" + b"\xff" * 4
     return m.JoinGroupRequest(
         group_id="new",
@@ -372,7 +372,7 @@ def test_a_group_with_members_changes_its_kind_if_it_may() -> None:
     assert listed(services) == [("new", "Reconciling", "consumer")]
     types = {each.member_id: each.member_type for each in describe(services)[0].members}
     assert types == {joined.member_id: 0, "one": 1}
-    beat = wire.messages(12).HeartbeatRequest(
+    beat = wire.heartbeat.HeartbeatRequest(
         group_id="new", generation_id=joined.generation_id, member_id=joined.member_id
     )
     assert Client(services).ask(12, 4, beat).error_code == ErrorCode.REBALANCE_IN_PROGRESS
@@ -399,7 +399,7 @@ def _sync(
     services: FakeServices, joined: Any, assignments: dict[str, dict[str, list[int]]]
 ) -> dict[str, int]:
     """Number of assigned partitions by topic."""
-    m = wire.messages(14)
+    m = wire.sync_group
     request = m.SyncGroupRequest(
         group_id="new",
         generation_id=joined.generation_id,
@@ -441,7 +441,7 @@ def test_a_deletion_that_is_refused_spares_a_new_group_of_the_same_name(
     leave(services)
     replica.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "no")
     deletion, member = Client(services, connection_id=1), Client(services, connection_id=2)
-    deletion.send(42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=["new"]))
+    deletion.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=["new"]))
     if joins_before_refusal:
         member.send(68, 1, join_request())
     services.reactor.settle()
@@ -457,7 +457,7 @@ def test_a_deletion_that_is_refused_spares_a_new_group_of_the_same_name(
 
 
 def description(services: FakeServices, group: str = "new") -> Any:
-    request = wire.messages(69).ConsumerGroupDescribeRequest(group_ids=[group])
+    request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[group])
     return ask(services, 69, 1, request).groups[0]
 
 

@@ -36,12 +36,14 @@ DAY_US = 24 * 3600 * 1_000_000
 
 
 def heartbeat(services: FakeServices, group: str = "g", member: str = MEMBER) -> ErrorCode:
-    body = wire.messages(12).HeartbeatRequest(group_id=group, generation_id=1, member_id=member)
+    body = wire.heartbeat.HeartbeatRequest(group_id=group, generation_id=1, member_id=member)
     return ErrorCode(Client(services).ask(12, 4, body).error_code)
 
 
 def described(services: FakeServices, group: str = "g") -> Any:
-    (found,) = ask(services, 15, 5, wire.messages(15).DescribeGroupsRequest(groups=[group])).groups
+    (found,) = ask(
+        services, 15, 5, wire.describe_groups.DescribeGroupsRequest(groups=[group])
+    ).groups
     return found
 
 
@@ -58,7 +60,7 @@ def test_nothing_is_answered_before_the_log_is_read_and_the_rest_goes_on(
     services.groups.leadership(replica)
     passes = 0
     while heartbeat(services) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
-        body = wire.messages(9).OffsetFetchRequest(group_id="g", topics=None)
+        body = wire.offset_fetch.OffsetFetchRequest(group_id="g", topics=None)
         assert Client(services).ask(9, 5, body).error_code == heartbeat(services)
         soon, services.reactor._soon = services.reactor._soon, []
         for callback in soon:
@@ -125,7 +127,7 @@ def test_a_member_that_falls_silent_is_dropped_and_the_group_is_written_as_empty
 
 
 def join_request(group: str = "g", member: str = "", metadata: bytes = b"") -> Any:
-    m = wire.messages(11)
+    m = wire.join_group
     return m.JoinGroupRequest(
         group_id=group,
         member_id=member,
@@ -197,7 +199,7 @@ def test_what_members_read_does_not_expire_and_the_rest_does() -> None:
         services.reactor.advance(DAY_US // 24 // 2)
         assert heartbeat(services) is ErrorCode.NONE
     go_on(services)
-    answer = ask(services, 9, 5, wire.messages(9).OffsetFetchRequest(group_id="g", topics=None))
+    answer = ask(services, 9, 5, wire.offset_fetch.OffsetFetchRequest(group_id="g", topics=None))
     assert [topic.name for topic in answer.topics] == ["t"]
 
 
@@ -217,7 +219,7 @@ def test_a_group_whose_offsets_have_expired_goes_with_them() -> None:
 
 def test_groups_are_listed_by_state_and_type() -> None:
     services, _ = coordinating(group_record("g"), offset_record("idle", 0, 5))
-    m = wire.messages(16)
+    m = wire.list_groups
 
     def listed(**filters: Any) -> list[tuple[str, str, str]]:
         answer = ask(services, 16, 5, m.ListGroupsRequest(**filters))
@@ -235,7 +237,7 @@ def test_only_groups_without_members_are_deleted_with_all_their_offsets() -> Non
     names = ["g", "idle", "none"]
     client, other = Client(services), Client(services)
     other.send(8, 8, commit_request("idle", (1, 6)))  # on its way when the group is deleted
-    client.send(42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=names))
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=names))
     go_on(services)
     ((_, answer),) = client.receive()
     assert [(r.group_id, ErrorCode(r.error_code)) for r in answer.results] == [
@@ -251,7 +253,7 @@ def test_a_group_without_offsets_is_deleted() -> None:
     services, _ = coordinating(group_record("g"))
     services.reactor.advance(SESSION_MS * 2000)
     go_on(services)
-    answer = ask(services, 42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=["g"]))
+    answer = ask(services, 42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=["g"]))
     assert [r.error_code for r in answer.results] == [0]
     assert described(services).group_state == "Dead"
 
@@ -261,7 +263,7 @@ def test_a_group_is_deleted_however_many_offsets_it_has(monkeypatch: pytest.Monk
     monkeypatch.setattr(offset_deletion, "APPEND_BYTES", 1_000)
     services, _ = coordinating(*[offset_record("g", n, 5) for n in range(500)])
     client = Client(services)
-    client.send(42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=["g"]))
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=["g"]))
     while not (answers := client.receive()):
         go_on(services)
     assert [r.error_code for r in answers[0][1].results] == [0]
@@ -276,7 +278,7 @@ def test_a_deletion_that_is_refused_leaves_the_group_as_it_was() -> None:
     assert described(services).group_state == "Empty"
     replica.refusal = KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, "no")
     client = Client(services)
-    client.send(42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=["g"]))
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=["g"]))
     late = Client(services, connection_id=2)
     assert late.ask(11, 2, join_request()).error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
     go_on(services)
@@ -305,7 +307,7 @@ def test_names_of_protocols_and_assignments_count_as_well() -> None:
     held = services.groups.held
     client = Client(services)
     request = join_request("h")
-    protocol = wire.messages(11).JoinGroupRequestProtocol
+    protocol = wire.join_group.JoinGroupRequestProtocol
     request.protocols = [protocol(name=f"{n:0200}", metadata=b"") for n in range(150)]
     before = held.used
     client.send(11, 2, request)
@@ -313,7 +315,7 @@ def test_names_of_protocols_and_assignments_count_as_well() -> None:
     ((_, joined),) = client.receive()
     assert joined.error_code == 0
     assert held.used > before + 30_000
-    m = wire.messages(14)
+    m = wire.sync_group
     assignment = m.SyncGroupRequestAssignment(member_id=joined.member_id, assignment=bytes(50_000))
     sync = m.SyncGroupRequest(
         group_id="h", generation_id=1, member_id=joined.member_id, assignments=[assignment]
@@ -361,7 +363,7 @@ def test_a_group_whose_own_tombstone_is_refused_is_not_reported_as_deleted(
     snapshot = GroupSnapshot("consumer", 3, None, None, ())
     empty = encode_group(GroupValue(snapshot, 1_000))
     services, _ = coordinating(record(Change(GroupKey("g"), empty)))
-    request = wire.messages(42).DeleteGroupsRequest(groups_names=["g"])
+    request = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])
     with monkeypatch.context() as patch:
         patch.setattr(appending, "WAITING_BYTES_MAX", 10)
         (result,) = ask(services, 42, 2, request).results
@@ -388,14 +390,14 @@ def test_a_join_without_permission_names_no_member() -> None:
 
 def test_a_sync_names_the_protocol_from_version_5() -> None:
     services, _ = coordinating(group_record("g"))
-    request = wire.messages(14).SyncGroupRequest(group_id="g", member_id=MEMBER, generation_id=1)
+    request = wire.sync_group.SyncGroupRequest(group_id="g", member_id=MEMBER, generation_id=1)
     assert ask(services, 14, 4, request).error_code == 0
     assert ask(services, 14, 5, request).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
 
 
 def test_the_operations_on_a_group_include_its_settings() -> None:
     services, _ = coordinating(group_record("g"))
-    request = wire.messages(15).DescribeGroupsRequest(
+    request = wire.describe_groups.DescribeGroupsRequest(
         groups=["g"], include_authorized_operations=True
     )
     assert ask(services, 15, 5, request).groups[0].authorized_operations == 3400

@@ -36,8 +36,9 @@ from tests.partitions.api.transactionkit import (
     transaction_record,
     transaction_requests,
 )
+from tests.partitions.wire.bodies import classes_of
 
-F = wire.messages(9)
+F = wire.offset_fetch
 
 
 def commit_errors(services: FakeServices, request: Any, version: int = 8) -> list[ErrorCode]:
@@ -229,7 +230,7 @@ def test_partitions_are_refused_one_by_one() -> None:
     services, _ = coordinating()
     request = commit_request("g", (0, 5), (9, 5), (1, 6))
     request.topics[0].partitions[2].committed_metadata = "x" * 4097
-    unknown = wire.messages(8).OffsetCommitRequestTopic(
+    unknown = wire.offset_commit.OffsetCommitRequestTopic(
         name="gone", partitions=request.topics[0].partitions[:1]
     )
     request.topics.append(unknown)
@@ -268,7 +269,7 @@ def test_commits_of_strangers_are_refused() -> None:
 
 
 def delete_request(group: str) -> Any:
-    m = wire.messages(47)
+    m = wire.offset_delete
     part = m.OffsetDeleteRequestPartition(partition_index=0)
     topics = [m.OffsetDeleteRequestTopic(name="t", partitions=[part])]
     return m.OffsetDeleteRequest(group_id=group, topics=topics)
@@ -277,7 +278,7 @@ def delete_request(group: str) -> Any:
 def test_a_group_that_had_offsets_only_is_deleted_after_them() -> None:
     """What an operator does who had offsets reset for a group that never came."""
     services, _ = coordinating(offset_record("g", 0, 5))
-    delete_group = wire.messages(42).DeleteGroupsRequest(groups_names=["g"])
+    delete_group = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])
 
     def codes() -> list[int]:
         return [result.error_code for result in ask(services, 42, 2, delete_group).results]
@@ -333,7 +334,7 @@ def test_offsets_in_use_are_not_deleted() -> None:
 
 
 def find(services: FakeServices, client: Client, *groups: str) -> list[Any]:
-    m = wire.messages(10)
+    m = wire.find_coordinator
     client.send(10, 4, m.FindCoordinatorRequest(coordinator_keys=list(groups)))
     services.reactor.settle()
     return [found for _, answer in client.receive() for found in answer.coordinators]
@@ -402,7 +403,7 @@ def test_a_topic_that_cannot_be_made_is_asked_for_again() -> None:
 @pytest.mark.parametrize("key", [0, 19, 20, 21, 37, 3])
 def test_clients_only_read_the_topic(key: int) -> None:
     services, replica = coordinating()
-    m = wire.messages(key)
+    m = classes_of(key)
     name = CONSUMER_OFFSETS
     part = m.PartitionProduceData(index=0, records=b"") if key == 0 else None
     makers: dict[int, Any] = {
@@ -444,7 +445,7 @@ def test_an_offset_that_is_to_be_kept_for_ever_is_kept() -> None:
 
 def test_a_coordinator_is_found_once_and_not_for_too_many(monkeypatch: pytest.MonkeyPatch) -> None:
     services, _ = coordinating()
-    types = wire.messages(10)
+    types = wire.find_coordinator
     twice = types.FindCoordinatorRequest(key_type=0, coordinator_keys=["g", "h", "g"])
     found = ask(services, 10, 4, twice).coordinators
     assert [each.key for each in found] == ["g", "h"]
@@ -464,7 +465,7 @@ def test_metadata_is_measured_as_java_does() -> None:
 def test_offsets_of_other_topics_are_deleted_during_a_rebalance() -> None:
     services, _ = coordinating(group_record("g"), offset_record("g", 0, 5, topic="other"))
     services.add_topic("other")
-    join, delete = wire.messages(11), wire.messages(47)
+    join, delete = wire.join_group, wire.offset_delete
     protocols = [join.JoinGroupRequestProtocol(name="range", metadata=SUBSCRIPTION)]
     newcomer = join.JoinGroupRequest(
         group_id="g", session_timeout=10_000, protocol_type="consumer", protocols=protocols

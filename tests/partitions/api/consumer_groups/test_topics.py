@@ -19,7 +19,7 @@ from tests.partitions.api.groupkit import (
 
 def read_topics(services: FakeServices) -> list[str]:
     """In which group `g` has offsets."""
-    answer = ask(services, 9, 5, wire.messages(9).OffsetFetchRequest(group_id="g", topics=None))
+    answer = ask(services, 9, 5, wire.offset_fetch.OffsetFetchRequest(group_id="g", topics=None))
     return [topic.name for topic in answer.topics]
 
 
@@ -118,5 +118,5 @@ def test_a_group_can_be_deleted_after_its_only_topic() -> None:
     services, _ = coordinating(offset_record("g", 0, 5))
     services.catching_up.pop()(True)
     delete_topic(services, "t")
-    request = wire.messages(42).DeleteGroupsRequest(groups_names=["g"])
+    request = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])
     assert ask(services, 42, 2, request).results[0].error_code == 0

@@ -15,7 +15,7 @@ from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.requests import fetch
 
-LIST = wire.messages(wire.ApiKey.LIST_OFFSETS)
+LIST = wire.list_offsets
 STORAGE_ERROR = ErrorCode.KAFKA_STORAGE_ERROR
 
 

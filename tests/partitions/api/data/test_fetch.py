@@ -367,7 +367,7 @@ def test_replicas_are_refused(services: FakeServices, replica: FakeReplica) -> N
     client = Client(services)
     body = client.ask(1, 12, fetch(("t", 0, 0), replica_id=2))
     assert body.error_code == only(body).error_code == ErrorCode.INVALID_REQUEST
-    state = wire.messages(1).ReplicaState(replica_id=2)
+    state = wire.fetch.ReplicaState(replica_id=2)
     body = client.ask(1, 16, fetch(("t", 0, 0), topic_id=replica.topic_id, replica_state=state))
     assert body.error_code == ErrorCode.INVALID_REQUEST
     assert replica.reads == []

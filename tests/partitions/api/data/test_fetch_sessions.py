@@ -71,7 +71,7 @@ def test_only_what_has_changed_is_sent(services: FakeServices, consumer: Consume
 
 def test_partitions_are_added_and_forgotten(services: FakeServices, consumer: Consumer) -> None:
     first, second, third = services.replicas.values()
-    forgotten = wire.messages(1).ForgottenTopic(topic="t", topic_id=bytes(16), partitions=[0])
+    forgotten = wire.fetch.ForgottenTopic(topic="t", topic_id=bytes(16), partitions=[0])
     assert told(consumer.poll(("t", 2, 0), forgotten_topics_data=[forgotten])) == {2: 0}
     assert services.for_data.fetch_sessions.partitions == 2
     for replica in (first, second, third):
@@ -167,7 +167,7 @@ def test_an_offset_beyond_the_end_is_news(consumer: Consumer) -> None:
 
 
 def test_a_session_ends_with_its_last_partition(services: FakeServices, consumer: Consumer) -> None:
-    forgotten = wire.messages(1).ForgottenTopic(topic="t", partitions=[0, 1])
+    forgotten = wire.fetch.ForgottenTopic(topic="t", partitions=[0, 1])
     assert told(consumer.poll(forgotten_topics_data=[forgotten])) == {}
     assert (consumer.session, len(services.for_data.fetch_sessions)) == (0, 0)
 

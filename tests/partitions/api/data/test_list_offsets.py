@@ -13,7 +13,7 @@ from partitions.replicas.interface import EpochEnd, TrimOutcome
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices
 
-L, E, D = wire.messages(2), wire.messages(23), wire.messages(21)
+L, E, D = wire.list_offsets, wire.offset_for_leader_epoch, wire.delete_records
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 
-M = wire.messages(18)
+M = wire.api_versions
 
 
 def ask(services: FakeServices, version: int, **fields: Any) -> Any:

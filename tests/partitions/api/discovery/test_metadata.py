@@ -15,7 +15,7 @@ from partitions.security import CLUSTER, Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices, broker
 
-M = wire.messages(3)
+M = wire.metadata
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ def named(services: FakeServices) -> int:
     """The controller, as Metadata and DescribeCluster agree."""
     client = Client(services)
     found = client.ask(3, 9, everything()).controller_id
-    assert client.ask(60, 1, wire.messages(60).DescribeClusterRequest()).controller_id == found
+    assert client.ask(60, 1, wire.describe_cluster.DescribeClusterRequest()).controller_id == found
     return int(found)
 
 
@@ -273,7 +273,7 @@ def test_the_cache_never_answers_another_question(services: FakeServices) -> Non
 
 
 def test_describe_cluster(services: FakeServices) -> None:
-    request = wire.messages(60).DescribeClusterRequest
+    request = wire.describe_cluster.DescribeClusterRequest
     client = Client(services)
     body = client.ask(60, 1, request())
     assert (body.cluster_id, body.controller_id, body.error_code) == ("test-cluster", 1, 0)
@@ -329,5 +329,5 @@ def test_a_missing_topic_has_authorized_operations() -> None:
     [(2, ErrorCode.MISMATCHED_ENDPOINT_TYPE), (3, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)],
 )
 def test_a_broker_only_describes_brokers(kind: int, error: ErrorCode) -> None:
-    request = wire.messages(60).DescribeClusterRequest(endpoint_type=kind)
+    request = wire.describe_cluster.DescribeClusterRequest(endpoint_type=kind)
     assert Client(FakeServices()).ask(60, 2, request).error_code == error

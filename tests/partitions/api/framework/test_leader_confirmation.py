@@ -12,7 +12,7 @@ from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.requests import fetch
 
-L = wire.messages(wire.ApiKey.LIST_OFFSETS)
+L = wire.list_offsets
 
 
 @pytest.fixture

@@ -14,8 +14,8 @@ from partitions.wire import ApiKey
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 
-ALTER = wire.messages(ApiKey.ALTER_USER_SCRAM_CREDENTIALS)
-DESCRIBE = wire.messages(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
+ALTER = wire.alter_user_scram_credentials
+DESCRIBE = wire.describe_user_scram_credentials
 KEYS = ScramCredential(b"salt", 4096, b"s" * 32, b"k" * 32)
 
 

@@ -21,9 +21,9 @@ from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 
 DELAY_US = 100_000
-HANDSHAKE = wire.messages(ApiKey.SASL_HANDSHAKE).SaslHandshakeRequest
-AUTHENTICATE = wire.messages(ApiKey.SASL_AUTHENTICATE).SaslAuthenticateRequest
-DESCRIBE = wire.messages(ApiKey.DESCRIBE_CLUSTER).DescribeClusterRequest()
+HANDSHAKE = wire.sasl_handshake.SaslHandshakeRequest
+AUTHENTICATE = wire.sasl_authenticate.SaslAuthenticateRequest
+DESCRIBE = wire.describe_cluster.DescribeClusterRequest()
 
 
 class Broker(FakeServices):
@@ -63,7 +63,7 @@ def log_in(client: Client, password: str = "secret") -> Any:
 
 def test_a_login(services: Broker) -> None:
     client = services.client()
-    client.ask(ApiKey.API_VERSIONS, 0, wire.messages(18).ApiVersionsRequest())
+    client.ask(ApiKey.API_VERSIONS, 0, wire.api_versions.ApiVersionsRequest())
     assert client.session.principal == ANONYMOUS
     answer = log_in(client)
     assert (answer.error_code, answer.session_lifetime) == (0, 0)

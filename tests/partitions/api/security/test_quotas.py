@@ -14,7 +14,7 @@ from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 
-A, D = wire.messages(49), wire.messages(48)
+A, D = wire.alter_client_quotas, wire.describe_client_quotas
 EXACT, DEFAULT, ANY = 0, 1, 2
 RATE = "producer_byte_rate"
 QUOTAS = {

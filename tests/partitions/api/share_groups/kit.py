@@ -13,16 +13,17 @@ from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.groupkit import MEMBER, ask, go_on
+from tests.partitions.wire.bodies import classes_of
 
 GROUP = "workers"
 FETCH, ACKNOWLEDGE = 78, 79
-F, A = wire.messages(FETCH), wire.messages(ACKNOWLEDGE)
+F, A = classes_of(FETCH), classes_of(ACKNOWLEDGE)
 Span = tuple[int, int]
 
 
 def share_requests(key: int, topic_id: bytes) -> dict[int, Any]:
     """Requests of a member that `share` has added."""
-    m = wire.messages(key)
+    m = classes_of(key)
     batch = {"first_offset": 0, "last_offset": 1, "acknowledge_types": [1, 1]}
     return {
         76: lambda: m.ShareGroupHeartbeatRequest(
@@ -97,7 +98,7 @@ def _offsets_requests(m: Any) -> dict[int, Any]:
 
 def heartbeat(services: FakeServices, group: str, member: str, epoch: int, *topics: str) -> Any:
     """The answer to a ShareGroupHeartbeat."""
-    body = wire.messages(76).ShareGroupHeartbeatRequest(
+    body = wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
         group_id=group,
         member_id=member,
         member_epoch=epoch,

@@ -27,7 +27,7 @@ def partitions(answer: Any) -> set[int] | None:
 
 
 def describe(services: FakeServices, group: str) -> Any:
-    body = wire.messages(77).ShareGroupDescribeRequest(group_ids=[group])
+    body = wire.share_group_describe.ShareGroupDescribeRequest(group_ids=[group])
     (found,) = ask(services, 77, 1, body).groups
     return found
 
@@ -37,7 +37,7 @@ def test_a_description_of_large_groups_comes_in_parts(monkeypatch: pytest.Monkey
     services, _ = coordinating(topic_partitions=2)
     for group in "st":
         heartbeat(services, group, "a", 0, "t")
-    body = wire.messages(77).ShareGroupDescribeRequest(group_ids=["s", "t"])
+    body = wire.share_group_describe.ShareGroupDescribeRequest(group_ids=["s", "t"])
     errors = [found.error_code for found in ask(services, 77, 1, body).groups]
     assert errors == [0, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS]
 
@@ -86,7 +86,7 @@ def test_other_groups_do_not_become_share_groups_nor_the_reverse() -> None:
         answer = heartbeat(services, group, "a", 0, "t")
         assert answer.error_code == ErrorCode.GROUP_ID_NOT_FOUND
     heartbeat(services, "s", "a", 0, "t")
-    consumer = wire.messages(68).ConsumerGroupHeartbeatRequest(
+    consumer = wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
         group_id="s",
         member_id="b",
         member_epoch=0,
@@ -100,10 +100,10 @@ def test_other_groups_do_not_become_share_groups_nor_the_reverse() -> None:
 def test_it_is_listed_and_deleted() -> None:
     services, replica = coordinating()
     heartbeat(services, "s", "a", 0, "t")
-    m = wire.messages(16)
+    m = wire.list_groups
     (group,) = ask(services, 16, 5, m.ListGroupsRequest(types_filter=["share"])).groups
     assert (group.group_id, group.group_type, group.group_state) == ("s", "share", "Stable")
-    delete = wire.messages(42).DeleteGroupsRequest(groups_names=["s"])
+    delete = wire.delete_groups.DeleteGroupsRequest(groups_names=["s"])
     (result,) = ask(services, 42, 2, delete).results
     assert result.error_code == ErrorCode.NON_EMPTY_GROUP
     heartbeat(services, "s", "a", -1)
@@ -128,7 +128,7 @@ def test_a_member_that_joins_again_or_has_missed_an_answer_is_told_its_partition
 
 def test_requests_without_a_group_id() -> None:
     services, _ = coordinating()
-    acknowledge = wire.messages(79).ShareAcknowledgeRequest(group_id=None, member_id="one")
+    acknowledge = wire.share_acknowledge.ShareAcknowledgeRequest(group_id=None, member_id="one")
     assert ask(services, 79, 1, acknowledge).error_code == ErrorCode.INVALID_REQUEST
-    delete = wire.messages(92).DeleteShareGroupOffsetsRequest(group_id="")
+    delete = wire.delete_share_group_offsets.DeleteShareGroupOffsetsRequest(group_id="")
     assert ask(services, 92, 0, delete).error_code == ErrorCode.INVALID_GROUP_ID

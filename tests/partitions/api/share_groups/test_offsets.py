@@ -29,7 +29,7 @@ def services() -> FakeServices:
 
 def offsets(services: FakeServices, topics: Any = None) -> dict[tuple[str, int], tuple[int, int]]:
     """(start, lag) by partition."""
-    m = wire.messages(90)
+    m = wire.describe_share_group_offsets
     group = m.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=topics)
     (found,) = ask(services, 90, 1, m.DescribeShareGroupOffsetsRequest(groups=[group])).groups
     assert found.error_code == 0
@@ -41,7 +41,7 @@ def offsets(services: FakeServices, topics: Any = None) -> dict[tuple[str, int],
 
 
 def alteration(start: int) -> Any:
-    m = wire.messages(91)
+    m = wire.alter_share_group_offsets
     part = m.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=start)
     topic = m.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=[part])
     return m.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
@@ -53,7 +53,7 @@ def alter(services: FakeServices, start: int) -> Any:
 
 def test_they_are_shown(services: FakeServices) -> None:
     assert offsets(services) == {("t", 0): (4, 4)}
-    topic = wire.messages(90).DescribeShareGroupOffsetsRequestTopic
+    topic = wire.describe_share_group_offsets.DescribeShareGroupOffsetsRequestTopic
     wanted = [topic(topic_name="t", partitions=[0]), topic(topic_name="no", partitions=[3])]
     assert offsets(services, wanted) == {("t", 0): (4, 4), ("no", 3): (-1, -1)}
 
@@ -61,7 +61,7 @@ def test_they_are_shown(services: FakeServices) -> None:
 def test_coordinators_are_asked_about_few_groups_at_once(
     services: FakeServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    m = wire.messages(90)
+    m = wire.describe_share_group_offsets
     names = [f"g{number}" for number in range(25)]
     groups = [m.DescribeShareGroupOffsetsRequestGroup(group_id=name, topics=None) for name in names]
     asked: list[Any] = []
@@ -88,7 +88,7 @@ def test_they_are_set(services: FakeServices) -> None:
 
 
 def test_they_are_set_for_a_new_group(services: FakeServices) -> None:
-    delete = wire.messages(42).DeleteGroupsRequest(groups_names=[GROUP])
+    delete = wire.delete_groups.DeleteGroupsRequest(groups_names=[GROUP])
     Client(services).send(42, 2, delete)
     for _ in range(3):
         go_on(services)
@@ -107,7 +107,7 @@ def test_not_while_there_are_members(services: FakeServices) -> None:
 
 
 def test_they_are_forgotten(services: FakeServices) -> None:
-    m = wire.messages(92)
+    m = wire.delete_share_group_offsets
     topic = m.DeleteShareGroupOffsetsRequestTopic(topic_name="t")
     body = m.DeleteShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
     (answer,) = ask(services, 92, 0, body).responses
@@ -116,7 +116,7 @@ def test_they_are_forgotten(services: FakeServices) -> None:
 
 
 def test_requests_for_consumer_groups_do_not_delete_them(services: FakeServices) -> None:
-    m = wire.messages(47)
+    m = wire.offset_delete
     part = m.OffsetDeleteRequestPartition(partition_index=0)
     topic = m.OffsetDeleteRequestTopic(name="t", partitions=[part])
     answer = ask(services, 47, 0, m.OffsetDeleteRequest(group_id=GROUP, topics=[topic]))
@@ -125,7 +125,7 @@ def test_requests_for_consumer_groups_do_not_delete_them(services: FakeServices)
 
 def test_a_new_group_with_the_name_of_a_deleted_one_begins_anew(services: FakeServices) -> None:
     client = Client(services)
-    client.send(42, 2, wire.messages(42).DeleteGroupsRequest(groups_names=[GROUP]))
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=[GROUP]))
     for _ in range(3):
         go_on(services)
     ((_, answer),) = client.receive()

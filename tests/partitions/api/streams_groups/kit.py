@@ -7,9 +7,10 @@ from typing import Any
 from partitions import wire
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import MEMBER, ask
+from tests.partitions.wire.bodies import classes_of
 
 HEARTBEAT, DESCRIBE = 88, 89
-M = wire.messages(HEARTBEAT)
+M = classes_of(HEARTBEAT)
 
 
 def topology(*sources: str, changelog: str = "", sink: str = "") -> Any:
@@ -62,7 +63,7 @@ def heartbeat(services: FakeServices, group: str, member: str, epoch: int, **fie
 
 def describe(services: FakeServices, group: str) -> Any:
     """The answer to a StreamsGroupDescribe for one group."""
-    body = wire.messages(DESCRIBE).StreamsGroupDescribeRequest(
+    body = wire.streams_group_describe.StreamsGroupDescribeRequest(
         group_ids=[group], include_authorized_operations=False
     )
     (found,) = ask(services, DESCRIBE, 0, body).groups
@@ -73,7 +74,7 @@ def streams_requests(key: int) -> dict[int, Any]:
     """Ordinary requests about group `streams`, whose member is MEMBER."""
     return {
         HEARTBEAT: lambda: heartbeat_request("streams", "other", 0),
-        DESCRIBE: lambda: wire.messages(key).StreamsGroupDescribeRequest(
+        DESCRIBE: lambda: wire.streams_group_describe.StreamsGroupDescribeRequest(
             group_ids=["streams"], include_authorized_operations=False
         ),
     }

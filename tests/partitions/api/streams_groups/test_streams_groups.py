@@ -45,7 +45,7 @@ def running(*records: Any) -> FakeServices:
 
 
 def listed(services: FakeServices) -> dict[str, tuple[str, str]]:
-    body = wire.messages(16).ListGroupsRequest(types_filter=["Streams"])
+    body = wire.list_groups.ListGroupsRequest(types_filter=["Streams"])
     groups = ask(services, 16, 5, body).groups
     return {group.group_id: (group.group_type, group.group_state) for group in groups}
 
@@ -158,7 +158,7 @@ def test_groups_without_members_change_their_kind() -> None:
     assert heartbeat(services, "busy", "a", 0).error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert heartbeat(services, "app", "a", 0).error_code == 0
     assert fetched(services, "app") == {0: 7}
-    m = wire.messages(11)
+    m = wire.join_group
     join = m.JoinGroupRequest(
         group_id="app",
         member_id="",
@@ -180,7 +180,7 @@ def test_a_change_of_the_kind_that_was_written_in_part() -> None:
     rest = record(Change(key, encode_group(GroupEpoch(3), Assessed())))
     services = running(rest, *consumer_group_records("new"))
     assert not listed(services)
-    describing = wire.messages(69).ConsumerGroupDescribeRequest(group_ids=["new"])
+    describing = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=["new"])
     (group,) = ask(services, 69, 1, describing).groups
     assert [member.member_id for member in group.members] == [MEMBER]
 
@@ -194,7 +194,7 @@ def test_of_two_kinds_with_members_in_the_log_the_latest_one_stays(latest: str) 
         *(consumer + streams if latest == "streams" else streams + consumer)
     )
     for _ in range(2):  # the second coordinator also reads the tombstones of the other kind
-        (found,) = ask(services, 16, 5, wire.messages(16).ListGroupsRequest()).groups
+        (found,) = ask(services, 16, 5, wire.list_groups.ListGroupsRequest()).groups
         assert (
             found.group_type,
             len(services.groups.find("app").groups["app"].machine.members),
@@ -220,7 +220,7 @@ def test_offsets_of_members() -> None:
     assert commit("a", 2) == 0
     assert commit("a", 1) == ErrorCode.STALE_MEMBER_EPOCH
     assert commit("", -1) == ErrorCode.UNKNOWN_MEMBER_ID
-    delete = wire.messages(42).DeleteGroupsRequest(groups_names=["app"])
+    delete = wire.delete_groups.DeleteGroupsRequest(groups_names=["app"])
     assert ask(services, 42, 2, delete).results[0].error_code == ErrorCode.NON_EMPTY_GROUP
     heartbeat(services, "app", "a", -1)
     assert commit("", -1) == 0
@@ -265,7 +265,7 @@ def test_a_member_is_told_how_often_to_report_its_offsets() -> None:
 def test_a_member_tries_again_while_the_last_classic_member_leaves() -> None:
     """GROUP_ID_NOT_FOUND would end the application."""
     services, _ = coordinating(group_record("g"))
-    leave = wire.messages(13).LeaveGroupRequest(group_id="g", member_id=MEMBER)
+    leave = wire.leave_group.LeaveGroupRequest(group_id="g", member_id=MEMBER)
     assert Client(services).ask(13, 2, leave).error_code == 0
     assert heartbeat(services, "g", "one", 0).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert heartbeat(services, "g", "one", 0).error_code == 0

@@ -143,7 +143,7 @@ async def ended(stream: trio.SocketStream) -> bool:
 
 async def ask_versions(stream: trio.SocketStream) -> None:
     """A request and its response."""
-    body = wire.messages(wire.ApiKey.API_VERSIONS).ApiVersionsRequest()
+    body = wire.api_versions.ApiVersionsRequest()
     await stream.send_all(b"".join(wire.encode_request(18, 0, 1, "test", body)))
     head = b""
     while len(head) < 4:

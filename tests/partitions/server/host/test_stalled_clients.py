@@ -189,7 +189,7 @@ async def ask_versions_anew(port: int) -> None:
 
 def metadata_request() -> bytes:
     """Its answer has some 35 KB from the services below."""
-    body = wire.messages(wire.ApiKey.METADATA).MetadataRequest(topics=None)
+    body = wire.metadata.MetadataRequest(topics=None)
     return b"".join(wire.encode_request(3, 9, 1, "test", body))
 
 

@@ -18,6 +18,7 @@ from partitions.testing.transactions import VERSIONS_2, Committer, Transactional
 from partitions.wire import ApiKey
 from tests.partitions.api.streams_groups.kit import heartbeat_request
 from tests.partitions.sim.bounds.cases import Settings
+from tests.partitions.wire.bodies import classes_of
 
 PLAIN, KEYED, QUEUE = "plain", "keyed", "t"
 KEYS = 4
@@ -133,7 +134,7 @@ class Workload:
         await client.delete_topic("defaults")
 
     async def configure(self) -> None:
-        m = wire.messages(ApiKey.ALTER_CLIENT_QUOTAS)
+        m = wire.alter_client_quotas
         rates = ("producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate")
         entry = m.RequestEntryData(
             entity=[m.EntityData(entity_type="client-id", entity_name=None)],
@@ -142,7 +143,7 @@ class Workload:
         body = m.AlterClientQuotasRequest(entries=[entry])
         await self._ask(ANY, body, lambda a: a.entries[0].error_code)
         key, own = ApiKey.INCREMENTAL_ALTER_CONFIGS, self._settings.groups
-        m = wire.messages(key)
+        m = classes_of(key)
         for group in ("consumer", "share", "streams"):
             values = {"share.auto.offset.reset": "earliest"} | own
             configs = [m.AlterableConfig(name=name, value=each) for name, each in values.items()]
@@ -240,15 +241,13 @@ class Workload:
     async def committed(self) -> None:
         if "transact" in self.failed:
             return
-        body = wire.messages(ApiKey.OFFSET_FETCH).OffsetFetchRequest(
-            group_id="offsets", topics=None
-        )
+        body = wire.offset_fetch.OffsetFetchRequest(group_id="offsets", topics=None)
         answer = await self._ask(Coordinator("offsets"), body)
         assert [p.committed_offset for each in answer.topics for p in each.partitions] == [1]
 
     async def classic(self) -> None:
         client, where = self._client(), Coordinator("classic")
-        m = wire.messages(ApiKey.JOIN_GROUP)
+        m = wire.join_group
         own = self._settings.brokers
         session_ms = own.get("group.max.session.timeout.ms", own["group.min.session.timeout.ms"])
         body = m.JoinGroupRequest(
@@ -260,7 +259,7 @@ class Workload:
             protocols=[m.JoinGroupRequestProtocol(name="range", metadata=b"")],
         )
         joined = await self._ask(where, body, client=client)
-        body = wire.messages(ApiKey.SYNC_GROUP).SyncGroupRequest(
+        body = wire.sync_group.SyncGroupRequest(
             group_id="classic",
             generation_id=joined.generation_id,
             member_id=joined.member_id,
@@ -284,10 +283,9 @@ class Workload:
         return await self._ask(Coordinator(group), lambda: request(epoch), code)
 
     async def consumer(self) -> None:
-        key = ApiKey.CONSUMER_GROUP_HEARTBEAT
         fields = {"group_id": "consumer", "member_id": "m", "rebalance_timeout": 60_000}
         fields |= {"subscribed_topic_names": [QUEUE], "topic_partitions": []}
-        made = wire.messages(key).ConsumerGroupHeartbeatRequest
+        made = wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest
         await self._assigned("consumer", lambda epoch: made(member_epoch=epoch, **fields))
 
     async def streams(self) -> None:
@@ -295,13 +293,13 @@ class Workload:
 
     async def share(self) -> None:
         """Acquire the records that are new, and accept them."""
-        key, member = ApiKey.SHARE_GROUP_HEARTBEAT, {"group_id": "share", "member_id": "m"}
-        made = wire.messages(key).ShareGroupHeartbeatRequest
+        member = {"group_id": "share", "member_id": "m"}
+        made = wire.share_group_heartbeat.ShareGroupHeartbeatRequest
         joined = await self._assigned(
             "share", lambda n: made(member_epoch=n, subscribed_topic_names=[QUEUE], **member)
         )
         topic_id = joined.assignment.topic_partitions[0].topic_id
-        client, m = self._client(), wire.messages(ApiKey.SHARE_FETCH)
+        client, m = self._client(), wire.share_fetch
 
         def fetch(epoch: int, *accepted: Any) -> Any:
             part = m.FetchPartition(partition_index=0, acknowledgement_batches=list(accepted))
