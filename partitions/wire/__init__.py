@@ -44,7 +44,6 @@ from partitions.wire.frames import decode_response as decode_response
 from partitions.wire.frames import encode_data as encode_data
 from partitions.wire.frames import encode_request as encode_request
 from partitions.wire.frames import encode_response as encode_response
-from partitions.wire.frames import messages as messages
 from partitions.wire.frames import peek_header as peek_header
 from partitions.wire.frames import supports as supports
 from partitions.wire.frames import version_range as version_range

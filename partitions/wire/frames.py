@@ -9,7 +9,6 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from functools import cache
-from types import SimpleNamespace
 from typing import Any, NamedTuple, TypeVar
 
 from partitions.wire.decoding import compile_decoder
@@ -54,11 +53,6 @@ def supports(api_key: int, version: int) -> bool:
     """Is there a schema for this API and version?"""
     api = _INDEX.get(api_key)
     return api is not None and api.first <= version <= api.last
-
-
-def messages(api_key: int) -> SimpleNamespace:
-    """The classes of an API by name, for example `messages(3).MetadataResponseBroker`."""
-    return message_classes(_INDEX[api_key].name)
 
 
 def peek_header(frame: Buffer) -> tuple[int, int, int]:

@@ -134,7 +134,7 @@ def test_the_least_size_of_an_element_is_that_of_its_smallest_encoding(key: int)
             if not any(f.first <= version <= f.last for f in fields):
                 continue
             encode = compile_encoder(schema, version, struct, "data")
-            smallest = b"".join(encode(minimal(schema, version, struct)))
+            smallest = encode(minimal(schema, version, struct))
             assert schema.least_bytes(struct, version) == max(len(smallest), 1)
 
 
