@@ -238,6 +238,10 @@ def _consensus(sources: Sources) -> Iterator[Rows]:
         "quorate_event_loop_pause_max_seconds",
         lambda: [((window,), longest / 1e6) for window, longest in pauses.longest_us],
     )
+    yield Rows(
+        "quorate_event_loop_pause_cpu_max_seconds",
+        lambda: [((window,), most / 1e6) for window, most in pauses.most_processor_us],
+    )
     yield one("quorate_wal_sync_seconds", engine.sync_us)
     yield one("quorate_wal_rounds_synced_in_place_total", engine.rounds_in_place)
 

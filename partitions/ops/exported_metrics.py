@@ -466,6 +466,13 @@ CONSENSUS = Section(
             "The longest of them in the last `5s` and `1m`.",
         ),
         Metric(
+            "quorate_event_loop_pause_cpu_max_seconds",
+            _G,
+            ("window",),
+            "The most processor time that the loop used in one of them. If it is much less, the "
+            "loop waited: for a core, the disk or another thread.",
+        ),
+        Metric(
             "quorate_wal_sync_seconds", _H, (), "Duration of each fdatasync of the write-ahead log."
         ),
         Metric("quorate_wal_rounds_total", _C, (), "Rounds written; several may share a sync."),

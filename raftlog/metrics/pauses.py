@@ -17,6 +17,31 @@ class PauseStatistics(NamedTuple):
     all_us: HistogramCounts = HistogramCounts()
     longest_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
     """(window, the longest pause that ended in it)"""
+    most_processor_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
+    """The same for the processor time that the loop's thread used in one pause."""
+
+
+class _Maxima:
+    """The largest value of each window."""
+
+    def __init__(self) -> None:
+        self._unsurpassed: deque[tuple[int, int]] = deque()
+        """(time, value) of the recent values that are larger than all later ones."""
+
+    def add(self, now_us: int, value: int) -> None:
+        kept = self._unsurpassed
+        while kept and kept[-1][1] <= value:
+            kept.pop()
+        kept.append((now_us, value))
+        while kept[0][0] < now_us - _KEPT_US:
+            kept.popleft()
+
+    def as_of(self, now_us: int) -> tuple[tuple[str, int], ...]:
+        largest = [
+            (window, next((value for at, value in self._unsurpassed if at >= now_us - span), 0))
+            for window, span in WINDOWS_US.items()
+        ]
+        return tuple(largest)
 
 
 class Pauses:
@@ -24,23 +49,15 @@ class Pauses:
 
     def __init__(self) -> None:
         self._all_us = Histogram()
-        self._unsurpassed: deque[tuple[int, int]] = deque()
-        """(end, length) of the recent pauses that are longer than all later ones."""
+        self._longest, self._processor = _Maxima(), _Maxima()
 
-    def add(self, end_us: int, length_us: int) -> None:
+    def add(self, end_us: int, length_us: int, processor_us: int = 0) -> None:
         """Count a pause that has just ended."""
         self._all_us.add(length_us)
-        kept = self._unsurpassed
-        while kept and kept[-1][1] <= length_us:
-            kept.pop()
-        kept.append((end_us, length_us))
-        while kept[0][0] < end_us - _KEPT_US:
-            kept.popleft()
+        self._longest.add(end_us, length_us)
+        self._processor.add(end_us, processor_us)
 
     def statistics(self, now_us: int) -> PauseStatistics:
         """The counts as of now."""
-        longest = [
-            (window, next((length for end, length in self._unsurpassed if end >= now_us - span), 0))
-            for window, span in WINDOWS_US.items()
-        ]
-        return PauseStatistics(self._all_us.statistics(), tuple(longest))
+        recent = self._longest.as_of(now_us), self._processor.as_of(now_us)
+        return PauseStatistics(self._all_us.statistics(), *recent)

@@ -43,3 +43,15 @@ def test_a_wait_for_input_is_no_pause(monkeypatch):
     watch.after_io_wait(5)
     watch.before_io_wait(5)
     assert dict(watch.statistics().longest_us) == {"5s": 7_000, "1m": 7_000}
+
+
+def test_the_processor_time_of_a_pause_is_told_apart_from_its_length(monkeypatch):
+    times_ms, used_ms = iter([0, 90, 100, 112, 200]), iter([0, 2, 3, 14])
+    monkeypatch.setattr(loop_watch, "monotonic_ns", lambda: next(times_ms) * 1_000_000)
+    monkeypatch.setattr(loop_watch, "thread_time_ns", lambda: next(used_ms) * 1_000_000)
+    watch = LoopWatch()
+    for _ in range(2):
+        watch.after_io_wait(5)
+        watch.before_io_wait(5)
+    found = watch.statistics()
+    assert (dict(found.longest_us)["5s"], dict(found.most_processor_us)["5s"]) == (90_000, 11_000)
