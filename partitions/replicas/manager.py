@@ -561,6 +561,7 @@ class ReplicaManager:
     def _leadership(self, replica: PartitionReplica) -> None:
         if replica.is_leader:
             self._led(replica.group, replica.leader_epoch, True)
+            self.preferred.elected(replica.group_handle)
         elif replica.group_handle.node.term == replica.leader_epoch:
             self._led(replica.group, replica.leader_epoch, False)
         found = self._image().group(replica.group)

@@ -7,6 +7,9 @@ if it is connected and nearly up to date: the partition accepts no writes during
 Starts and restarts do not wait for that interval. When a broker connects, preferred replicas
 campaign first where there is no leader. And until that broker has its partitions back, they are
 checked often; a broker that is still busy with its start gets none.
+
+Nor do new partitions wait. With many at once, a replica may be ready and win the first election
+before the preferred one; it hands over as soon as that one has caught up.
 """
 
 from __future__ import annotations
@@ -60,6 +63,8 @@ class PreferredLeaders:
         self._returned: dict[ReplicaId, int] = {}
         """When brokers connected that may not have their partitions back yet."""
         self._settled_us = 0
+        self._first_led: dict[Group, int] = {}
+        """When this broker became the first leader of partitions that prefer another."""
         self._return_timer: Timer | None = None
 
     def start(self) -> None:
@@ -109,6 +114,14 @@ class PreferredLeaders:
         if self._return_timer is None:
             self._check_returned_after(RETURN_US)
 
+    def elected(self, group: Group) -> None:
+        """This broker's leadership of a partition is confirmed."""
+        is_first = group.node.last_index == 1
+        if is_first and self._likely_preferred(group) != self._engine.me:
+            self._first_led[group] = self._reactor.now_us()
+            if self._return_timer is None:
+                self._check_returned_after(RETURN_US)
+
     def campaign(self) -> None:
         """Start elections in the groups that have no leader and prefer this broker."""
         me, now_us = self._engine.me, self._reactor.now_us()
@@ -128,7 +141,7 @@ class PreferredLeaders:
 
     def _check_returned(self) -> None:
         """Ends when nothing is owed to these brokers, or when the periodic check takes over."""
-        now_us, owed = self._reactor.now_us(), self._owed()
+        now_us, owed = self._reactor.now_us(), self._owed() if self._returned else {}
         if not owed.keys().isdisjoint(self._returned):
             self._settled_us = now_us + SETTLE_US
         self._returned = {
@@ -144,9 +157,16 @@ class PreferredLeaders:
             if now_us >= since_us + CLIENTS_BACK_US and self._engine.reachability.keeps_up(replica)
             for group in owed.get(replica, ())
         ]
-        more = self._transfer(due) >= MOVES_PER_CHECK_MAX
+        self._first_led = {
+            group: since_us
+            for group, since_us in self._first_led.items()
+            if self._engine.runs(group)
+            and group.node.role is Role.LEADER
+            and now_us < since_us + self._interval_us
+        }
+        more = self._transfer(list(dict.fromkeys([*due, *self._first_led]))) >= MOVES_PER_CHECK_MAX
         self._return_timer = None
-        if self._returned:
+        if self._returned or self._first_led:
             self._check_returned_after(MORE_US if more else RETURN_US)
 
     def _owed(self) -> dict[ReplicaId | None, list[Group]]:

@@ -181,6 +181,25 @@ def test_brokers_that_start_one_after_the_other_hold_one_election_for_each_parti
     cluster.run(work())
 
 
+@pytest.mark.parametrize("enabled", [True, False])
+def test_the_first_leader_of_a_new_partition_hands_over_to_the_preferred(enabled: bool) -> None:
+    cluster = SimCluster(8, 3, settings={ENABLED: str(enabled).lower()})
+    cluster.start()
+
+    async def work() -> None:
+        await cluster.sleep(3_000_000)  # the checks for brokers that have connected are over
+        late = cluster.brokers[1].broker.manager
+        late._guard.full, late._guard.check = True, lambda: None  # it postpones new replicas
+        await cluster.client().create_topic("t", PARTITIONS, 3)
+        await wait_until_led(cluster)
+        assert 1 not in leaders(cluster)
+        late._guard.full = False
+        await cluster.sleep(4_000_000)
+        assert (leaders(cluster) == preferred_nodes(cluster)) == enabled
+
+    cluster.run(work())
+
+
 def test_one_check_moves_a_bounded_number(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preferred_leaders, "MOVES_PER_CHECK_MAX", 1)
     cluster = SimCluster(4, 3)
