@@ -1,14 +1,19 @@
 """Reads all of a log once, so that damage is found in data that nobody asks for.
 
-It reads as consumers do, with the same checks, and also each sidecar and index.
+It reads as consumers do, with the same checks, and also each sidecar and index, and the manifest.
+The `.producers` files follow from these, and whoever finds one damaged does without it.
 """
 
 from __future__ import annotations
+
+from contextlib import closing
 
 from partitions.records import end_of
 from partitions.storage.compaction.files import CompactedFile
 from partitions.storage.log import PartitionLog
 from partitions.storage.segment import BatchFile, Segment
+from partitions.storage.snapshot_manifest import MANIFEST_NAME, check_manifest
+from raftlog.disk.cold_reads import ColdReads
 
 
 class LogScrub:
@@ -23,6 +28,8 @@ class LogScrub:
         self._file: BatchFile | None = None
         self._position: int | None = None
         """Up to which that file's tables are verified; None: all."""
+        self._background = ColdReads()
+        self._background.reactor = log.files.reactor
 
     def step(self, max_bytes: int) -> int:
         """Verify the next part; returns its size. Raises CorruptLog. May be done again after
@@ -35,11 +42,27 @@ class LogScrub:
         if self._position is not None:
             return self._verify_tables(file, self._position)
         if offset >= min(self._end, log.end):
+            size = self._verify_manifest()
             self.is_over = True
-            return 0
+            return size
         batches = log.read_batches(offset, max_bytes, log.end)
         self.offset = min(end_of(batches), file.end_offset) if batches else file.end_offset
         return len(batches)
+
+    def _verify_manifest(self) -> int:
+        """On the background lane, because its jobs replace the file."""
+        if self._log.files.may_wait or self._background.reactor is None:
+            return self._read_manifest()
+        return self._background.read(MANIFEST_NAME, lambda: None, self._read_manifest)
+
+    def _read_manifest(self) -> int:
+        fs, path = self._log.files.fs, f"{self._log.path}/{MANIFEST_NAME}"
+        if not fs.exists(path):
+            return 0
+        with closing(fs.try_open(path)) as file:
+            data = file.pread(file.size(), 0)
+        check_manifest(data, path)
+        return len(data)
 
     def _verify_tables(self, file: BatchFile, position: int) -> int:
         if isinstance(file, CompactedFile):

@@ -145,6 +145,11 @@ def decode_manifest(data: bytes, name: str) -> Manifest:
     return Manifest((birth[0], birth[1]), meta, start, epochs, _unpack(*states), segments)
 
 
+def check_manifest(data: bytes, name: str) -> None:
+    """Like `decode_manifest`, but only the checksum: there may be many producers to decode."""
+    _checked_body(_MANIFEST_MAGIC, data, name, _MANIFEST)
+
+
 def manifest_bytes(data: Buffer) -> int | None:
     """Size of the manifest that begins with `data`; None if that is too short to tell."""
     start = len(_MANIFEST_MAGIC) + 1
@@ -185,7 +190,7 @@ def _frame(magic: bytes, version: int, body: list[Any]) -> bytes:
     return magic + bytes((version,)) + _HEAD.pack(crc32c(data), len(data)) + data
 
 
-def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) -> Any:
+def _checked_body(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) -> bytes:
     start = len(magic) + 1
     if (
         data[: len(magic)] != magic
@@ -199,8 +204,13 @@ def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) ->
         raise CorruptLog(f"{name}: the checksum of its {length} bytes is wrong")
     if length > MANIFEST_BYTES_MAX:
         raise CorruptLog(f"{name}: {length} bytes, at most {MANIFEST_BYTES_MAX} are allowed")
+    return body
+
+
+def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) -> Any:
+    body = _checked_body(magic, data, name, kinds)
     try:
-        return kinds[data[start - 1]].unpack(decode_stored(body, depth_max=8))
+        return kinds[data[len(magic)]].unpack(decode_stored(body, depth_max=8))
     except (InvalidCbor, SchemaError) as error:
         raise CorruptLog(f"{name}: {error}") from None
 

@@ -9,6 +9,7 @@ from metadata.quorum import controller
 from partitions.broker import log_scrubbing
 from partitions.records import Record, build_batch
 from partitions.storage import sidecar
+from partitions.storage.snapshot_manifest import MANIFEST_NAME
 from partitions.storage.tables.catalog import CATALOG_NAME
 from partitions.storage.tables.pages import salvage
 from partitions.testing import SimCluster
@@ -59,6 +60,19 @@ def test_rot_takes_its_replica_offline_and_a_damaged_index_is_rebuilt():
     assert [each.manager.files.tables.rebuilt for each in brokers] == [0, 1, 0]
     assert all(each is not None for _, _, each in records())
     assert cluster.run(client.list_offsets("t", 0)) == BATCHES
+
+
+def test_a_damaged_manifest_is_found_before_the_next_start_needs_it():
+    cluster, client = started(3, **{"log.retention.check.interval.ms": "200"})
+    cluster.run(client.delete_records("t", 0, BATCHES - 1))
+    wait(cluster, 1)
+    cluster.brokers[1].disk.flip_bit(f"{log_of(cluster).path}/{MANIFEST_NAME}", 30)
+    for broker in cluster.running():
+        broker.disk.evict("partitions")
+    succeed(cluster, BROKER, "", ("set", RATE, "10000000"))
+    wait(cluster, 2)
+    assert cluster.offline("t", 0) == {1}
+    assert all(each.broker.scrub.passes and not each.waits_for_disk for each in cluster.running())
 
 
 def test_the_scrub_keeps_its_rate_and_goes_on_after_a_restart(monkeypatch):
