@@ -156,7 +156,7 @@ class DiskSlow(BrokerFault):
             self._met.add(broker.node)
             return 20_000 + int(random.random() * 180_000)
 
-        broker.slow(latency)
+        broker.slow(latency, on_loop=True)
 
     def release(self, broker: SimBroker, starts: int) -> None:
         broker.slow(steady_disk)

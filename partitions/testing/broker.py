@@ -72,6 +72,7 @@ class SimBroker:
         self.waits_for_disk: list[str] = []
         """The places at which the event loop has read a cold page or freed committed batches,
         after a start had ended."""
+        self._slows_loop = False
         self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
@@ -177,11 +178,16 @@ class SimBroker:
         mesh.set_peers(_nodes(broker.peers.known))
         world.streams.listen(self.node, KAFKA_PORT, process, self._accept)
         broker.start()
-        self.disk.on_cold_read = self._waited
+        self.disk.on_cold_read, self.disk.on_sync = self._waited, self._synced
         self.disk.on_unlink, self.disk.on_last_close = self._unlinked, self._freed
 
     def _read_latency(self, random: Random) -> int:
         return self.read_latency(random)
+
+    def _synced(self, _path: str) -> None:
+        process = self.process
+        if process is not None and not process.in_job and self._slows_loop:
+            process.block(self.latency(process.random, False))
 
     def _waited(self, path: str) -> None:
         if self.process is not None and not self.process.in_job:
@@ -240,9 +246,10 @@ class SimBroker:
         self.disk.kill()
         self._world.streams.kill(process)
 
-    def slow(self, latency: Latency) -> None:
-        """Set the latency of storage jobs, in this incarnation and the next ones."""
-        self.latency = latency
+    def slow(self, latency: Latency, *, on_loop: bool = False) -> None:
+        """Set the latency of storage jobs, in this incarnation and the next ones. With `on_loop`,
+        a sync on the event loop takes as long; otherwise no time."""
+        self.latency, self._slows_loop = latency, on_loop
         if self.process is not None:
             self.process.latency = latency
 
@@ -253,6 +260,7 @@ class SimBroker:
         self.process = None
         self._world.note(self.node, how, self.starts)
         self.disk.wall_ms = int  # a copy of the disk must not take the world with it
+        self.disk.on_sync = len
         self.disk.on_cold_read = self.disk.on_unlink = self.disk.on_last_close = len
         return process
 

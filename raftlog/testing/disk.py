@@ -159,6 +159,7 @@ class VirtualFile:
         """Make the content and size durable, or (injected) fail and lose them silently."""
         self._check()
         self._disk.count("sync")
+        self._disk.on_sync(self.path)
         if self._disk.faults.pending:
             try:
                 self._disk.faults.check("sync")
@@ -215,6 +216,8 @@ class VirtualDisk:
         self.cold_reads = 0
         self.on_cold_read: Callable[[str], object] = len
         """Called with the path whenever a read waits for the disk."""
+        self.on_sync: Callable[[str], object] = len
+        """Called with the path whenever a file is synced."""
         self.handles: Counter[Inode] = Counter()
         self._unlinked: set[Inode] = set()
         """Open files without a name."""

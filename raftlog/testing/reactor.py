@@ -157,6 +157,7 @@ class VirtualProcess:
 
     __slots__ = (
         "wall_skew_ms",
+        "_blocked_until",
         "_busy_until",
         "_drift_ppm",
         "_offset_us",
@@ -199,12 +200,14 @@ class VirtualProcess:
         self._drift_ppm = drift_ppm
         self.wall_skew_ms = wall_skew_ms
         """How far its wall clock is ahead."""
-        self._paused_until = 0
+        self._paused_until = self._blocked_until = 0
         self._busy_until = [0, 0]
 
     def now_us(self) -> int:
         """This process's monotonic clock, microseconds."""
         now = self._reactor._now
+        if now < self._blocked_until:
+            now = self._blocked_until
         if self._drift_ppm:
             now += now * self._drift_ppm // 1_000_000
         return now + self._offset_us
@@ -275,9 +278,14 @@ class VirtualProcess:
         """Pause the process at least until `until_us` (the reactor's time)."""
         self._paused_until = max(self._paused_until, until_us)
 
+    def block(self, duration_us: int) -> None:
+        """The running callback waits so long: its clock shows that at once, and others wait."""
+        self._blocked_until = max(self._blocked_until, self._reactor._now) + duration_us
+        self.pause(self._blocked_until)
+
     def resume(self) -> None:
         """End a pause, for callbacks that are due from now on."""
-        self._paused_until = 0
+        self._paused_until = self._blocked_until
 
     @property
     def paused(self) -> bool:

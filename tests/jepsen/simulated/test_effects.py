@@ -21,8 +21,6 @@ def effects(monkeypatch, steps):
 @pytest.mark.parametrize("name", first(1, ["partition", *sorted(FAULTS.keys() - {"partition"})]))
 def test_a_fault_has_an_effect(name, monkeypatch):
     fault = f"{name}:one" if "one" in FAULTS[name].variants else name
-    if name == "disk-slow":  # a sync on the event loop takes no virtual time
-        monkeypatch.setattr("partitions.broker.broker.INLINE_BELOW_US", 0)
     lasts_s = 0.3 if name == "partition" else 2
     assert effects(monkeypatch, [Step(0.3, fault, lasts_s)]) == {name: True}
 

@@ -139,3 +139,19 @@ def test_the_same_seed_gives_the_same_numbers_and_another_incarnation_others() -
     assert draw(1, 0) == draw(1, 0)
     assert draw(1, 0) != draw(1, 1)
     assert draw(1, 0) != draw(2, 0)
+
+
+def test_a_callback_that_blocks_sees_the_time_pass_and_delays_the_others() -> None:
+    reactor, seen = VirtualReactor(1), list[int]()
+    process = reactor.process("a")
+
+    def blocks() -> None:
+        process.block(300)
+        process.block(200)
+        seen.append(process.now_us())
+        process.call_at(process.now_us() + 50, lambda: seen.append(reactor.now_us()))
+
+    process.call_at(100, blocks)
+    process.call_at(200, lambda: seen.append(reactor.now_us()))
+    reactor.run_until(10_000)
+    assert seen == [600, 600, 650]
