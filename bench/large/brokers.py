@@ -12,14 +12,17 @@ from types import MappingProxyType
 
 from bench.cluster import metrics_at, topic_on
 from bench.frames import Connection, metadata
+from bench.large.report import Pause
 from jepsen.systems.quorate import Quorate
 from partitions import wire
 from partitions.client import ClientError
 from raftlog import free_ports
 
 PATIENCE_S = 120.0
-SCRAPE_S = 2.0
+SCRAPE_S, PAUSE_WINDOW_S = 2.0, 5.0
 KEPT_FOR_EVER = MappingProxyType({"retention.ms": "-1"})
+ELECTIONS = "quorate_raft_elections_total"
+_PAUSES = [f'quorate_event_loop_pause{kind}_max_seconds{{window="5s"}}' for kind in ("", "_cpu")]
 _NEEDED = ("node.id", "listeners", "advertised.", "peer.", "unsafe.open.peers", "log.dirs")
 
 
@@ -96,20 +99,20 @@ class Brokers(Quorate):
         """The value on each running broker."""
         return [float(metrics_at(self._admin[node])[name]) for node in self.running()]
 
-    def longest_pause_ms(self, window: str) -> float:
-        """Of any broker's event loop, as they have measured it."""
-        return 1000 * max(self.metric(f'quorate_event_loop_pause_max_seconds{{window="{window}"}}'))
+    def _longest_pause(self) -> Pause:
+        found = [metrics_at(self._admin[node]) for node in self.running()]
+        return Pause(*(1000 * max(float(each[name]) for each in found) for name in _PAUSES))
 
     @contextmanager
-    def pauses_ms(self) -> Iterator[list[float]]:
+    def pauses(self) -> Iterator[list[Pause]]:
         """Collects the longest pauses during the block, and in up to five seconds before it."""
-        found: list[float] = []
+        found: list[Pause] = []
         ended = Event()
 
         def scrape() -> None:
             while not ended.wait(SCRAPE_S):
-                found.append(self.longest_pause_ms("5s"))
-            found.append(self.longest_pause_ms("5s"))
+                found.append(self._longest_pause())
+            found.append(self._longest_pause())
 
         with ThreadPoolExecutor(1) as thread:
             scraping = thread.submit(scrape)

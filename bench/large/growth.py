@@ -16,9 +16,9 @@ from typing import NamedTuple
 from bench.cluster import cpu_of, delete_topics
 from bench.frames import frame
 from bench.large import brokers
-from bench.large.brokers import Brokers, heap_mib, process_figure
+from bench.large.brokers import PAUSE_WINDOW_S, Brokers, heap_mib, process_figure
 from bench.large.replay_clients import NEW, NEW_PARTITIONS, OneInFlight
-from bench.large.report import GB, Report, Sizes, progress
+from bench.large.report import GB, Pause, Report, Sizes, progress
 from bench.large.slow_disk import evict
 from partitions import wire
 from partitions.records import Record, build_batch
@@ -28,7 +28,6 @@ PRODUCE_VERSION = 9
 IN_FLIGHT, REQUESTS_A_TIMESTAMP = 16, 1_000
 BEFORE_KILL = 0.005
 """The share of all data that is written just before each kill."""
-PAUSE_WINDOW_S = 5.0
 STOPS = ("a clean stop", "kill -9")
 
 
@@ -55,7 +54,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
         _produce(broker, 1)
         for target in (size / 10, size):
             more, begin = target - written - sizes.rounds * BEFORE_KILL * size, time.monotonic()
-            with broker.pauses_ms() as meanwhile:
+            with broker.pauses() as meanwhile:
                 _produce(broker, more)
             pauses += meanwhile
             progress(f"{target / GB:g} GB", mb_per_second=more / (time.monotonic() - begin) / 1e6)
@@ -63,7 +62,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
             written = target
         for stop in STOPS:
             _tell(report, sizes, stop, found[0][stop], found[1][stop])
-        report.pause(f"while {sizes.gb:g} GB are written", max(pauses))
+        report.pause(f"while {sizes.gb:g} GB are written", pauses)
         report.pause(f"while {sizes.gb:g} GB are deleted", _delete(broker))
 
 
@@ -141,8 +140,8 @@ def _request() -> bytes:
     return frame(body, PRODUCE_VERSION)
 
 
-def _delete(broker: Brokers) -> float:
-    """The longest pause until the files are gone, while another topic is written to."""
+def _delete(broker: Brokers) -> list[Pause]:
+    """The longest pauses until the files are gone, while another topic is written to."""
     producer, before = OneInFlight(broker.bootstrap()), _stored_bytes(broker.data(1) / "partitions")
     rest = _stored_bytes(broker.data(1)) - before
     producer.measure(PAUSE_WINDOW_S)
@@ -151,13 +150,13 @@ def _delete(broker: Brokers) -> float:
         producer.measure(0.2)
         return _stored_bytes(broker.data(1)) < rest + before / 10
 
-    with broker.pauses_ms() as pauses:
+    with broker.pauses() as pauses:
         begin = time.monotonic()
         delete_topics(broker.bootstrap(), [TOPIC])
         broker.wait_for("the deletion", is_gone)
         progress("nine tenths are deleted", seconds=time.monotonic() - begin)
         producer.measure(max(1.0, (time.monotonic() - begin) / 2))
-    return max(pauses)
+    return pauses
 
 
 def _stored_bytes(directory: Path) -> int:

@@ -15,7 +15,8 @@ from confluent_kafka import Producer
 from bench.client import Deliveries
 from bench.cluster import cpu_of
 from bench.large import brokers
-from bench.large.brokers import PATIENCE_S, Brokers, heap_mib
+from bench.large.brokers import ELECTIONS, PATIENCE_S, Brokers, heap_mib
+from bench.large.machine import core_shares
 from bench.large.report import Report, Sizes, progress
 
 TOPICS = [f"many-{number}" for number in range(10)]
@@ -55,10 +56,11 @@ def _start(cluster: Brokers, report: Report, name: str) -> None:
     earlier = {pid: cpu_of(pid) for pid in cluster.pids}
     begin = time.monotonic()
     cluster.heal()
-    _wait_until_served(cluster)
+    with core_shares(cluster.pids) as shares:
+        _wait_until_served(cluster)
     served = time.monotonic()
     used = sum(cpu_of(pid) - earlier.get(pid, 0) for pid in cluster.pids)
-    report.at_most(f"{name}: serving after", served - begin, "s", 15, processor_s=used)
+    report.at_most(f"{name}: serving after", served - begin, "s", 15, processor_s=used, **shares)
     led = _wait_until_even(cluster)
     even = time.monotonic()
     report.at_most(
@@ -67,7 +69,7 @@ def _start(cluster: Brokers, report: Report, name: str) -> None:
         "s",
         30,
         led=[led[node] for node in cluster.nodes],
-        elections_since_start=round(sum(cluster.metric("quorate_raft_elections_total"))),
+        elections_since_start=round(sum(cluster.metric(ELECTIONS))),
         heap_mib=round(max(map(heap_mib, cluster.pids))),
     )
 

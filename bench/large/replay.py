@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import os
 import time
+from collections import deque
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
+from itertools import chain
 from pathlib import Path
 
 from bench import kafka
@@ -16,15 +18,16 @@ from bench.cluster import topic_on
 from bench.frames import address, coordinator
 from bench.large import brokers, slow_disk
 from bench.large import replay_clients as clients
-from bench.large.brokers import process_figure
-from bench.large.report import GB, Report, Sizes, progress
+from bench.large.brokers import ELECTIONS, process_figure
+from bench.large.machine import bare_syncs, core_shares
+from bench.large.report import GB, Pause, Report, Sizes, progress
 from bench.rounds import Figures, in_turn
 
 WARMING_ROUNDS_MAX = 5
 FROM_DISK_MIN = 0.8
-ELECTIONS = "quorate_raft_elections_total"
 P50_ALONE, P99_ALONE, P50, P99 = "p50_ms, alone", "p99_ms, alone", "p50_ms", "p99_ms"
 RATE, FROM_DISK = "mb_per_second", "read from the disk for each byte"
+ON_THE_LOOP = "cores_busy", "cores_stolen", "loop_runs", "loop_waits_for_core", "bare_sleep_late_ms"
 
 
 def disk_bytes(sizes: Sizes) -> float:
@@ -37,7 +40,7 @@ class _System:
 
     def __init__(self, bootstrap: str, pids: Sequence[int], directory: Path, sizes: Sizes) -> None:
         self.pids = pids
-        self._round_s = sizes.round_s
+        self._round_s, self._directory = sizes.round_s, directory
         a_batch_each = clients.OLD_PARTITIONS * clients.BATCH_RECORDS * clients.RECORD_BYTES
         batches = max(1, round(sizes.replay_gb * GB / a_batch_each))
         self._replay = bootstrap, directory, batches
@@ -53,13 +56,15 @@ class _System:
         self._producer.measure(sizes.round_s, between_s=0)  # a JVM compiles after many calls
 
     def round(self) -> Figures:
-        """Alone, then beside the consumers."""
+        """Alone, then beside the consumers; at last a bare program beside them."""
         alone = self._producer.measure(self._round_s / 4)
         with clients.replaying(*self._replay) as consumed:
             first, begin, read = consumed(), time.monotonic(), self._read_bytes()
-            beside = self._producer.measure(self._round_s)
+            with core_shares(self.pids) as shares:
+                beside = self._producer.measure(self._round_s)
             replayed, seconds = consumed() - first, time.monotonic() - begin
             read = self._read_bytes() - read
+            bare = bare_syncs(self._directory, self._round_s / 3)
         return {
             P50_ALONE: alone["p50_us"] / 1000,
             P99_ALONE: alone["p99_us"] / 1000,
@@ -67,6 +72,8 @@ class _System:
             P99: beside["p99_us"] / 1000,
             RATE: max(1, replayed) / seconds / 1e6,
             FROM_DISK: read / max(1, replayed),
+            **shares,
+            **bare,
         }
 
     def _read_bytes(self) -> int:
@@ -74,7 +81,7 @@ class _System:
 
 
 def measure(directory: Path, sizes: Sizes, report: Report) -> None:
-    """Medians of the warm rounds; elections and pauses of all of them."""
+    """Medians of the warm rounds; their longest pause; the elections of all."""
     is_slow = _try_disk(directory, report)
     with ExitStack() as stack:
         (directory / "kafka").mkdir()
@@ -85,20 +92,23 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
             "kafka": _System(theirs.bootstrap, theirs.pids, directory / "kafka", sizes),
         }
         if is_slow:
-            stack.enter_context(slow_disk.slow_reads(directory, [*ours.pids, *theirs.pids]))
-        elections, pauses = sum(ours.metric(ELECTIONS)), []
+            stack.enter_context(slow_disk.limited(directory, [*ours.pids, *theirs.pids]))
+        elections = sum(ours.metric(ELECTIONS))
+        pauses: deque[list[Pause]] = deque(maxlen=sizes.rounds)
 
         def one_round(name: str, number: int) -> Figures:
-            figures = systems[name].round()
+            with ours.pauses() if name == "quorate" else nullcontext([]) as meanwhile:
+                figures = systems[name].round()
             progress(f"round {number}, {name}", **figures)
-            if name == "quorate":
-                pauses.append(ours.longest_pause_ms("1m"))
+            if meanwhile:
+                pauses.append(meanwhile)
             return figures
 
         found = in_turn(systems, one_round, sizes.rounds, min(WARMING_ROUNDS_MAX, 2 * sizes.rounds))
         elections = sum(ours.metric(ELECTIONS)) - elections
     _tell(report, found, elections)
-    report.pause("beside the replay", max(pauses[-sizes.rounds :]))
+    machine = {figure: found[figure]["quorate"] for figure in ON_THE_LOOP}
+    report.pause("beside the replay", list(chain(*pauses)), **machine)
 
 
 def _try_disk(directory: Path, report: Report) -> bool:
@@ -122,6 +132,7 @@ def _tell(report: Report, found: dict[str, Figures], elections: float) -> None:
         alone=ours[P50_ALONE],
         kafka=theirs[P50],
         kafka_alone=theirs[P50_ALONE],
+        bare_sync=ours["bare_sync_median_ms"],
     )
     report.at_most(
         "  p99 (Kafka's)",
@@ -130,6 +141,7 @@ def _tell(report: Report, found: dict[str, Figures], elections: float) -> None:
         theirs[P99],
         alone=ours[P99_ALONE],
         kafka_alone=theirs[P99_ALONE],
+        bare_sync=ours["bare_sync_p99_ms"],
     )
     report.at_most("  elections", elections, "", 0)
     report.at_least(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import click
@@ -23,6 +24,13 @@ class Sizes(NamedTuple):
     rounds: int = 3
 
 
+class Pause(NamedTuple):
+    """The longest pause of the event loops, and the most processor time that one pause used."""
+
+    ms: float
+    processor_ms: float
+
+
 class Report:
     """Prints figures as they come, and keeps them for a table at the end."""
 
@@ -37,9 +45,11 @@ class Report:
         """A figure of which more is better."""
         self._add(what, measured, unit, f"at least {_plain(limit)}", measured >= limit, more)
 
-    def pause(self, during: str, measured_ms: float) -> None:
-        """The longest pause of a broker's event loop."""
-        self.at_most(f"longest pause, {during}", measured_ms, "ms", PAUSE_MS_MAX)
+    def pause(self, during: str, pauses: Sequence[Pause], **more: Any) -> None:
+        """The longest of these."""
+        ms, processor_ms = map(max, zip(*pauses, strict=True))
+        what = f"longest pause, {during}"
+        self.at_most(what, ms, "ms", PAUSE_MS_MAX, processor_ms=processor_ms, **more)
 
     def note(self, line: str) -> None:
         """A line that belongs in the table."""

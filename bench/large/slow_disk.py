@@ -1,8 +1,9 @@
-"""A real slow disk for each broker: the kernel limits what its process reads from the device.
+"""A real slow disk for each broker: the kernel limits its process's reads or writes.
 
 Each process gets a cgroup of its own, with a limit on the device that holds the data. So the page
-cache, read-ahead, `sendfile` and reads that must not wait all behave as on a slow disk. Writes are
-not limited, and other processes are not affected. That needs root.
+cache, read-ahead, `sendfile` and reads that must not wait all behave as on a slow disk. Other
+processes are not affected. With version 1 of cgroups, only the writes of the process's own syncs
+are limited, not those that the kernel begins. That needs root.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import Literal
 
 BYTES_PER_SECOND = 125_000_000
 SAMPLE_BYTES = 128 << 20
@@ -37,18 +39,23 @@ def evict(paths: Iterable[Path]) -> None:
 
 
 @contextmanager
-def slow_reads(directory: Path, pids: Iterable[int]) -> Iterator[None]:
-    """Limit each process's reads from the disk of `directory`. Raises OSError if that is not
-    possible here."""
+def limited(
+    directory: Path,
+    pids: Iterable[int],
+    kind: Literal["read", "write"] = "read",
+    bytes_per_second: int = BYTES_PER_SECOND,
+) -> Iterator[None]:
+    """Limit each process on the disk of `directory`. Raises OSError if that is not possible
+    here."""
     device = _device(directory)
     with ExitStack() as stack:
         for pid in pids:
-            stack.enter_context(_limited(device, pid))
+            stack.enter_context(_limited(device, pid, kind, bytes_per_second))
         yield
 
 
 def measured_mb_per_second(directory: Path) -> float:
-    """How fast a plain program reads a file under the limit. Raises OSError like `slow_reads`."""
+    """How fast a plain program reads a file under the limit. Raises OSError like `limited`."""
     sample = directory / "sample"
     sample.write_bytes(os.urandom(1 << 20) * (SAMPLE_BYTES >> 20))
     os.sync()
@@ -56,7 +63,7 @@ def measured_mb_per_second(directory: Path) -> float:
     command = [sys.executable, "-c", _READ, str(sample)]
     with (
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader,
-        slow_reads(directory, [reader.pid]),
+        limited(directory, [reader.pid]),
     ):
         seconds = float(reader.communicate(b"\n")[0])
     sample.unlink()
@@ -71,15 +78,15 @@ def _device(directory: Path) -> str:
 
 
 @contextmanager
-def _limited(device: str, pid: int) -> Iterator[None]:
+def _limited(device: str, pid: int, kind: str, bytes_per_second: int) -> Iterator[None]:
     lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
-    member_of = {kind: path[1:] for _, kind, path in (line.split(":", 2) for line in lines)}
+    member_of = {name: path[1:] for _, name, path in (line.split(":", 2) for line in lines)}
     if "blkio" in member_of:
         parent = former = _CGROUPS / "blkio" / member_of["blkio"]
-        file, limit = "blkio.throttle.read_bps_device", f"{device} {BYTES_PER_SECOND}"
+        file, limit = f"blkio.throttle.{kind}_bps_device", f"{device} {bytes_per_second}"
     else:  # version 2, in which a cgroup that has processes cannot have limited children
         parent, former = _CGROUPS, _CGROUPS / member_of[""]
-        file, limit = "io.max", f"{device} rbps={BYTES_PER_SECOND}"
+        file, limit = "io.max", f"{device} {kind[0]}bps={bytes_per_second}"
     _remove_abandoned(parent)
     cgroup = parent / f"{PREFIX}{pid}"
     cgroup.mkdir()

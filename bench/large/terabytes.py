@@ -41,7 +41,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
             ("kill -9", "offset", _by_offset),
         ):
             start, reads = cold_start(broker, TOPIC), []
-            with broker.pauses_ms() as pauses:
+            with broker.pauses() as pauses:
                 for probe in probes:
                     (before,), found = broker.metric(READS), find(broker, probe)
                     if found != probe.offset:
@@ -52,7 +52,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
             heap = heap_mib(broker.pids[0])
             report.at_most("  heap after the look-ups", heap, "MiB", 200, before=start.heap_mib)
             report.at_most(f"  most reads to find one {kind}", max(reads), "", 4, of=len(reads))
-            report.pause(f"with {sizes.tb:g} TB, after {stop}", max(pauses))
+            report.pause(f"with {sizes.tb:g} TB, after {stop}", pauses)
             broker.kill(1)
 
 
