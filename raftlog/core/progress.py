@@ -12,6 +12,9 @@ from enum import IntEnum
 from raftlog.core.timing import Timing
 from raftlog.types import ReplicaId
 
+SMALL_PROBE_BYTES = 4096
+"""A probe of up to this size is just sent again when its answer is overdue."""
+
 
 class ProgressState(IntEnum):
     """How entries are sent to a follower."""
@@ -36,6 +39,7 @@ class Progress:
         "match",
         "next",
         "paused",
+        "probe_end",
         "probe_sent",
         "progress_us",
         "read_round",
@@ -55,6 +59,8 @@ class Progress:
         """First index of the next append."""
         self.state = ProgressState.PROBE
         self.probe_sent = False
+        self.probe_end = 0
+        """The last index of the unanswered probe, if that is not small."""
         self.paused = False
         """True while the host reads the entries at `next` from its disk."""
         self.inflight: list[tuple[int, int]] = []
@@ -94,6 +100,7 @@ class Progress:
         """An append up to `last_index` was sent."""
         if self.state is ProgressState.PROBE:
             self.probe_sent = True
+            self.probe_end = last_index if size > SMALL_PROBE_BYTES else 0
             self.progress_us = now_us
             return
         if not self.inflight:
@@ -141,5 +148,6 @@ class Progress:
         self.state = state
         self.next = next_index
         self.probe_sent = self.paused = False
+        self.probe_end = 0
         self.inflight.clear()
         self.inflight_bytes = 0

@@ -7,7 +7,8 @@
 - A reply counts only in its own term. A rejection at or below `match` is outdated.
 - Lost appends are found by heartbeat replies: a follower that answers heartbeats but has not acked
   for an interval gets an empty append at the end of the entries sent to it. If it lacks entries, it
-  rejects that and reports where its log ends.
+  rejects that and reports where its log ends. Large appends are only sent again after a rejection:
+  they may just be slow, and copies would make them slower.
 - A follower whose entries are not in memory is paused until the host has read them. Nothing is kept
   of the attempt: the log may be compacted or the follower's position changed meanwhile.
 """
@@ -196,10 +197,14 @@ def _logs_meet(progress: Progress, reply: AppendReply, log: Log) -> bool:
 def _rejected(replica: Replica, leader: Leader, progress: Progress, reply: AppendReply) -> None:
     if reply.index <= progress.match or progress.state is ProgressState.SNAPSHOT:
         return
-    if progress.state is ProgressState.PROBE and reply.index != progress.next - 1:
-        return
+    highest = reply.index
+    if progress.state is ProgressState.PROBE:
+        if reply.index == progress.probe_end:
+            highest = progress.next  # a late rejection must not undo steps back
+        elif reply.index != progress.next - 1:
+            return
     found, _ = replica.log.conflict_search(reply.hint_index, reply.hint_term)
-    progress.probe(min(reply.index, found + 1))
+    progress.probe(min(highest, found + 1))
     leader.send_due = True
 
 
@@ -215,17 +220,19 @@ def on_heartbeat_reply(
         return
     if replica.now_us - progress.progress_us < replica.timing.heartbeat_us:
         return
-    if progress.state is ProgressState.PROBE:
+    if progress.probe_end:
+        _show_end(replica, progress, progress.probe_end)
+    elif progress.state is ProgressState.PROBE:
         progress.probe_sent = False
         leader.send_due = True
     elif progress.state is ProgressState.REPLICATE and progress.inflight:
-        _show_end(replica, progress)
+        _show_end(replica, progress, progress.next - 1)
 
 
-def _show_end(replica: Replica, progress: Progress) -> None:
-    """Request an ack or a rejection of everything sent so far."""
+def _show_end(replica: Replica, progress: Progress, previous: int) -> None:
+    """Request an ack or a rejection of everything sent so far, which ends at `previous`."""
     progress.progress_us = replica.now_us
-    log, previous = replica.log, progress.next - 1
+    log = replica.log
     if previous < log.start.index:
         snapshots.begin(replica, progress)  # the unanswered entries are compacted
         return

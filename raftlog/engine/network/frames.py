@@ -32,10 +32,11 @@ def header(kind: int, body: list[Buffer]) -> bytes:
 
 
 def is_bulk(message: Message) -> bool:
-    """True for a message that carries entries or a snapshot: control must not queue behind it."""
-    return type(message) is SnapshotChunk or (
-        type(message) is AppendRequest and bool(message.entries)
-    )
+    """True for appends and snapshots: control must not queue behind them.
+
+    An empty append asks for the earlier ones. If it overtook them, they would all be sent again.
+    """
+    return type(message) is SnapshotChunk or type(message) is AppendRequest
 
 
 def has_data(message: Message) -> bool:
