@@ -52,9 +52,7 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
         report.pause("at full speed with large batches", pauses, **shares)
         with ExitStack() as stack:
             try:
-                stack.enter_context(
-                    limited(directory, cluster.pids, "write", SLOW_PER_SECOND)
-                )
+                stack.enter_context(limited(directory, cluster.pids, "write", SLOW_PER_SECOND))
             except OSError as error:
                 report.note(f"NO SLOW DISK for writes. A cgroup needs root: {error}")
             else:

@@ -136,13 +136,14 @@ class ReplicaManager:
     def _set_up_files(
         self, file_limits: FileLimits, settings: ReplicaSettings, image: Callable[[], MetadataImage]
     ) -> None:
-        self.readers = ReadPool(self._fs, self._reactor, file_limits.bound(settings.reads))
+        reactor = self._engine.reactor  # beside its jobs, no sync runs on the loop
+        self.readers = ReadPool(self._fs, reactor, file_limits.bound(settings.reads))
         self._file_limits = file_limits
         self._files = FileCache(self._fs, file_limits, self.readers)
         self._files.tables.has_catalogs = lambda: image().feature_level >= LARGE_DATA
         self._files.tables.limit_bytes = settings.table_cache_bytes
         self._segment_bytes_max = file_limits.segment_bytes
-        self.remover = self._files.use_background(self._reactor)
+        self.remover = self._files.use_background(reactor)
         self._engine.write_back.limit_bytes = file_limits.unsynced_bytes
 
     def replica(self, topic_id: bytes, partition: int) -> PartitionReplica | None:

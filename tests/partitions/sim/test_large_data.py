@@ -69,6 +69,20 @@ def one_away(seed: int = 1):
 # --- reads
 
 
+def test_no_sync_runs_on_the_loop_while_the_disk_is_read() -> None:
+    cluster, client = started(1, 5)
+    cluster.run(write(client, 5, 30))
+    leader = leader_of(cluster)
+    chill(leader)
+    leader.read_latency = lambda random: 2 * SECOND_US
+    before = leader.broker.engine.statistics().rounds_in_place
+    cluster.spawn(cluster.client().fetch(TOPIC, 0, 0))
+    until(cluster, lambda: leader.broker.manager.readers.running)
+    cluster.run(write(client, 35, 5))
+    assert leader.broker.manager.readers.running
+    assert leader.broker.engine.statistics().rounds_in_place == before > 0
+
+
 @pytest.mark.parametrize("snapshot", [False, True])
 def test_a_follower_catches_up_from_a_disk_that_hangs_and_fails(snapshot: bool) -> None:
     cluster, client, leader, away = one_away()
