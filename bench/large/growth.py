@@ -1,7 +1,8 @@
 """Memory and start of one broker with a tenth of its data and with all of it; then the deletion.
 
-Batches have 4 KiB, as many small producers send them. Before each start, the broker's files are
-dropped from the page cache.
+Batches have 4 KiB, as many small producers send them. To save time, most are appended to the logs
+while the broker is stopped; the last ones go through it. Before each start, its files are dropped
+from the page cache.
 """
 
 from __future__ import annotations
@@ -9,8 +10,10 @@ from __future__ import annotations
 import os
 import time
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from statistics import median
+from struct import Struct
 from typing import NamedTuple
 
 from bench.cluster import cpu_of, delete_topics
@@ -20,15 +23,26 @@ from bench.large.brokers import PAUSE_WINDOW_S, Brokers, heap_mib, process_figur
 from bench.large.replay_clients import NEW, NEW_PARTITIONS, OneInFlight
 from bench.large.report import GB, Pause, Report, Sizes, progress
 from bench.large.slow_disk import evict
+from bench.large.sparse_segments import extend_logs
 from partitions import wire
 from partitions.records import Record, build_batch
+from partitions.storage import PartitionLog
+from raftlog.storage import Checkpoint
+from raftlog.types import Entry, EntryKind
 
 TOPIC, PARTITIONS, RECORD_BYTES = "large", 8, 4096
 PRODUCE_VERSION = 9
 IN_FLIGHT, REQUESTS_A_TIMESTAMP = 16, 1_000
 BEFORE_KILL = 0.005
 """The share of all data that is written just before each kill."""
+THROUGH_BROKER = 0.01
+"""The share that it writes before those, at each size."""
+APPEND_BATCHES, SYNC_APPENDS = 256, 256
+READ_MB_MAX = 400
+"""Two files of the write-ahead log, twice, and the logs since their last checkpoints but one."""
 STOPS = ("a clean stop", "kill -9")
+_OFFSET = Struct(">q")
+"""The beginning of a batch, which its checksum does not cover."""
 
 
 class Start(NamedTuple):
@@ -53,16 +67,21 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
         broker.create_topic(NEW, NEW_PARTITIONS)
         _produce(broker, 1)
         for target in (size / 10, size):
-            more, begin = target - written - sizes.rounds * BEFORE_KILL * size, time.monotonic()
+            bulk = target - written - (sizes.rounds * BEFORE_KILL + THROUGH_BROKER) * size
+            begin = time.monotonic()
+            broker.shut_down([1])
+            extend_logs(broker.data(1), TOPIC, partial(_append, bulk))
+            progress(f"{target / GB:g} GB", mb_per_second=bulk / (time.monotonic() - begin) / 1e6)
+            cold_start(broker, TOPIC)
+            time.sleep(PAUSE_WINDOW_S)  # the start's pauses are forgotten
             with broker.pauses() as meanwhile:
-                _produce(broker, more)
+                _produce(broker, THROUGH_BROKER * size)
             pauses += meanwhile
-            progress(f"{target / GB:g} GB", mb_per_second=more / (time.monotonic() - begin) / 1e6)
             found.append(_restarts(broker, sizes.rounds, BEFORE_KILL * size))
             written = target
         for stop in STOPS:
             _tell(report, sizes, stop, found[0][stop], found[1][stop])
-        report.pause(f"while {sizes.gb:g} GB are written", pauses)
+        report.pause("while batches of 4 KiB are written", pauses)
         report.pause(f"while {sizes.gb:g} GB are deleted", _delete(broker))
 
 
@@ -82,9 +101,10 @@ def _tell(report: Report, sizes: Sizes, stop: str, small: Start, large: Start) -
         1.3,
         small_s=small.seconds,
         large_s=large.seconds,
-        small_read_mb=small.read_mb,
-        large_read_mb=large.read_mb,
     )
+    most = max(small.read_mb, large.read_mb)
+    more = {"small": small.read_mb, "large": large.read_mb}
+    report.at_most("  most that a start has read", most, "MB", READ_MB_MAX, **more)
 
 
 def _restarts(broker: Brokers, rounds: int, before_kill: float) -> dict[str, Start]:
@@ -95,8 +115,12 @@ def _restarts(broker: Brokers, rounds: int, before_kill: float) -> dict[str, Sta
         killed.append(cold_start(broker, TOPIC))
         broker.shut_down([1])
         clean.append(cold_start(broker, TOPIC))
-    medians = [Start(*map(median, zip(*starts, strict=True))) for starts in (clean, killed)]
-    return dict(zip(STOPS, medians, strict=True))
+    return dict(zip(STOPS, map(_summary, (clean, killed)), strict=True))
+
+
+def _summary(starts: list[Start]) -> Start:
+    medians = Start(*map(median, zip(*starts, strict=True)))
+    return medians._replace(read_mb=max(start.read_mb for start in starts))
 
 
 def cold_start(broker: Brokers, topic: str) -> Start:
@@ -108,6 +132,27 @@ def cold_start(broker: Brokers, topic: str) -> Start:
     broker.wait_until_led(topic)
     seconds, (pid,) = time.monotonic() - begin, broker.pids
     return Start(seconds, cpu_of(pid), heap_mib(pid), process_figure(pid, "io", "rchar") / 1e6)
+
+
+def _append(size: float, log: PartitionLog, partitions: int) -> Checkpoint:
+    """A log's share of `size`."""
+    log.files.tables.has_catalogs = lambda: True  # as in a broker of a new cluster
+    term, now_ms = log.last().term, time.time_ns() // 1_000_000
+    records = [Record(value=os.urandom(RECORD_BYTES))]
+    rest = bytes(build_batch(records, base_timestamp=now_ms, leader_epoch=term))[_OFFSET.size :]
+    for number in range(max(1, round(size / partitions / RECORD_BYTES / APPEND_BATCHES))):
+        index, _, offset = log.last()
+        log.append(
+            [
+                Entry(index + n, term, EntryKind.DATA, base, 1, _OFFSET.pack(base) + rest)
+                for n, base in enumerate(range(offset, offset + APPEND_BATCHES), 1)
+            ]
+        )
+        if not (number + 1) % SYNC_APPENDS:
+            log.sync_job()()
+    checkpoint = log.checkpoint()
+    log.sync_job()()
+    return checkpoint
 
 
 def _produce(broker: Brokers, size: float) -> None:

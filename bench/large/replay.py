@@ -9,7 +9,7 @@ import os
 import time
 from collections import deque
 from collections.abc import Sequence
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack
 from itertools import chain
 from pathlib import Path
 
@@ -97,10 +97,10 @@ def measure(directory: Path, sizes: Sizes, report: Report) -> None:
         pauses: deque[list[Pause]] = deque(maxlen=sizes.rounds)
 
         def one_round(name: str, number: int) -> Figures:
-            with ours.pauses() if name == "quorate" else nullcontext([]) as meanwhile:
+            with ours.pauses() as meanwhile:
                 figures = systems[name].round()
             progress(f"round {number}, {name}", **figures)
-            if meanwhile:
+            if name == "quorate":
                 pauses.append(meanwhile)
             return figures
 

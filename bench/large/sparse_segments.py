@@ -8,6 +8,7 @@ from a probe finds damage, which takes the replica offline.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from random import Random, SystemRandom
 from typing import NamedTuple
@@ -56,6 +57,24 @@ def generate(data: Path, topic: str, segments: int, segment_bytes: int) -> list[
 
     Its broker has the only replicas, and has led them. Each partition also gets two small segments.
     """
+    probes: list[Probe] = []
+
+    def fill(log: PartitionLog, partitions: int) -> Checkpoint:
+        if log.end:
+            raise ValueError(f"{data} has no empty topic {topic}")
+        partition = int(log.path.rpartition("-")[2])
+        count = len(range(partition, segments, partitions))
+        checkpoint, offsets = _fill(data / log.path, log, count, segment_bytes // BATCH_BYTES)
+        probes.extend([Probe(partition, offset, FIRST_MS + offset) for offset in offsets])
+        return checkpoint
+
+    extend_logs(data, topic, fill)
+    return probes
+
+
+def extend_logs(data: Path, topic: str, fill: Callable[[PartitionLog, int], Checkpoint]) -> None:
+    """In a stopped broker's directory, call `fill(log, number of partitions)` for each log of a
+    topic, and record the end that it returns."""
     fs = OsFileSystem(str(data))
     found = opened(fs, read_properties(fs), PART_BYTES, None, SystemRandom())
     logs = {
@@ -63,19 +82,17 @@ def generate(data: Path, topic: str, segments: int, segment_bytes: int) -> list[
         for group, log in found.logs.items()
         if isinstance(log, PartitionLog) and found.copies[group].topic == topic
     }
-    if not logs or any(log.end or not log.last().term for log in logs.values()):
-        found.close(clean=False)
-        raise ValueError(f"{data} has no empty topic {topic} whose partitions have had a leader")
-    probes = []
-    for number, (group, log) in enumerate(logs.items()):
-        count = len(range(number, segments, len(logs)))
-        checkpoint, offsets = _fill(data / log.path, log, count, segment_bytes // BATCH_BYTES)
-        found.wal.stage_reset(group, log.snapshot()._replace(position=checkpoint.position))
-        found.wal.stage_checkpoint(group, checkpoint)
-        partition = int(log.path.rpartition("-")[2])
-        probes += [Probe(partition, offset, FIRST_MS + offset) for offset in offsets]
-    found.close(clean=True)
-    return probes
+    is_done = False
+    try:
+        if not logs or not all(log.last().term for log in logs.values()):
+            raise ValueError(f"{data} has no topic {topic} whose partitions have had a leader")
+        for group, log in logs.items():
+            checkpoint = fill(log, len(logs))
+            found.wal.stage_reset(group, log.snapshot()._replace(position=checkpoint.position))
+            found.wal.stage_checkpoint(group, checkpoint)
+        is_done = True
+    finally:
+        found.close(clean=is_done)
 
 
 def _batch(offset: int, term: int) -> bytes:
