@@ -4,8 +4,9 @@ Two kinds of files make a segment. `<base offset>.log` holds record batches only
 they were replicated, so that a fetch is one slice of it. `<base offset>.raft`, the sidecar, holds
 the rest: the segment's first Raft index, the entries without offsets and their positions between
 the batches, terms, and a sparse index. `<base>.producers` is the table of idempotent producers at
-the segment's start, and `log.snapshot` describes the log before the first segment: what it has left
-is the latest value of each key, in compacted files (`partitions.storage.compaction`), or nothing.
+the segment's start; `log.producers` and `log.producers.old` have it at two recent syncs.
+`log.snapshot` describes the log before the first segment: what it has left is the latest value of
+each key, in compacted files (`partitions.storage.compaction`), or nothing.
 
 Rules. A batch is one entry: cost is per batch. Nothing is durable before `sync_job` has run; until
 then the write-ahead log has it, and opening a log trusts only data up to its checkpoint. Synced

@@ -22,6 +22,7 @@ from partitions.storage.leader_epochs import TermRun, TermRuns
 from partitions.storage.segment import Segment, segment_name
 from partitions.storage.sidecar import Start, salt_of
 from partitions.storage.snapshot_manifest import (
+    FORMER_NAME,
     MANIFEST_NAME,
     RECENT_NAME,
     Manifest,
@@ -157,8 +158,7 @@ def load_log(
         _compare(segments[-1], checkpoint.position, detail)
     runs = _runs(meta, manifest, terms)
     states = LogStates(config)
-    has_recent = RECENT_NAME in names
-    recent = _read_recent(files, path, segments, runs, meta.position) if has_recent else None
+    used, recent = _recent_table(files, path, names, segments, runs, meta.position)
     end = segments[-1].end_offset
     controls = [entry for segment in segments for entry in segment.controls()]
     states.restore(states_at(files, path, config, segments, end, recent), controls)
@@ -167,6 +167,9 @@ def load_log(
     log_start = max(lowest, manifest.log_start if manifest else 0)
     # Files are only changed now: all durable data is verified, the rest can be truncated.
     _trim_files(segments[-1], claims, _name(segments[-1].log_path) in names)
+    if used == FORMER_NAME:  # the next job keeps it, and not the one that was too new
+        files.fs.rename(f"{path}/{used}", f"{path}/{RECENT_NAME}")
+        del names[used]
     _remove_others(files, path, names, segments, compacted)
     _update(catalog, rows, segments)
     unsynced = segments if target is None else segments[-1:]
@@ -448,15 +451,31 @@ def _nearest(
     return None
 
 
-def _read_recent(
+def _recent_table(
     files: FileCache,
     path: str,
+    names: Container[str],
+    segments: Sequence[Segment],
+    runs: TermRuns,
+    start: LogPosition,
+) -> tuple[str, StatesSnapshot | None]:
+    """The newest saved table that belongs to the log, with its file's name."""
+    for name in (RECENT_NAME, FORMER_NAME):
+        if name in names:
+            table = _read_recent(files, f"{path}/{name}", segments, runs, start)
+            if table is not None:
+                return name, table
+    return "", None
+
+
+def _read_recent(
+    files: FileCache,
+    name: str,
     segments: Sequence[Segment],
     runs: TermRuns,
     start: LogPosition,
 ) -> StatesSnapshot | None:
     """The saved table, if the entry at which it was saved is in the log."""
-    name = f"{path}/{RECENT_NAME}"
     file = files.fs.open(name)
     try:
         position, table = decode_recent(file.pread(file.size(), 0), name)

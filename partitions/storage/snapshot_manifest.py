@@ -43,6 +43,9 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 
 MANIFEST_NAME = "log.snapshot"
 RECENT_NAME = "log.producers"
+FORMER_NAME = f"{RECENT_NAME}.old"
+"""The table before the recent one, which is of no use to a start until its checkpoint is durable.
+Releases that do not know it remove it, as an unfinished file."""
 MANIFEST_BYTES_MAX = 64 * 1024 * 1024
 _MANIFEST_MAGIC = b"QSnap\x00\x00"
 _PRODUCERS_MAGIC = b"QProd\x00\x00"

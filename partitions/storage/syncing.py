@@ -19,7 +19,7 @@ from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.files import FileCache
 from partitions.storage.removal import Garbage
 from partitions.storage.segment import Segment
-from partitions.storage.snapshot_manifest import MANIFEST_NAME, RECENT_NAME
+from partitions.storage.snapshot_manifest import FORMER_NAME, MANIFEST_NAME, RECENT_NAME
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
 from raftlog.types import Buffer
@@ -246,6 +246,8 @@ class SyncState:
 
     def _sync_names(self, work: _Work) -> None:
         if work.producers is not None:
+            if self.files.fs.exists(recent := f"{self.path}/{RECENT_NAME}"):
+                self.files.fs.rename(recent, f"{self.path}/{FORMER_NAME}")
             self._write_new(RECENT_NAME, "new", work.producers())
         if work.names:
             self.files.fs.sync_directory(self.path)

@@ -18,6 +18,7 @@ from partitions.coordinators.runtime.state import Schema
 from partitions.storage.compaction.files import generation_of
 from partitions.storage.snapshot_manifest import (
     MANIFEST_BYTES_MAX,
+    FORMER_NAME,
     MANIFEST_NAME,
     RECENT_NAME,
     decode_manifest,
@@ -237,4 +238,5 @@ _READERS: dict[str, Callable[[ReadOnlyFileSystem, str, ReadOnlyFile], tuple[str,
     WITNESS: _witness,
     MANIFEST_NAME: _manifest,
     RECENT_NAME: _recent,
+    FORMER_NAME: _recent,
 }

@@ -59,6 +59,21 @@ def test_a_start_reads_the_end_of_the_active_sidecar():
     check(model, Random(0))
 
 
+def test_a_start_reads_no_old_batches_if_the_last_sync_has_no_checkpoint():
+    """The broker has stopped before it recorded that, several times in a row."""
+    model = fresh(config=LogConfig(index_interval_bytes=100, producers_save_bytes=900))
+    for number in range(260):
+        model.append(model.make(size=1000, producer=(7, 0, number)))
+    model.save()
+    for _ in range(3):
+        model.append(model.make(size=1000, producer=(7, 0, 260)))
+        model.log.sync_job()()
+        (active,) = model.log.batch_files()
+        assert read_at_start(model).get(active.log_path, 0) < active.size / 4
+        model.truncate(261)
+    model.check()
+
+
 def test_segments_of_earlier_releases_get_rows_from_the_feature_level_on(monkeypatch):
     monkeypatch.setattr(catalog, "ROWS_MAX", 2)
     model = Modelled(fresh().disk, PAGED)
