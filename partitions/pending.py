@@ -28,8 +28,9 @@ class Pending(Generic[T]):
             return
         self.done = True
         self._value = value
-        if self._callback is not None:
-            self._callback(value)
+        callback, self._callback = self._callback, None  # it may refer to this: no cycle stays
+        if callback is not None:
+            callback(value)
 
     def then(self, callback: Callable[[T], None]) -> None:
         """Call `callback(value)` when resolved, at once if it is already."""

@@ -23,16 +23,19 @@ class Timeout:
 
     def __init__(self, members: dict[Timeout, None], callback: Callable[[], None]) -> None:
         self._slice = members
-        self._callback = callback
+        self._callback: Callable[[], None] | None = callback
         members[self] = None
 
     def cancel(self) -> None:
         """Forget the callback; no effect if it already ran."""
         self._slice.pop(self, None)
+        self._callback = None
 
     def expire(self) -> None:
         """Run the callback."""
-        self._callback()
+        callback, self._callback = self._callback, None
+        if callback is not None:
+            callback()
 
 
 class Timeouts:

@@ -17,8 +17,8 @@ from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP
 from partitions.coordinators.runtime.state import Schema
 from partitions.storage.compaction.files import generation_of
 from partitions.storage.snapshot_manifest import (
-    MANIFEST_BYTES_MAX,
     FORMER_NAME,
+    MANIFEST_BYTES_MAX,
     MANIFEST_NAME,
     RECENT_NAME,
     decode_manifest,

@@ -52,7 +52,7 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         self._services = services
         self._begun: dict[int, tuple[_Election, int]] = {}
         """Pending transfers by group, with their deadlines (us)."""
-        self._leaders = LeaderWatch(services.reactor, services.partitions, self._check)
+        self._leaders = LeaderWatch(services.reactor, services.partitions)
 
     def ask(self, leader: int, elections: list[_Election]) -> None:
         """Have `leader` transfer all of these."""
@@ -88,7 +88,7 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
                 self._settle(election, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, text)
         if self._begun:
             _, due = next(iter(self._begun.values()))
-            self._leaders.until(due)
+            self._leaders.until(due, self._check)
 
     def cancel(self) -> None:
         """The client has left."""

@@ -111,7 +111,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._late_us = 0
         """Deadline for the new leaders."""
         self._recompress_until_us = 0
-        self._leaders = LeaderWatch(services.reactor, services.partitions, self._check)
+        self._leaders = LeaderWatch(services.reactor, services.partitions)
         self.failed: str | None = None
         """The last refusal, for acks=0, which has no response."""
 
@@ -305,7 +305,7 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.expect()
             if not self._moving:
                 self._late_us = self._services.reactor.now_us() + SUCCESSOR_WAIT_US
-                self._leaders.until(self._late_us)
+                self._leaders.until(self._late_us, self._check)
             self._moving.append((topic, answer))
         else:
             self._hint(topic, answer)
@@ -326,7 +326,7 @@ class _Produce(Gather[schema.ProduceResponse]):
                 self._hint(topic, answer)
                 self.arrived()
         if self._moving:
-            self._leaders.until(self._late_us)
+            self._leaders.until(self._late_us, self._check)
 
     def _hint(self, topic: Topic | None, answer: _Part) -> None:
         """Add the current leader if known; never this broker, which has just refused."""
