@@ -21,6 +21,7 @@ from jepsen.remote.logins import Login, Ssh
 PATIENCE_S = 120.0
 SSHD = shutil.which("sshd") or shutil.which("sshd", path="/usr/sbin")
 START = """
+umask 022
 mount -t tmpfs -o mode=755 tmpfs /run
 mount -t tmpfs tmpfs /var/tmp
 mkdir -p /run/sshd /run/etc/upper /run/etc/work /run/home

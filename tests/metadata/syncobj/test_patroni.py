@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,6 +18,14 @@ from tests.live.waiting import wait_for
 
 PATIENCE_S = 30.0
 IMPORT = "from pysyncobj import FAIL_REASON, replicated, SyncObj, SyncObjConf\n"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def umask() -> Iterator[None]:
+    """Importing Patroni sets it to 077."""
+    before = os.umask(0o022)
+    yield
+    os.umask(before)
 
 
 @pytest.fixture(scope="module")
