@@ -37,7 +37,7 @@ def test_a_failure_is_kept_and_its_command_repeats_it(
     _, shortest = re.findall("again: quorate (.*)", result.err)
     assert "--only none" in shortest
     again = quorate(*shlex.split(shortest))
-    assert (again.code, "Refused" in again.err) == (1, True)
+    assert (again.code, "ClientError" in again.err) == (1, True)
 
 
 def test_a_single_run_is_kept(quorate: Runner) -> None:

@@ -13,29 +13,26 @@ from partitions import wire
 from partitions.testing import SimCluster
 from raftlog.cbor_schema import ANYTHING
 from tests.partitions.sim.test_offline import SECOND_US, ask
-from tests.partitions.wire.bodies import classes_of
 
-CREATE, GROW = wire.ApiKey.CREATE_TOPICS, wire.ApiKey.CREATE_PARTITIONS
-METADATA = wire.ApiKey.METADATA
 TIMEOUT_MS = 20_000
 
 
 async def create(cluster: SimCluster, name: str, partitions: int = 6, *, through: int = 1) -> None:
     """Send one request to one broker, and take no error for an answer."""
-    m = classes_of(CREATE)
+    m = wire.create_topics
     topic = m.CreatableTopic(
         name=name, num_partitions=partitions, replication_factor=3, assignments=[], configs=[]
     )
     body = m.CreateTopicsRequest(topics=[topic], timeout=TIMEOUT_MS, validate_only=False)
-    (made,) = (await ask(cluster, through, CREATE, 5, body)).topics
+    (made,) = (await ask(cluster, through, 5, body)).topics
     assert made.error_code == 0, made
 
 
 async def grow(cluster: SimCluster, name: str, count: int) -> None:
-    m = classes_of(GROW)
+    m = wire.create_partitions
     topic = m.CreatePartitionsTopic(name=name, count=count, assignments=None)
     body = m.CreatePartitionsRequest(topics=[topic], timeout=TIMEOUT_MS, validate_only=False)
-    (grown,) = (await ask(cluster, 1, GROW, 1, body)).results
+    (grown,) = (await ask(cluster, 1, 1, body)).results
     assert grown.error_code == 0, grown
 
 
@@ -71,7 +68,7 @@ def test_every_broker_names_the_leaders_of_new_partitions(seed: int) -> None:
 async def named(cluster: SimCluster, node: int) -> int:
     """The controller in a broker's Metadata."""
     body = wire.metadata.MetadataRequest(topics=[])
-    return int((await ask(cluster, node, METADATA, 12, body)).controller_id)
+    return int((await ask(cluster, node, 12, body)).controller_id)
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -24,23 +24,16 @@ from tests.partitions.sim.test_offline import (
     segments,
     started,
 )
-from tests.partitions.wire.bodies import classes_of
 
 MANUAL = {"auto.leader.rebalance.enable": "false"}
-QUORUM, LOG_DIRS, ELECT, PRODUCERS = (
-    wire.ApiKey.DESCRIBE_QUORUM,
-    wire.ApiKey.DESCRIBE_LOG_DIRS,
-    wire.ApiKey.ELECT_LEADERS,
-    wire.ApiKey.DESCRIBE_PRODUCERS,
-)
 
 
 async def quorum(cluster: SimCluster, node: int) -> Any:
     """The quorum as broker `node` tells it."""
-    m = classes_of(QUORUM)
+    m = wire.describe_quorum
     part = m.RequestPartitionData(partition_index=0)
     topic = m.RequestTopicData(topic_name="__cluster_metadata", partitions=[part])
-    answer = await ask(cluster, node, QUORUM, 2, m.DescribeQuorumRequest(topics=[topic]))
+    answer = await ask(cluster, node, 2, m.DescribeQuorumRequest(topics=[topic]))
     assert answer.error_code == 0, answer
     return answer
 
@@ -115,10 +108,10 @@ def test_without_a_majority_the_question_is_answered_with_an_error() -> None:
         cluster.brokers[1].kill()
         cluster.brokers[2].kill()
         await cluster.sleep(4 * SECOND_US)
-        m = classes_of(QUORUM)
+        m = wire.describe_quorum
         part = m.RequestPartitionData(partition_index=0)
         topic = m.RequestTopicData(topic_name="__cluster_metadata", partitions=[part])
-        return await ask(cluster, 3, QUORUM, 2, m.DescribeQuorumRequest(topics=[topic]))
+        return await ask(cluster, 3, 2, m.DescribeQuorumRequest(topics=[topic]))
 
     answer = cluster.run(story())
     assert answer.error_code == ErrorCode.NOT_CONTROLLER
@@ -129,7 +122,7 @@ def test_without_a_majority_the_question_is_answered_with_an_error() -> None:
 async def log_dir(cluster: SimCluster, node: int) -> tuple[Any, dict[int, Any]]:
     """(the one result, partitions of TOPIC by number)"""
     body = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None)
-    answer = await ask(cluster, node, LOG_DIRS, 4, body)
+    answer = await ask(cluster, node, 4, body)
     (result,) = answer.results
     topics = {topic.name: topic.partitions for topic in result.topics}
     return result, {part.partition_index: part for part in topics.get(TOPIC, ())}
@@ -176,12 +169,12 @@ def test_log_dirs_show_what_each_copy_takes_an_offline_one_too() -> None:
 
 async def elect(cluster: SimCluster, node: int, *partitions: int, kind: int = 0) -> dict[int, Any]:
     """Results by partition; no `partitions`: for all."""
-    m = classes_of(ELECT)
+    m = wire.elect_leaders
     named = [m.TopicPartitions(topic=TOPIC, partitions=list(partitions))]
     body = m.ElectLeadersRequest(
         election_type=kind, topic_partitions=named if partitions else None, timeout=10_000
     )
-    answer = await ask(cluster, node, ELECT, 2, body)
+    answer = await ask(cluster, node, 2, body)
     assert answer.error_code == 0
     return {
         part.partition_id: part
@@ -330,12 +323,12 @@ def test_the_producers_of_a_partition_are_known_to_all_its_replicas() -> None:
         for sequence in range(3):
             await client.produce(TOPIC, 0, produced(identity.producer_id, sequence))
         await cluster.sleep(SECOND_US)
-        m = classes_of(PRODUCERS)
+        m = wire.describe_producers
         body = m.DescribeProducersRequest(
             topics=[m.TopicRequest(name=TOPIC, partition_indexes=[0, 1])]
         )
         for node in cluster.brokers:
-            (topic,) = (await ask(cluster, node, PRODUCERS, 0, body)).topics
+            (topic,) = (await ask(cluster, node, 0, body)).topics
             with_one, without = topic.partitions
             assert (with_one.error_code, without.error_code) == (0, 0)
             (one,) = with_one.active_producers

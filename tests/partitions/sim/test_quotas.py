@@ -7,7 +7,6 @@ from typing import Any
 from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
-from partitions.wire import ApiKey
 from tests.partitions.sim.test_offline import ask
 
 EVERYBODY = "ANONYMOUS"
@@ -22,7 +21,7 @@ async def set_quota(cluster: SimCluster, node: int, key: str, value: float) -> N
         ops=[m.OpData(key=key, value=value, remove=not value)],
     )
     body = m.AlterClientQuotasRequest(entries=[entry], validate_only=False)
-    (result,) = (await ask(cluster, node, ApiKey.ALTER_CLIENT_QUOTAS, 1, body)).entries
+    (result,) = (await ask(cluster, node, 1, body)).entries
     assert result.error_code == 0, result
     await cluster.sleep(SETTLE_US)
 
@@ -34,7 +33,7 @@ async def create(
     m = wire.create_topics
     wanted = [m.CreatableTopic(name=n, num_partitions=c, replication_factor=3) for n, c in topics]
     body = m.CreateTopicsRequest(topics=wanted, timeout=10_000)
-    answer: Any = await ask(cluster, node, ApiKey.CREATE_TOPICS, version, body)
+    answer: Any = await ask(cluster, node, version, body)
     return [topic.error_code for topic in answer.topics], answer.throttle_time
 
 
@@ -72,7 +71,7 @@ def test_topics_that_metadata_creates_are_limited_as_well() -> None:
     async def wanted(*names: str) -> None:
         topics = [m.MetadataRequestTopic(name=name) for name in names]
         body = m.MetadataRequest(topics=topics, allow_auto_topic_creation=True)
-        await ask(cluster, 1, ApiKey.METADATA, 12, body)
+        await ask(cluster, 1, 12, body)
         await cluster.sleep(SETTLE_US)
 
     def present() -> set[str]:

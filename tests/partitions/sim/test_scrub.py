@@ -56,7 +56,7 @@ def test_rot_takes_its_replica_offline_and_a_damaged_index_is_rebuilt():
     wait(cluster, 2)
     assert cluster.offline("t", 0) == {1}
     brokers = [broker.broker for broker in cluster.running()]
-    assert [each.scrub.corrupt for each in brokers] == [1, 0, 0]
+    assert [each.upkeep.scrub.corrupt for each in brokers] == [1, 0, 0]
     assert [each.manager.files.tables.rebuilt for each in brokers] == [0, 1, 0]
     assert all(each is not None for _, _, each in records())
     assert cluster.run(client.list_offsets("t", 0)) == BATCHES
@@ -72,7 +72,8 @@ def test_a_damaged_manifest_is_found_before_the_next_start_needs_it():
     succeed(cluster, BROKER, "", ("set", RATE, "10000000"))
     wait(cluster, 2)
     assert cluster.offline("t", 0) == {1}
-    assert all(each.broker.scrub.passes and not each.waits_for_disk for each in cluster.running())
+    assert all(each.broker.upkeep.scrub.passes for each in cluster.running())
+    assert not any(each.waits_for_disk for each in cluster.running())
 
 
 def test_the_scrub_keeps_its_rate_and_goes_on_after_a_restart(monkeypatch):
