@@ -73,6 +73,8 @@ def seen(cluster: Cluster, owner: Owner, name: str) -> dict[int, tuple[str | Non
 
 
 def wait_seen(cluster: Cluster, owner: Owner, name: str, value: str, source: str) -> None:
+    """As in Kafka, a change is acknowledged before all brokers know it."""
+
     def agree() -> bool:
         return set(seen(cluster, owner, name).values()) == {(value, source)}
 
@@ -124,6 +126,7 @@ def test_librdkafka_changes_a_topic(shared_cluster: Cluster) -> None:
         (op.DELETE, "segment.ms", None),
         (op.APPEND, "cleanup.policy", "delete"),
     )
+    wait_seen(shared_cluster, Owner(TOPIC, topic), "max.message.bytes", "1000", "topic")
     assert client.own() == {"max.message.bytes": "1000", "cleanup.policy": "delete"}
     entry = client.describe()["max.message.bytes"]
     assert not entry.is_read_only
@@ -139,6 +142,7 @@ def test_librdkafka_changes_a_topic(shared_cluster: Cluster) -> None:
             client.incremental(refused)
         assert caught.value.args[0].code() == ErrorCode.INVALID_CONFIG
     client.replace(retention_ms="5000000")
+    wait_seen(shared_cluster, Owner(TOPIC, topic), "retention.ms", "5000000", "topic")
     assert client.own() == {"retention.ms": "5000000"}
 
 
@@ -151,6 +155,7 @@ def test_a_topic_with_every_setting_of_kafka(shared_cluster: Cluster) -> None:
     admin = AdminClient({"bootstrap.servers": shared_cluster.bootstrap})
     (created,) = admin.create_topics([NewTopic(name, 1, 3, config=settings)]).values()
     created.result(PATIENCE_S)
+    wait_for_leaders(shared_cluster, name)
     client = Confluent(shared_cluster, name)
     assert client.own() == settings
     assert set(client.describe()) == {*settings, "compaction.requested.ms"}
@@ -203,20 +208,15 @@ def test_kafka_python_changes_a_topic_and_a_broker(shared_cluster: Cluster) -> N
             "segment.ms": "100000",
         }
         admin.alter_configs([PythonResource("TOPIC", topic, configs=changes)])
+        wait_seen(shared_cluster, Owner(TOPIC, topic), "segment.ms", "100000", "topic")
         assert _own(admin, topic) == {"retention.ms": "6000000", "segment.ms": "100000"}
         only = PythonResource("TOPIC", topic, configs={"segment.ms": "200000"})
         admin.alter_configs([only], incremental=False)
+        wait_seen(shared_cluster, Owner(TOPIC, topic), "segment.ms", "200000", "topic")
         assert _own(admin, topic)["segment.ms"] == "200000"
         broker = PythonResource("BROKER", "2", configs={"fetch.max.bytes": "50000000"})
         admin.alter_configs([broker])
-        assert run(at(shared_cluster, 1), describe, Owner(BROKER, "2"))
-        rows = {
-            row["name"]: row for row in run(at(shared_cluster, 1), describe, Owner(BROKER, "2"))
-        }
-        assert (rows["fetch.max.bytes"]["value"], rows["fetch.max.bytes"]["source"]) == (
-            "50000000",
-            "broker",
-        )
+        wait_seen(shared_cluster, Owner(BROKER, "2"), "fetch.max.bytes", "50000000", "broker")
     finally:
         admin.close()
 
