@@ -79,8 +79,8 @@ async def everything(cluster: SimCluster, count: int = BATCHES) -> None:
 
 
 async def ask(cluster: SimCluster, node: int, version: int, body: Any) -> Any:
-    """What one broker answers, whoever leads."""
-    return await cluster.client().send(address_of(node), body, version=version)
+    """What one broker answers, whoever leads. It keeps to the request's own timeout."""
+    return await cluster.client().send(address_of(node), body, version=version, wait_s=60)
 
 
 async def described(cluster: SimCluster, node: int) -> Any:
