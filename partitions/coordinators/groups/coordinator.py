@@ -6,7 +6,6 @@ group that only has offsets needs no entry: it is an empty classic group, made o
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain
 
@@ -83,8 +82,8 @@ class Coordinator(PartitionCoordinator):
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
         self.groups: dict[str, Group] = {}
         """The table, which only `changed` changes."""
-        self._kinds = Counter[str]()
-        """Its number of groups of each kind."""
+        self._unrecorded: set[str] = set()
+        """Its classic groups without committed records: only they can stay so."""
         self._restored: list[Group] = []
         """They enter the table when all are loaded."""
         self._memory = memory
@@ -148,20 +147,22 @@ class Coordinator(PartitionCoordinator):
         if self.state is State.CLOSED:
             return
         machine = group.machine
+        group_id = machine.group_id
         self._memory.used -= self._held.pop(group, 0)
-        former = self.groups.get(machine.group_id)
         if group.gone:
             self._timers.forget(group)
-            if former is group:
-                self._kinds[self.groups.pop(machine.group_id).name] -= 1
+            if self.groups.get(group_id) is group:
+                del self.groups[group_id]
+                self._unrecorded.discard(group_id)
         else:
             self._held[group] = size = machine.held_bytes
             self._memory.used += size
             self._timers.set(group, machine.deadline)
-            if former is not group:
-                self._kinds.subtract([] if former is None else [former.name])
-                self._kinds[group.name] += 1
-                self.groups[machine.group_id] = group
+            self.groups[group_id] = group
+            if group_id not in self._committed.groups and isinstance(group, Classic):
+                self._unrecorded.add(group_id)
+            else:
+                self._unrecorded.discard(group_id)
         self._timers.set(group, retry_us)
 
     def submit(self, changes: list[Change], done: Done = lambda error: None) -> None:
@@ -186,8 +187,7 @@ class Coordinator(PartitionCoordinator):
         return group
 
     def _has_too_many_groups(self) -> bool:
-        """Only classic groups can exist without records."""
-        known = self._kinds[Classic.name] + len(self._committed.groups) + len(self._emptied)
+        known = len(self._unrecorded) + len(self._committed.groups) + len(self._emptied)
         return self._is_full(known >= GROUPS_MAX)
 
     def _is_full(self, full: bool) -> bool:

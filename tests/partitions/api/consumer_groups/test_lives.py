@@ -8,7 +8,7 @@ import pytest
 
 from partitions import wire
 from partitions.api.consumer_groups import descriptions
-from partitions.coordinators.groups import offset_deletion
+from partitions.coordinators.groups import coordinator, offset_deletion
 from partitions.coordinators.groups.classic.messages import GroupSnapshot
 from partitions.coordinators.groups.records import GroupKey, GroupValue, encode_group
 from partitions.coordinators.groups.settings import CoordinatorSettings
@@ -136,6 +136,29 @@ def join_request(group: str = "g", member: str = "", metadata: bytes = b"") -> A
         protocol_type="consumer",
         protocols=[m.JoinGroupRequestProtocol(name="range", metadata=metadata)],
     )
+
+
+def test_each_group_counts_once_against_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(coordinator, "GROUPS_MAX", 4)
+    services, _ = coordinating(group_record("loaded"), offset_record("loaded", 0, 1))
+
+    def join(group: str, member: str = "") -> Any:
+        client = Client(services)
+        client.send(11, 5, join_request(group, member))
+        services.reactor.advance(3_000_000 if member else 0)
+        return client.receive()[0][1]
+
+    joined = join("written", join("written").member_id)
+    sync = wire.sync_group.SyncGroupRequest(
+        group_id="written", generation_id=joined.generation_id, member_id=joined.member_id
+    )
+    assert ask(services, 14, 3, sync).error_code == ErrorCode.NONE
+    third, fourth, fifth = map(join, "abc")  # these have no records
+    assert third.error_code == fourth.error_code == ErrorCode.MEMBER_ID_REQUIRED
+    assert fifth.error_code == ErrorCode.POLICY_VIOLATION
+    leave = wire.leave_group.LeaveGroupRequest(group_id="a", member_id=third.member_id)
+    assert ask(services, 13, 2, leave).error_code == ErrorCode.NONE
+    assert join("c").error_code == ErrorCode.MEMBER_ID_REQUIRED
 
 
 def test_nobody_waits_for_a_member_that_hung_up_while_it_joined() -> None:
