@@ -53,6 +53,7 @@ LIVE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of committed records in one partition; above it, new offsets of a group are refused."""
 HELD_BYTES_MAX = 256 * 1024 * 1024
 """Limit of members' memory; further members are refused with Kafka's error for a full group."""
+_NO_TOPICS = frozenset[str]()
 
 
 class MemberMemory:
@@ -363,22 +364,23 @@ class Coordinator(PartitionCoordinator):
         """Delete offsets that have expired (KIP-211)."""
         self._emptied.clear()
         for group_id, committed in list(self._committed.groups.items()):
-            self._expire(self.or_empty(group_id), committed)
+            self._expire(group_id, committed)
 
-    def _expire(self, group: Group, committed: CommittedGroup) -> None:
-        group_id, in_use = group.machine.group_id, group.machine.topics
+    def _expire(self, group_id: str, committed: CommittedGroup) -> None:
+        group = self.groups.get(group_id)
+        in_use = _NO_TOPICS if group is None else group.machine.topics
         if in_use is None:
             return
-        if committed.members is not None and group.key != GroupKey(group_id):
+        if committed.members is not None and group and group.key != GroupKey(group_id):
             # refused when the group changed its kind
             self.submit([Change(GroupKey(group_id), None)])
         now_ms, retention_ms = self._reactor.wall_ms(), self.settings().retention_ms
         left_ms = -1
-        if committed.members is not None and not group.machine.size:
+        if committed.members is not None and not (group and group.machine.size):
             left_ms = decode_group(committed.members).since_ms
         places = expired(committed, in_use, left_ms, now_ms, retention_ms)
         if places:
             # refused deletions are repeated at the next check
             self._remove([OffsetKey(group_id, *place) for place in places], lambda error: None)
-        elif not committed.offsets:
+        elif group and not committed.offsets:
             group.expire()

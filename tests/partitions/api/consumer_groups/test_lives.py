@@ -424,3 +424,15 @@ def test_the_operations_on_a_group_include_its_settings() -> None:
         groups=["g"], include_authorized_operations=True
     )
     assert ask(services, 15, 5, request).groups[0].authorized_operations == 3400
+
+
+def test_expiry_makes_no_state_machines_for_groups_that_only_have_offsets(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """It looks at all groups of a partition in one turn of the loop."""
+    services, _ = coordinating(offset_record("g", 0, 1))
+    with monkeypatch.context() as patch:
+        patch.delattr(coordinator, "Classic")
+        services.groups.find("g").expire()
+    go_on(services)
+    assert fetched(services, "g") == {}
