@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import struct
 from collections import deque
-from typing import Any, Final
+from typing import Final
 
 from partitions.wire.apikeys import ApiKey
 from partitions.wire.errors import MalformedFrame
 from partitions.wire.frames import decode_response, encode_request
-from partitions.wire.messages import Response
+from partitions.wire.messages import Request, Response
 from raftlog.types import Buffer
 
 FRAME_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -63,15 +63,15 @@ class Client:
         self.last_id = 0
         """The latest request's correlation id."""
 
-    def ask(self, key: int, version: int, body: Any) -> bytes:
+    def ask(self, key: int, version: int, body: Request[Response]) -> bytes:
         """Encode a request; the frames must be sent in order."""
         self.last_id = self.last_id % _ID_MAX + 1
         frame = b"".join(encode_request(key, version, self.last_id, self._client_id, body))
-        if key != ApiKey.PRODUCE or body.acks:  # there is no response with acks=0
+        if key != ApiKey.PRODUCE or getattr(body, "acks", 1):  # acks=0 has no response
             self._open.append((self.last_id, body.RESPONSE, version))
         return frame
 
-    def answer(self, frame: Buffer) -> tuple[int, Any]:
+    def answer(self, frame: Buffer) -> tuple[int, Response]:
         """Correlation id and body of the next response. Raises MalformedFrame."""
         if not self._open:
             raise MalformedFrame("a response without a request")
@@ -81,6 +81,6 @@ class Client:
             raise MalformedFrame(f"a response to request {answered} instead of {wanted}")
         return answered, body
 
-    def receive(self, data: Buffer) -> list[tuple[int, Any]]:
+    def receive(self, data: Buffer) -> list[tuple[int, Response]]:
         """The responses that are complete with `data`. Raises MalformedFrame."""
         return [self.answer(frame) for frame in self.frames.cut(data)]
