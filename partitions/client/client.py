@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -309,7 +310,7 @@ class Client:
         work: Batched[K, T],
     ) -> dict[K, T | ClientError]:
         found: dict[K, T | ClientError] = {}
-        missing = list(routes)
+        missing, unknown = list(routes), set[K]()
 
         async def attempt() -> None:
             led: dict[Address, list[K]] = {}
@@ -328,16 +329,18 @@ class Client:
                 else:
                     found.update(result)
             errors = {key: e for key in missing if isinstance(e := found[key], ClientError)}
+            unknown.update(key for key, error in errors.items() if error.unknown)
             for key, error in errors.items():
                 if error.retriable:
                     self.forget(routes[key])
             missing[:] = [key for key, error in errors.items() if self._may_retry(error)]
             if missing:
-                raise errors[missing[0]]
+                raise replace(errors[missing[0]])  # a copy: `retrying` changes it
 
         with suppress(ClientError):  # it is among the results
             await self.retrying(attempt, idempotent=True)
-        return found
+        failed = {key: e for key in unknown if isinstance(e := found[key], ClientError)}
+        return found | {key: replace(error, unknown=True) for key, error in failed.items()}
 
     # --- finding brokers
 

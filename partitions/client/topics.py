@@ -118,8 +118,7 @@ async def _for_all(
             found.update(dict.fromkeys(left, error))
             raise
         for each in results:
-            failed = ClientError.of(each.error_code, each.error_message)
-            failed.unknown = failed.code in UNDECIDED
+            failed = _write_error(each.error_code, each.error_message)
             found[each.name or ""] = failed if each.error_code else None
         passing = {n: e for n in left if (e := found[n]) and e.code in client.retry.codes}
         left[:] = passing
@@ -129,6 +128,13 @@ async def _for_all(
     with suppress(ClientError):  # it is among the results
         await client.retrying(attempt, idempotent=idempotent)
     return found
+
+
+def _write_error(code: int, message: str | None, address: Address | None = None) -> ClientError:
+    """The error for one item of a write."""
+    error = ClientError.of(code, message, address)
+    error.unknown = error.code in UNDECIDED
+    return error
 
 
 async def trim(
@@ -156,7 +162,7 @@ async def trim(
         )
         return {
             TopicPartition(topic.name, part.partition_index): (
-                ClientError.of(part.error_code, address=leader)
+                _write_error(part.error_code, None, leader)
                 if part.error_code
                 else part.low_watermark
             )
@@ -197,7 +203,8 @@ async def reassign(
     request = wire.alter_partition_reassignments.AlterPartitionReassignmentsRequest(
         topics=topics, timeout=client.broker_timeout_ms
     )
-    return await client.request(CONTROLLER, request, accept=accept, idempotent=True)
+    cancels = None in plan.values()  # a second time, that would be refused
+    return await client.request(CONTROLLER, request, accept=accept, idempotent=not cancels)
 
 
 async def reassignments(

@@ -255,6 +255,34 @@ def test_a_write_that_was_not_sent_has_certainly_failed(key: ApiKey) -> None:
     assert (error.failure, error.unknown, cluster.time_s) == (Failure.NO_RESPONSE, False, 0)
 
 
+def test_the_cancellation_of_a_move_is_not_repeated() -> None:
+    """The second one would be refused, because nothing moves any more."""
+    cluster, client = made()
+    key = ApiKey.ALTER_PARTITION_REASSIGNMENTS
+    done = wire.alter_partition_reassignments.AlterPartitionReassignmentsResponse()
+    cluster.script[key] = [TimeoutError(), done]
+    assert error_of(topics.reassign(client, {WORDS: None})).unknown
+    cluster.script[key] = [TimeoutError(), done]
+    run(topics.reassign(client, {WORDS: [1]}))
+
+
+def trimmed(code: int, *numbers: int) -> Any:
+    m = wire.delete_records
+    parts = [m.DeleteRecordsPartitionResult(partition_index=n, error_code=code) for n in numbers]
+    topic = m.DeleteRecordsTopicResult(name="words", partitions=parts)
+    return m.DeleteRecordsResponse(topics=[topic])
+
+
+@pytest.mark.parametrize("lost", [TimeoutError(), trimmed(ErrorCode.REQUEST_TIMED_OUT, 0)])
+def test_each_partition_remembers_an_unknown_outcome(lost: Any) -> None:
+    cluster, client = made()
+    cluster.leaders = {0: (1, 0), 1: (2, 0)}
+    refused = [trimmed(ErrorCode.POLICY_VIOLATION, number) for number in (1, 0)]
+    cluster.script[ApiKey.DELETE_RECORDS] = [lost, *refused]
+    found = run(topics.trim(client, {TopicPartition("words", n): 5 for n in range(2)}))
+    assert [each.unknown for each in found.values()] == [True, False]
+
+
 def test_all_errors_are_accepted_but_the_transient_ones() -> None:
     cluster, client = made()
     codes = ErrorCode.THROTTLING_QUOTA_EXCEEDED, ErrorCode.INVALID_CONFIG
