@@ -11,6 +11,7 @@ import re
 import ssl
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Final
 from uuid import uuid4
@@ -25,8 +26,19 @@ from raftlog.system import secret_file
 
 PROTOCOLS: Final = ("plaintext", "ssl", "sasl_plaintext", "sasl_ssl")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
-UNSUPPORTED: Final = ("ssl.curves.", "ssl.sigalgs.", "ssl.engine.", "ssl.providers")
+UNSUPPORTED: Final = ("ssl.sigalgs.list", "ssl.engine.location")
 """Python's `ssl` has no way to these."""
+PROVIDERS: Final = frozenset(["", "default", "base", "legacy"])
+"""Those of OpenSSL that make no difference to a connection."""
+CURVES: Final = "ssl.curves.list"
+CURVE_NAMES: Final = {
+    "p-256": "prime256v1",
+    "secp256r1": "prime256v1",
+    "p-384": "secp384r1",
+    "p-521": "secp521r1",
+}
+"""Python's `ssl` knows each curve by one name."""
+YES, NO = ("true", "t", "1"), ("false", "f", "0")
 OAUTH: Final = "sasl.oauthbearer."
 ASSERTION: Final = f"{OAUTH}assertion."
 GRANTS: Final = ("client_credentials", "urn:ietf:params:oauth:grant-type:jwt-bearer")
@@ -37,8 +49,6 @@ def parse(given: Mapping[str, str], timeout_s: float) -> Security:
     for name in given:
         if name not in GUARDED and not is_known(name):
             raise _wrong(name, "there is no such setting")
-        if name.startswith(UNSUPPORTED):
-            raise _wrong(name, "only `produce` and `consume` support it")
     protocol = _one_of(given, "security.protocol", PROTOCOLS)
     return Security(
         _context(with_contents(given)) if protocol.endswith("ssl") else None,
@@ -57,6 +67,10 @@ def _one_of(given: Mapping[str, str], name: str, values: tuple[str, ...]) -> str
     if value not in values:
         raise _wrong(name, f"{given[name]!r} is none of {', '.join(values)}")
     return value
+
+
+def _is_on(given: Mapping[str, str], name: str, *, default: bool) -> bool:
+    return _one_of(given, name, YES + NO if default else NO + YES) in YES
 
 
 def _needed(given: Mapping[str, str], name: str, by: str) -> str:
@@ -96,8 +110,12 @@ def _kerberos(given: Mapping[str, str]) -> Login:
 
 
 def _context(given: Mapping[str, str]) -> ssl.SSLContext:
+    for name in filter(given.get, UNSUPPORTED):
+        raise _wrong(name, "only `produce` and `consume` support it")
+    if not PROVIDERS.issuperset(given.get("ssl.providers", "").replace(" ", "").split(",")):
+        raise _wrong("ssl.providers", "only `produce` and `consume` support these")
     context = _trusting(given, "ssl.ca")
-    verify = _one_of(given, "enable.ssl.certificate.verification", ("true", "false")) == "true"
+    verify = _is_on(given, "enable.ssl.certificate.verification", default=True)
     named = _one_of(given, "ssl.endpoint.identification.algorithm", ("https", "none")) == "https"
     context.check_hostname = verify and named
     context.verify_mode = ssl.CERT_REQUIRED if verify else ssl.CERT_NONE
@@ -107,10 +125,21 @@ def _context(given: Mapping[str, str]) -> ssl.SSLContext:
         _load("ssl.certificate.location", given.get("ssl.key.pem", "") + own, load)
     if ciphers := given.get("ssl.cipher.suites"):
         _apply("ssl.cipher.suites", context.set_ciphers, ciphers)
+    if curves := given.get(CURVES):
+        _set_curve(context, curves)
     if revoked := given.get("ssl.crl.location"):
         _apply("ssl.crl.location", context.load_verify_locations, revoked)
         context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
     return context
+
+
+def _set_curve(context: ssl.SSLContext, curves: str) -> None:
+    """Python's `ssl` takes a single curve: it gets the first one that it knows."""
+    for curve in map(str.strip, curves.split(":")):
+        with suppress(ValueError, ssl.SSLError):
+            context.set_ecdh_curve(CURVE_NAMES.get(curve.lower(), curve))
+            return
+    raise _wrong(CURVES, "this Python has none of these curves: add P-256, P-384 or P-521")
 
 
 def _trusting(given: Mapping[str, str], prefix: str) -> ssl.SSLContext:
@@ -193,7 +222,7 @@ def _seconds(given: Mapping[str, str], name: str, default: int) -> int:
 def _unsigned(given: Mapping[str, str]) -> Login:
     from partitions.client.security.tokens import unsigned
 
-    if _one_of(given, "enable.sasl.oauthbearer.unsecure.jwt", ("false", "true")) == "false":
+    if not _is_on(given, "enable.sasl.oauthbearer.unsecure.jwt", default=False):
         raise _wrong(f"{OAUTH}method", f"set it to oidc, and give {OAUTH}token.endpoint.url")
     config = _pairs(given, f"{OAUTH}config", " ")
     claims: dict[str, object] = {
@@ -224,9 +253,10 @@ def _assertion(given: Mapping[str, str]) -> str:
     )
     path, now = own.get("jwt.template.file"), int(time.time())
     template = files.read_json(path, files.CLIENT_SETTINGS) if path else {}
+    has_id = _is_on(given, f"{ASSERTION}claim.jti.include", default=False)
     claims: dict[str, object] = {
         **{each: own[f"claim.{each}"] for each in ("aud", "iss", "sub") if f"claim.{each}" in own},
-        **({"jti": str(uuid4())} if own.get("claim.jti.include") == "true" else {}),
+        **({"jti": str(uuid4())} if has_id else {}),
         "iat": now,
         "nbf": now - _seconds(given, f"{ASSERTION}claim.nbf.seconds", 60),
         "exp": now + _seconds(given, f"{ASSERTION}claim.exp.seconds", 300),

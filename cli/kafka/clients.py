@@ -60,6 +60,8 @@ def reach(target: Target) -> None:
 
 def check_security(target: Target, address: Address, limit_s: float) -> None:
     """CommandFailed with advice if the broker wants other settings of TLS or logins."""
+    if dict(target.client_settings).get("ssl.curves.list"):
+        return  # librdkafka offers all of them, and our client only one
     try:
         connecting.security(target)
     except CommandFailed:

@@ -30,6 +30,13 @@ def unsigned(claims: Mapping[str, object]) -> str:
     return "".join(f"{urlsafe_b64encode(each).decode().rstrip('=')}." for each in parts)
 
 
+class _NoRedirects(request.HTTPRedirectHandler):
+    """A redirect could lead from HTTPS to HTTP, where anybody can answer with a token."""
+
+    def redirect_request(self, *_: object, **__: object) -> None:
+        return None
+
+
 class Provider:
     """The token endpoint of an identity provider."""
 
@@ -43,7 +50,8 @@ class Provider:
     ) -> None:
         """`form`: the fields of a request. `secret`: the client's id and secret, if it has any."""
         self._url, self._form, self._secret = url, form, secret
-        self._tls, self._timeout_s = tls, timeout_s
+        self._opener = request.build_opener(request.HTTPSHandler(context=tls), _NoRedirects)
+        self._timeout_s = timeout_s
         self._lock = threading.Lock()
         self._token, self._expires = "", 0.0
 
@@ -70,7 +78,7 @@ class Provider:
         if self._secret is not None:
             basic = b64encode(":".join(self._secret).encode()).decode()
             post.add_unredirected_header("Authorization", f"Basic {basic}")
-        with request.urlopen(post, timeout=self._timeout_s, context=self._tls) as response:
+        with self._opener.open(post, timeout=self._timeout_s) as response:
             document = json.loads(response.read(RESPONSE_BYTES_MAX))
         token = document.get("access_token") if isinstance(document, dict) else None
         if not isinstance(token, str) or not _TOKEN.fullmatch(token):

@@ -26,8 +26,14 @@ class Endpoint(BaseHTTPRequestHandler):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         self.server.requests.append((self.headers["Authorization"], form))
         self.send_response(self.server.status)
+        self.send_header("Location", "/elsewhere")
         self.end_headers()
         self.wfile.write(self.server.body)
+
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b'{"access_token": "redirected"}')
 
     def log_message(self, *_):
         pass
@@ -91,6 +97,7 @@ def test_a_token_without_signature_and_kafkas_refusal():
     ("status", "body", "error"),
     [
         (401, b"", ClientError),
+        (302, b"", ClientError),
         (200, b"<html>", ClientError),
         (200, b'{"access_token": 1}', ClientError),
         (503, b"", OSError),

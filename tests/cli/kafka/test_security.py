@@ -17,7 +17,7 @@ from confluent_kafka import KafkaException, Producer
 from cli.exits import CommandFailed
 from cli.input import client_files
 from cli.input.security import parse
-from cli.kafka import connecting
+from cli.kafka import clients, connecting
 from cli.kafka.cluster_description import running
 from cli.shared_options import Address, Target
 from partitions import wire
@@ -78,10 +78,12 @@ def test_a_port_with_logins_tells_its_versions_first(quorate) -> None:
     assert (result.code, "set security.protocol" in result.err) == (1, True), result
 
 
-def tls(leaf: trustme.LeafCert, **more: Any) -> Callable[[socket.socket], None]:
+def tls(leaf: trustme.LeafCert, curve: str = "", **more: Any) -> Callable[[socket.socket], None]:
     """A server with this certificate."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     leaf.configure_cert(context)
+    if curve:
+        context.set_ecdh_curve(curve)
     for name, value in more.items():
         setattr(context, name, value)
 
@@ -117,7 +119,10 @@ def test_certificates(tmp_path: Path) -> None:
     ("settings", "said"),
     [
         ({"security.protocol": "tls"}, "'tls' is none of plaintext, ssl"),
-        ({"ssl.engine.id": "x"}, "ssl.engine.id: only `produce` and `consume`"),
+        ({"security.protocol": "ssl", "ssl.engine.location": "x"}, "location: only `produce` and"),
+        ({"security.protocol": "ssl", "ssl.sigalgs.list": "x"}, "list: only `produce` and"),
+        ({"security.protocol": "ssl", "ssl.providers": "base,fips"}, "only `produce` and"),
+        ({"security.protocol": "ssl", "ssl.curves.list": "x:y"}, "none of these curves"),
         ({"no.such": "x"}, "no.such: there is no such setting"),
         ({"security.protocol": "ssl", "ssl.crl.location": "/none"}, "ssl.crl.location"),
         ({"security.protocol": "ssl", "ssl.cipher.suites": "none"}, "ssl.cipher.suites"),
@@ -139,6 +144,37 @@ def test_settings_of_librdkafka() -> None:
     found = parse({"security.protocol": "SASL_PLAINTEXT", "linger.ms": "5", **login}, 1)
     assert found == (None, Password("PLAIN", "a", "b"))
     assert parse(login, 1) == (None, None)
+
+
+def test_settings_that_change_nothing_are_not_refused() -> None:
+    assert parse({"ssl.sigalgs.list": "x", "ssl.curves.list": "x"}, 1) == (None, None)
+    idle = {"ssl.sigalgs.list": "", "ssl.engine.id": "dynamic", "ssl.providers": "default,legacy"}
+    assert parse({"security.protocol": "ssl", **idle}, 1).tls.verify_mode == ssl.CERT_REQUIRED
+
+
+@pytest.mark.parametrize(("text", "verifies"), [("0", False), ("F", False), ("1", True)])
+def test_librdkafkas_words_for_yes_and_no(text: str, verifies: bool) -> None:
+    found = parse({"security.protocol": "ssl", "enable.ssl.certificate.verification": text}, 1)
+    assert (found.tls.verify_mode == ssl.CERT_REQUIRED) is verifies
+
+
+@pytest.mark.parametrize(("curves", "agrees"), [("later:P-384", True), ("secp256r1", False)])
+def test_only_a_listed_curve_is_offered(curves: str, agrees: bool) -> None:
+    serve = tls(AUTHORITY.issue_cert("localhost"), curve="secp384r1")
+    trusted = AUTHORITY.cert_pem.bytes().decode()
+    with server(serve) as address:
+        said = why_not(address, security_protocol="SSL", ssl_ca_pem=trusted, ssl_curves_list=curves)
+    assert ("if its clients log in" in said) is agrees, said
+
+
+def test_librdkafka_is_not_stopped_by_a_check_with_fewer_curves() -> None:
+    settings = (("security.protocol", "ssl"), ("ssl.curves.list", "P-256:P-384"))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = Address(*listener.getsockname())
+        clients.check_security(Target((address,), 0.1, settings), address, 0.1)
+        listener.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            listener.accept()
 
 
 def test_librdkafka_has_the_settings_that_are_listed() -> None:
