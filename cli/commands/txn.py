@@ -27,7 +27,7 @@ from partitions.client import (
     configs,
     transactions,
 )
-from partitions.client.transactions import OpenTransaction, Transaction
+from partitions.client.transactions import Hanging, OpenTransaction, Transaction
 from partitions.errors import ErrorCode
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
@@ -128,7 +128,7 @@ async def _list(
 
 async def _list_hanging(client: Client, longer_than_s: float | None, output: str) -> list[str]:
     client.retry = NO_RETRY
-    hanging = await transactions.find_hanging(client)
+    hanging = await _find_hanging(client)
     if longer_than_s is None:
         nodes = hanging.coordinators if hanging.found else []
         longer_than_s = max([await _max_timeout_s(client, node) for node in nodes], default=0)
@@ -140,6 +140,15 @@ async def _list_hanging(client: Client, longer_than_s: float | None, output: str
         abort = hint("quorate txn abort", first["topic"], first["partition"], options=start)
         note(f"quorate: {abort} ends the first")
     return _unsearched(client, hanging.failures)
+
+
+async def _find_hanging(client: Client, partitions: list[TopicPartition] | None = None) -> Hanging:
+    try:
+        return await transactions.find_hanging(client, partitions)
+    except ClientError as error:
+        if error.code is not ErrorCode.COORDINATOR_NOT_AVAILABLE:
+            raise
+        raise CommandFailed(error.reason) from error  # it was not waited for, so it is no timeout
 
 
 async def _max_timeout_s(client: Client, node: int) -> float:
@@ -354,7 +363,7 @@ async def _abort_hanging(
     client.retry = NO_RETRY
 
     async def find() -> OpenTransaction:
-        hanging = await transactions.find_hanging(client, [place])
+        hanging = await _find_hanging(client, [place])
         if error := hanging.failures.get(place):
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 text = f"there is no partition {place.partition} of {place.topic}"

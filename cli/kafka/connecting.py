@@ -51,6 +51,7 @@ _TIMED_OUT: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
     ErrorCode.NOT_CONTROLLER,
     ErrorCode.LEADER_NOT_AVAILABLE,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
 )
 """The cluster has not found a leader or a majority in time."""
 
@@ -111,16 +112,29 @@ def security(target: Target) -> Security:
 async def _greet(client: Client) -> None:
     """Find a broker that serves, so that a wrong address or login is told before anything is
     changed. One that hangs, or whose machine is off, must not take the whole time limit."""
-    addresses = client.routes.bootstrap
-    limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
-    for address in addresses[:-1]:
-        with suppress(ClientError):
-            request = wire.api_versions.ApiVersionsRequest()
-            await client.send(address, request, version=0, timeout_s=limit_s)
-            break
-        client.routes.rotate()
-    with waiting(f"waiting for a response from {client.routes.in_turn()[0]}"):
+    addresses = client.routes.in_turn()
+    with waiting(f"waiting for a response from {','.join(map(str, addresses))}"):
+        if len(addresses) > 1:
+            for _ in range(addresses.index(await _responding(client, addresses))):
+                client.routes.rotate()
         await client.brokers()
+
+
+async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
+    """Each address gets a moment. If that is too short for all, they get the time limit at once."""
+    request = wire.api_versions.ApiVersionsRequest()
+    limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
+    for address in addresses:
+        with suppress(ClientError):
+            await client.send(address, request, version=0, timeout_s=limit_s)
+            return address
+    errors = []
+    found = await client.gather({at: client.send(at, request, version=0) for at in addresses})
+    for address, response in found.items():
+        if not isinstance(response, ClientError):
+            return address
+        errors.append(response)
+    raise ClientError.of_all(errors)
 
 
 # --- single brokers, which may be down
@@ -155,14 +169,16 @@ def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> l
 
 
 @contextmanager
-def doing(text: str, takes: str = "a majority of the voters") -> Iterator[None]:
+def doing(
+    text: str, takes: str = "a majority of the voters", *, down: ExitCode = ExitCode.UNREACHABLE
+) -> Iterator[None]:
     """Name the work of the block in its errors, and during a long wait. `takes`: what the cluster
-    needs for a response."""
+    needs for a response. See `failure` for `down`."""
     try:
         with waiting(f"{text}: waiting for the response; it takes {takes}"):
             yield
     except ClientError as error:
-        raise failure(error, text) from error
+        raise failure(error, text, down=down) from error
 
 
 def told(error: ClientError) -> str:
@@ -171,15 +187,18 @@ def told(error: ClientError) -> str:
     return f"{error.reason} [{error.code.name}]" if is_code else error.reason
 
 
-def failure(error: ClientError, doing: str = "") -> CommandFailed:
-    """What went wrong and what to do. The exit code shows whether the cluster has responded."""
+def failure(
+    error: ClientError, doing: str = "", *, down: ExitCode = ExitCode.UNREACHABLE
+) -> CommandFailed:
+    """What went wrong and what to do. The exit code shows whether the cluster has responded.
+    `down` is that for a particular broker, such as a leader, that cannot be connected to."""
     if error.causes and not error.unknown:
         return nobody_responds(error.causes)
     code, advice = ExitCode.FAILED, ADVICE.get(error.code)
     if error.unknown and error.failure is not Failure.ERROR_CODE:
         code, advice = ExitCode.TIMED_OUT, timeout_advice(unknown=True)
     elif error.failure is Failure.UNREACHABLE:
-        code, advice = ExitCode.UNREACHABLE, f"is it running, and {ADVERTISED}"
+        code, advice = down, f"is it running, and {ADVERTISED}"
     elif error.failure is Failure.NO_RESPONSE or error.code in _TIMED_OUT:
         code, advice = ExitCode.TIMED_OUT, timeout_advice(unknown=error.unknown)
     elif error.unknown:

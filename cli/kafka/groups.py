@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from cli.exits import CommandFailed
+from cli.exits import CommandFailed, ExitCode
 from cli.kafka.broker_metrics import admin_ports, samples
-from cli.kafka.connecting import doing, failure, silent
+from cli.kafka.connecting import doing, silent
+from cli.kafka.topic_partitions import offsets_failure
 from cli.shared_options import step_s
 from partitions import wire
 from partitions.client import Client, ClientError, Leader, TopicPartition, by_topic
@@ -36,7 +37,7 @@ async def describe(client: Client, name: str) -> Document:
 
     `failures` has the partitions whose end offset is unknown, with the reasons.
     """
-    with doing(f"describing group {name!r}", COORDINATOR):
+    with doing(f"describing group {name!r}", COORDINATOR, down=ExitCode.TIMED_OUT):
         group = await descriptions.describe(client, name)
         if group is None:
             raise CommandFailed(f"no such group: {name}; `quorate group list` lists the groups")
@@ -54,11 +55,6 @@ async def describe(client: Client, name: str) -> Document:
             **_progress(found, offsets),
             "members": [_member_row(member) for member in group.members],
         }
-
-
-def offsets_failure(partition: TopicPartition, error: ClientError) -> CommandFailed:
-    """For a partition whose leader does not tell its offsets."""
-    return failure(error, f"asking for offsets of {partition.topic} {partition.partition}")
 
 
 def _progress(found: Progress, offsets: list[Document]) -> Document:

@@ -114,5 +114,12 @@ async def positions(
         elif answer.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             found.gone.add(place)
         else:
-            found.failures[place] = failure(answer, f"asking for offsets of {place[0]} {place[1]}")
+            found.failures[place] = offsets_failure(place, answer)
     return found
+
+
+def offsets_failure(partition: TopicPartition, error: ClientError) -> CommandFailed:
+    """For a partition whose leader does not tell its offsets."""
+    text = f"asking for offsets of {partition.topic} {partition.partition}"
+    failed = failure(error, text, down=ExitCode.TIMED_OUT)
+    return CommandFailed(failed.message) if error.code is ErrorCode.LEADER_NOT_AVAILABLE else failed

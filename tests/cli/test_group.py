@@ -190,7 +190,8 @@ def test_refused_commits(quorate: Runner, broker: Broker) -> None:
     ("error", "code"),
     [
         (ErrorCode.NOT_LEADER_OR_FOLLOWER, ExitCode.FAILED),
-        (ErrorCode.LEADER_NOT_AVAILABLE, ExitCode.TIMED_OUT),
+        (ErrorCode.LEADER_NOT_AVAILABLE, ExitCode.FAILED),
+        (ErrorCode.REQUEST_TIMED_OUT, ExitCode.TIMED_OUT),
     ],
 )
 def test_leaders_that_are_away(quorate: Runner, broker: Broker, error: int, code: int) -> None:

@@ -41,7 +41,7 @@ def delete(
         if error and if_exists and error.code is ErrorCode.GROUP_ID_NOT_FOUND:
             row["outcome"] = "did not exist"
         elif error:
-            failures.append(failure(error, f"deleting group {name!r}"))
+            failures.append(failure(error, f"deleting group {name!r}", down=ExitCode.TIMED_OUT))
             row |= {"outcome": "failed", "error": failures[-1].message}
         rows.append(row)
     columns = (

@@ -17,8 +17,13 @@ from cli.input.values import Duration, Moment
 from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run, told
 from cli.kafka.error_codes import code_name
-from cli.kafka.groups import COORDINATOR, offsets_failure
-from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType, existing
+from cli.kafka.groups import COORDINATOR
+from cli.kafka.topic_partitions import (
+    PartitionSelection,
+    PartitionSelectionType,
+    existing,
+    offsets_failure,
+)
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
@@ -182,7 +187,8 @@ async def _reset_all(
         try:
             if output == "csv" and several:
                 to_csv(group, {})  # refuses its name before anything is changed
-            with doing(f"resetting offsets of group {group!r}", COORDINATOR):
+            text = f"resetting offsets of group {group!r}"
+            with doing(text, COORDINATOR, down=ExitCode.TIMED_OUT):
                 rows += await _reset(client, group, wanted, goal, execute)
         except CommandFailed as failure:
             if not several:

@@ -78,7 +78,9 @@ def add_partitions(name: str, total: int, output: str, target: Target) -> None:
 @click.command(epilog="Example: quorate topic trim orders --partition 0 --before 1500")
 @name_argument("name", "--topic", shell_complete=complete_topics)
 @partitions_option("A partition to trim.")
-@click.option("--before", type=click.IntRange(min=0), help="Delete records below this offset.")
+@click.option(
+    "--before", type=click.IntRange(0, 2**63 - 1), help="Delete records below this offset."
+)
 @click.option("--everything", is_flag=True, help="Delete all current records.")
 @output_option
 @target_options
@@ -107,7 +109,7 @@ def trim(
         if isinstance(first, int):
             row["first_offset"] = first
         else:
-            failures.append(failure(first, f"trimming {name} {number}"))
+            failures.append(failure(first, f"trimming {name} {number}", down=ExitCode.TIMED_OUT))
             row["error"] = failures[-1].message
         rows.append(row)
     columns = {"topic": "TOPIC", "partition": "PARTITION", "first_offset": "FIRST"}

@@ -9,8 +9,10 @@ import sys
 import pytest
 
 from cli.exits import ExitCode
+from cli.kafka.topic_partitions import offsets_failure
 from cli.security.access_rules import AUTHORIZER, STANDARD
-from partitions.client import Client, TopicPartition, records
+from partitions.client import Client, ClientError, Failure, TopicPartition, records
+from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 
 RULES = {AUTHORIZER: STANDARD, "super.users": "User:ANONYMOUS"}
@@ -55,6 +57,7 @@ def test_a_topic_lives_from_create_to_delete(ask, quorate, simulated):
     rows = ask("topic describe orders --offsets")
     assert [(row["first_offset"], row["next_offset"]) for row in rows] == [(0, 0), (2, 5), (0, 0)]
     assert "OFFSET_OUT_OF_RANGE" in quorate("topic", "trim", "orders", "-p1", "--before=9").err
+    assert quorate("topic", "trim", "orders", f"--before={2**63}").code == ExitCode.USAGE
 
     result = quorate("topic", "delete", "missing", "orders", "-o", "json")
     missing, there = json.loads(result.out)
@@ -94,6 +97,36 @@ def test_a_silent_bootstrap_address_does_not_take_the_whole_timeout(ask, simulat
     began_us = simulated.reactor.now_us()
     assert ask("topic list --timeout 10") == []
     assert simulated.reactor.now_us() - began_us < 2_000_000
+
+
+def test_silent_bootstrap_addresses_share_the_timeout(quorate, simulated):
+    for broker in simulated.brokers.values():
+        broker.process.pause(simulated.reactor.now_us() + 60_000_000)
+    began_us = simulated.reactor.now_us()
+    result = quorate("topic", "list", "--timeout", "10")
+    assert (result.code, result.err.count("no response within")) == (ExitCode.TIMED_OUT, 3), result
+    assert simulated.reactor.now_us() - began_us < 14_000_000
+
+
+@pytest.mark.parametrize("command", ["describe", "delete"])
+def test_a_group_without_a_coordinator_is_a_timeout(quorate, simulated, command):
+    assert "no such group" in quorate("group", "describe", "g").err
+    for node in (1, 2):
+        simulated.brokers[node].kill()
+    result = quorate("group", command, "g", "--timeout", "2")
+    assert (result.code, "connection refused" in result.err) == (ExitCode.TIMED_OUT, True), result
+
+
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [
+        (ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE), ExitCode.FAILED),
+        (ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE), ExitCode.TIMED_OUT),
+        (ClientError("connection refused", Failure.UNREACHABLE), ExitCode.TIMED_OUT),
+    ],
+)
+def test_the_exit_code_when_a_leader_or_a_coordinator_is_missing(error, code):
+    assert offsets_failure(TopicPartition("t", 0), error).exit_code == code
 
 
 def test_the_status_misses_a_broker(ask, quorate, simulated):
