@@ -79,10 +79,6 @@ def no_partition(topic: str, partition: int, count: int) -> CommandFailed:
     )
 
 
-NO_SUCH_TIME = -1
-"""The offset for a time after the last record."""
-
-
 class Positions(NamedTuple):
     """Offsets of partitions, and errors of those that have none."""
 

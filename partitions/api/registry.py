@@ -94,12 +94,23 @@ class Api(NamedTuple, Generic[S]):
         return api_versions.VersionRange(int(self.key), first, self.last)
 
 
+def _refuse(
+    context: RequestContext, request: wire.Request[wire.Response], error: KafkaError
+) -> Any:
+    """For responses with an error for the whole request: its code, and its text if there is a field
+    for it. An API whose errors are per item, or that needs more, has a function of its own."""
+    make: Callable[..., wire.Response] = request.RESPONSE
+    if "error_message" in request.RESPONSE.__slots__:
+        return make(error_code=error.code.value, error_message=error.message)
+    return make(error_code=error.code.value)
+
+
 def _api(
     key: ApiKey,
     first: int,
     last: int,
     handle: Callable[[S, RequestContext, Q], Answer[R]],
-    refuse: Callable[[RequestContext, Q, KafkaError], R],
+    refuse: Callable[[RequestContext, Q, KafkaError], R] = _refuse,
     advertised_first: int | None = None,
     overlaps: bool = False,
 ) -> Api[S]:
@@ -128,7 +139,7 @@ DATA: list[Api[DataServices]] = [
 DISCOVERY: list[Api[DiscoveryServices]] = [
     _api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
     _api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
-    _api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle, describe_cluster.refuse),
+    _api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle),
     _api(
         ApiKey.DESCRIBE_TOPIC_PARTITIONS,
         0,
@@ -150,11 +161,11 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
     ),
     _api(ApiKey.OFFSET_FETCH, 1, 10, offsets.fetch, offsets.refuse_fetch),
     _api(ApiKey.JOIN_GROUP, 0, 9, membership.join, membership.refuse_join),
-    _api(ApiKey.HEARTBEAT, 0, 4, membership.heartbeat, membership.refuse_heartbeat),
-    _api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave, membership.refuse_leave),
-    _api(ApiKey.SYNC_GROUP, 0, 5, membership.sync, membership.refuse_sync),
+    _api(ApiKey.HEARTBEAT, 0, 4, membership.heartbeat),
+    _api(ApiKey.LEAVE_GROUP, 0, 5, membership.leave),
+    _api(ApiKey.SYNC_GROUP, 0, 5, membership.sync),
     _api(ApiKey.DESCRIBE_GROUPS, 0, 6, administration.describe, administration.refuse_describe),
-    _api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups, administration.refuse_list),
+    _api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups),
     _api(ApiKey.DELETE_GROUPS, 0, 3, administration.delete, administration.refuse_delete),
     _api(
         ApiKey.CONSUMER_GROUP_HEARTBEAT,
@@ -170,7 +181,7 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
         consumer_protocol.DESCRIPTIONS.handle,
         consumer_protocol.DESCRIPTIONS.refuse,
     ),
-    _api(ApiKey.OFFSET_DELETE, 0, 0, offsets.delete, offsets.refuse_delete),
+    _api(ApiKey.OFFSET_DELETE, 0, 0, offsets.delete),
     _api(
         ApiKey.TXN_OFFSET_COMMIT,
         0,
@@ -183,7 +194,7 @@ SHARE_GROUPS: list[Api[ShareServices]] = [
     _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, share.heartbeat, share.HEARTBEATS.refuse),
     _api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share.DESCRIPTIONS.handle, share.DESCRIPTIONS.refuse),
     _api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
-    _api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle, acknowledge.refuse),
+    _api(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, acknowledge.handle),
     _api(
         ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
         0,
@@ -191,10 +202,8 @@ SHARE_GROUPS: list[Api[ShareServices]] = [
         share_offsets.describe,
         share_offsets.refuse_describe,
     ),
-    _api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter, share_offsets.refuse_alter),
-    _api(
-        ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete, share_offsets.refuse_delete
-    ),
+    _api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter),
+    _api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete),
 ]
 STREAMS_GROUPS: list[Api[StreamsServices]] = [
     # Version 1 is for plugins that store descriptions of topologies.
@@ -217,12 +226,12 @@ TRANSACTIONS: list[Api[TransactionServices]] = [
     _api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
     # Later versions are for brokers of Kafka, which send several transactions at once.
     _api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3, partitions.add, partitions.refuse_add),
-    _api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets, partitions.refuse_add_offsets),
-    _api(ApiKey.END_TXN, 0, 5, end_txn.handle, end_txn.refuse),
+    _api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets),
+    _api(ApiKey.END_TXN, 0, 5, end_txn.handle),
     _api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
     _api(ApiKey.DESCRIBE_TRANSACTIONS, 0, 0, transactions.describe, transactions.refuse_describe),
     # Version 2 has a pattern, which could take the broker any time to match.
-    _api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions, transactions.refuse_list),
+    _api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions),
 ]
 ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
@@ -239,47 +248,31 @@ ADMIN: list[Api[AdminServices]] = [
         alter_configs.incremental,
         alter_configs.refuse_incremental,
     ),
-    _api(
-        ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, 1, reassignments.alter, reassignments.refuse_alter
-    ),
-    _api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, reassignments.show, reassignments.refuse_show),
+    _api(ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, 1, reassignments.alter),
+    _api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, reassignments.show),
     _api(ApiKey.DESCRIBE_QUORUM, 0, 2, describe_quorum.handle, describe_quorum.refuse),
-    _api(ApiKey.ADD_RAFT_VOTER, 0, 1, members.add, members.refuse_add),
-    _api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, members.remove, members.refuse_remove),
-    _api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle, update_features.refuse),
-    _api(ApiKey.UNREGISTER_BROKER, 0, 0, members.unregister, members.refuse_unregister),
-    _api(
-        ApiKey.LIST_CONFIG_RESOURCES,
-        0,
-        1,
-        list_config_resources.handle,
-        list_config_resources.refuse,
-    ),
+    _api(ApiKey.ADD_RAFT_VOTER, 0, 1, members.add),
+    _api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, members.remove),
+    _api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle),
+    _api(ApiKey.UNREGISTER_BROKER, 0, 0, members.unregister),
+    _api(ApiKey.LIST_CONFIG_RESOURCES, 0, 1, list_config_resources.handle),
 ]
 SECURITY: list[Api[SecurityServices]] = [
-    _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe, acls.refuse_describe),
+    _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),
     _api(ApiKey.CREATE_ACLS, 1, 3, acls.create, acls.refuse_create),
     _api(ApiKey.DELETE_ACLS, 1, 3, acls.delete, acls.refuse_delete),
     _api(ApiKey.DESCRIBE_CLIENT_QUOTAS, 0, 1, quotas.describe, quotas.refuse_describe),
     _api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, quotas.alter, quotas.refuse_alter),
-    _api(
-        ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
-        0,
-        0,
-        credentials.describe,
-        credentials.refuse_describe,
-    ),
+    _api(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, 0, 0, credentials.describe),
     _api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
-    _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake, logins.refuse_handshake),
+    _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake),
     _api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
 ]
 _OTHERS: list[Api[Any]] = [*DATA, *DISCOVERY, *TRANSACTIONS, *ADMIN, *SECURITY]
 _OTHERS += [*CONSUMER_GROUPS, *SHARE_GROUPS, *STREAMS_GROUPS]
 _OWN = api_versions.VersionRange(int(ApiKey.API_VERSIONS), 0, 5)
 VERSIONS = api_versions.VersionsHandler(sorted([_OWN, *(api.advertised for api in _OTHERS)]))
-DISCOVERY.append(
-    _api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handle, api_versions.refuse)
-)
+DISCOVERY.append(_api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handle))
 
 APIS: tuple[Api[Any], ...] = (*_OTHERS, DISCOVERY[-1])
 BY_KEY: dict[int, Api[Any]] = {int(api.key): api for api in APIS}

@@ -6,8 +6,6 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-import structlog
-
 from metadata.cluster.decisions.quotas import NAME_CHARACTERS_MAX
 from metadata.quorum.client import NOT_CONTROLLER, BrokerLifecycle, ControllerClient
 from metadata.quorum.controller_operations import ALLOT_PRODUCER_IDS, BLOCK, ITEMS_MAX, OUTCOMES
@@ -26,8 +24,6 @@ from partitions.security.quotas import ClientQuotas
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
-
-log = structlog.get_logger()
 
 CALL_TIMEOUT_US = 30_000_000
 QUESTION_TIMEOUT_US = 5_000_000

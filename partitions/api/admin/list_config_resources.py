@@ -35,7 +35,7 @@ def handle(
     unknown = kinds - set(ResourceKind)
     if unknown:
         text = f"resource_types: {min(unknown)} is unknown"
-        return refuse(context, request, KafkaError(ErrorCode.UNSUPPORTED_VERSION, text))
+        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, text)
     found = [
         schema.ConfigResource(resource_name=name, resource_type=int(kind))
         for kind in ResourceKind
@@ -56,10 +56,3 @@ def _names(services: AdminServices, kind: ResourceKind) -> Iterable[str]:
     if kind is ResourceKind.GROUP:
         return sorted([each.name for each in image.configs if each.type is ResourceType.GROUP])
     return ()
-
-
-def refuse(
-    context: RequestContext, request: schema.ListConfigResourcesRequest, error: KafkaError
-) -> schema.ListConfigResourcesResponse:
-    """The error, without resources."""
-    return schema.ListConfigResourcesResponse(error_code=error.code.value, config_resources=[])

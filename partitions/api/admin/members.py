@@ -6,7 +6,7 @@ from __future__ import annotations
 from metadata.quorum.controller_operations import ADD_VOTER, REMOVE_BROKER, REMOVE_VOTER
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import A, Items, fail, refusing
+from partitions.api.framework.controller_calls import A, Items, fail
 from partitions.errors import ErrorCode
 from partitions.security import CLUSTER, Operation
 from partitions.wire import add_raft_voter, remove_raft_voter, unregister_broker
@@ -74,8 +74,3 @@ def _forward(
     item = {"node": request.voter_id, "directory": request.voter_directory_id}
     items.ask(body, item, f"voter:{request.voter_id}")
     return services.calls.forward(context, operation, {}, items, body, timeout_ms)
-
-
-refuse_add = refusing(add_raft_voter.AddRaftVoterResponse)
-refuse_remove = refusing(remove_raft_voter.RemoveRaftVoterResponse)
-refuse_unregister = refusing(unregister_broker.UnregisterBrokerResponse)

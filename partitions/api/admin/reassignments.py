@@ -14,7 +14,7 @@ from metadata.cluster.image import Partition, Topic
 from metadata.quorum.controller_operations import ITEMS_MAX, REASSIGN
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items, refusing
+from partitions.api.framework.controller_calls import Items
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import alter_partition_reassignments as altering
@@ -131,7 +131,3 @@ def _moving(number: int, partition: Partition) -> listing.OngoingPartitionReassi
         adding_replicas=[each.node for each in partition.adding],
         removing_replicas=[each.node for each in partition.removing],
     )
-
-
-refuse_alter = refusing(altering.AlterPartitionReassignmentsResponse)
-refuse_show = refusing(listing.ListPartitionReassignmentsResponse)

@@ -13,7 +13,7 @@ from metadata.quorum.controller_operations import UPDATE_FEATURES
 from partitions.api.admin.services import AdminServices
 from partitions.api.discovery.api_versions import kafka_features
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items, refusing
+from partitions.api.framework.controller_calls import Items
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import update_features as schema
@@ -61,6 +61,3 @@ def _check_fixed(update: schema.FeatureUpdateKey, levels: Mapping[str, int]) -> 
             ErrorCode.INVALID_UPDATE_VERSION,
             f"{name} is always at level {levels[name]}. {_CHANGEABLE}",
         )
-
-
-refuse = refusing(schema.UpdateFeaturesResponse)

@@ -49,13 +49,6 @@ def list_groups(
     return listing.ListGroupsResponse(groups=groups)
 
 
-def refuse_list(
-    context: RequestContext, request: listing.ListGroupsRequest, error: KafkaError
-) -> listing.ListGroupsResponse:
-    """The error for the whole request."""
-    return listing.ListGroupsResponse(error_code=error.code.value)
-
-
 def describe(
     services: GroupServices, context: RequestContext, request: describe_groups.DescribeGroupsRequest
 ) -> Answer[describe_groups.DescribeGroupsResponse]:

@@ -70,16 +70,6 @@ def refuse_faults(faults: dict[str, bool]) -> None:
             raise KafkaError(ErrorCode.INVALID_REQUEST, fault)
 
 
-class _Waiting(CancellablePending[H]):
-    """A heartbeat whose changes are not committed yet."""
-
-    __slots__ = ()
-
-    def cancel(self) -> None:
-        """The client has left: its member stays until its session ends."""
-        self.done = True
-
-
 @dataclass(frozen=True, slots=True)
 class Heartbeats(Generic[R, A, H]):
     """Answers the heartbeats of one kind of groups."""
@@ -96,8 +86,9 @@ class Heartbeats(Generic[R, A, H]):
         topics: VisibleTopics,
         fill: Callable[[H, A], None],
     ) -> Answer[H]:
-        """At once if nothing has changed. `fill` adds what only this kind tells its members."""
-        waiting: _Waiting[H] = _Waiting()
+        """At once if nothing has changed. `fill` adds what only this kind tells its members. If the
+        client leaves meanwhile, its member stays until its session ends."""
+        waiting: CancellablePending[H] = CancellablePending()
 
         def respond(answer: A | ErrorCode) -> H:
             response = self.empty()

@@ -226,13 +226,6 @@ def _synced(answer: SyncAnswer) -> sync_group.SyncGroupResponse:
     )
 
 
-def refuse_sync(
-    context: RequestContext, request: sync_group.SyncGroupRequest, error: KafkaError
-) -> sync_group.SyncGroupResponse:
-    """The error code; the response has no field for the text."""
-    return sync_group.SyncGroupResponse(error_code=error.code.value)
-
-
 # --- heartbeat
 
 
@@ -244,13 +237,6 @@ def heartbeat(
     ask = HeartbeatRequest(request.member_id, request.generation_id, request.group_instance_id)
     error = coordinator.or_empty(request.group_id).heartbeat(ask)
     return heartbeats.HeartbeatResponse(error_code=error.value)
-
-
-def refuse_heartbeat(
-    context: RequestContext, request: heartbeats.HeartbeatRequest, error: KafkaError
-) -> heartbeats.HeartbeatResponse:
-    """The error code; the response has no field for the text."""
-    return heartbeats.HeartbeatResponse(error_code=error.code.value)
 
 
 # --- leave
@@ -277,10 +263,3 @@ def leave(
             for ask, error in zip(asks, errors, strict=True)
         ],
     )
-
-
-def refuse_leave(
-    context: RequestContext, request: leave_group.LeaveGroupRequest, error: KafkaError
-) -> leave_group.LeaveGroupResponse:
-    """The error for the whole request."""
-    return leave_group.LeaveGroupResponse(error_code=error.code.value)

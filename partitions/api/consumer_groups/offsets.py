@@ -271,10 +271,3 @@ def _topics_in_use(coordinator: Coordinator, group_id: str) -> frozenset[str]:
     if in_use is None:
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"group {group_id} has members")
     return in_use
-
-
-def refuse_delete(
-    context: RequestContext, request: offset_delete.OffsetDeleteRequest, error: KafkaError
-) -> offset_delete.OffsetDeleteResponse:
-    """The error for the whole request."""
-    return offset_delete.OffsetDeleteResponse(error_code=error.code.value)

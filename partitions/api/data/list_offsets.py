@@ -327,47 +327,28 @@ def refuse_offset_for_epoch(
     )
 
 
-class _Trim:
-    """The pending trim of one partition; until it is done its answer has REQUEST_TIMED_OUT."""
-
-    __slots__ = ("_answer", "_gather")
-
-    def __init__(
-        self,
-        gather: Gather[wire.delete_records.DeleteRecordsResponse],
-        answer: wire.delete_records.DeleteRecordsPartitionResult,
-    ) -> None:
-        self._answer = answer
-        self._gather = gather
-
-    def done(self, outcome: TrimOutcome) -> None:
-        """The callback of `delete_records`."""
-        self._answer.error_code = outcome.error.value
-        self._answer.low_watermark = outcome.low_watermark
-        self._gather.arrived()
-
-
 def delete_records(
     services: DataServices,
     context: RequestContext,
     request: wire.delete_records.DeleteRecordsRequest,
 ) -> Answer[wire.delete_records.DeleteRecordsResponse]:
     """Move log start offsets up; answered when every trim is committed, or at the time-out."""
-    topics = []
+    late = KafkaError(ErrorCode.REQUEST_TIMED_OUT, "the trim is not committed yet")
+    response = refuse_delete_records(context, request, late)
     trimmed: list[str] = []
     gather: Gather[wire.delete_records.DeleteRecordsResponse] = Gather()
+
+    def done(
+        answer: wire.delete_records.DeleteRecordsPartitionResult, outcome: TrimOutcome
+    ) -> None:
+        answer.error_code, answer.low_watermark = outcome.error.value, outcome.low_watermark
+        gather.arrived()
+
     times = _times(request.topics)
-    for wanted in request.topics:
+    for wanted, result in zip(request.topics, response.topics, strict=True):
         denied = _check(services, context, Operation.DELETE, wanted.name)
         topic = services.image().topic(wanted.name)
-        answers = []
-        for part in wanted.partitions:
-            answer = wire.delete_records.DeleteRecordsPartitionResult(
-                partition_index=part.partition_index,
-                low_watermark=NO_OFFSET,
-                error_code=ErrorCode.REQUEST_TIMED_OUT.value,
-            )
-            answers.append(answer)
+        for part, answer in zip(wanted.partitions, result.partitions, strict=True):
             try:
                 _once(times[wanted.name, part.partition_index])
                 if denied is not None:
@@ -375,19 +356,13 @@ def delete_records(
                 check_not_internal(wanted.name)
                 replica = services.leadership.leading_replica(topic, part.partition_index)
                 offset = _trim_offset(replica, part.offset)
-                replica.delete_records(offset, _Trim(gather, answer).done)
+                replica.delete_records(offset, partial(done, answer))
                 gather.expect()
                 trimmed.append(f"records:{wanted.name}-{part.partition_index} before {offset}")
             except KafkaError as error:
                 answer.error_code = error.code.value
-        topics.append(
-            wire.delete_records.DeleteRecordsTopicResult(name=wanted.name, partitions=answers)
-        )
     services.access.audit.changed(context, [(each, "STARTED") for each in trimmed])
-    when_us = write_due_us(context, request.timeout)
-    return gather.start(
-        wire.delete_records.DeleteRecordsResponse(topics=topics), services.timeouts, when_us
-    )
+    return gather.start(response, services.timeouts, write_due_us(context, request.timeout))
 
 
 def _trim_offset(replica: Replica, offset: int) -> int:

@@ -144,10 +144,3 @@ def _plausible(value: str) -> bool:
         return False
     inner = value.replace("-", "").replace(".", "")
     return inner.isalnum() and value[0].isalnum() and value[-1].isalnum()
-
-
-def refuse(
-    context: RequestContext, request: schema.ApiVersionsRequest, error: KafkaError
-) -> schema.ApiVersionsResponse:
-    """The error without a list."""
-    return schema.ApiVersionsResponse(error_code=error.code.value, api_keys=[])

@@ -50,15 +50,3 @@ def handle(
         ],
         cluster_authorized_operations=operations,
     )
-
-
-def refuse(
-    context: RequestContext, request: schema.DescribeClusterRequest, error: KafkaError
-) -> schema.DescribeClusterResponse:
-    """The error, without brokers."""
-    return schema.DescribeClusterResponse(
-        error_code=error.code.value,
-        error_message=error.message,
-        cluster_id="",
-        brokers=[],
-    )

@@ -33,20 +33,11 @@ BATCH_VERSION = 4
 _SHARE_KEY = re.compile(r".+:[\w-]{22}:\d{1,10}", re.ASCII | re.DOTALL)
 
 
-class _Wait(CancellablePending[schema.FindCoordinatorResponse]):
-    """Waits for the creation of the topic."""
-
-    __slots__ = ()
-
-    def cancel(self) -> None:
-        """The client has left; the topic is created anyway."""
-        self.done = True
-
-
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.FindCoordinatorRequest
 ) -> Answer[schema.FindCoordinatorResponse]:
-    """Answer when the topic exists or cannot be created."""
+    """Answer when the topic exists or cannot be created. It is created even if the client has
+    left."""
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
@@ -61,7 +52,7 @@ def handle(
     operation = _operation(request.key_type)
     if not any(services.access.is_allowed(context, operation, each) for each in resources):
         return _answer(services, context, request)  # nobody without rights creates the topic
-    wait = _Wait()
+    wait: CancellablePending[schema.FindCoordinatorResponse] = CancellablePending()
 
     def made() -> None:
         if not wait.done:

@@ -7,19 +7,21 @@ Fenced brokers are omitted unless they lead, or may lead beyond a network cut (`
 
 A topic that is requested repeatedly is answered once, as in Kafka.
 
+With auto.create.topics.enable, missing topics are created. As in Kafka the response does not wait
+for them: a topic is unknown until it can be used, and the client retries.
+
 Encoded bodies are cached until the image or the leaders change, because all clients of a cluster
 send the same requests.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
-from partitions.api.discovery.auto_create_topics import missing
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
@@ -28,7 +30,7 @@ from partitions.api.framework.leadership import endpoint
 from partitions.api.framework.topic_creation import new_topic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import INTERNAL_TOPICS
-from partitions.security import Operation, topic_resource
+from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import metadata as schema
 
 NO_NODE = -1
@@ -42,6 +44,8 @@ TOPIC_ID_VERSION = 12
 _Broker = schema.MetadataResponseBroker
 _Topic = schema.MetadataResponseTopic
 _Wanted = schema.MetadataRequestTopic
+AUTO_CREATE_MAX = 100
+"""Topics that one Metadata request may create."""
 
 
 def broker_list(image: MetadataImage, listener: str) -> dict[int, _Broker]:
@@ -247,11 +251,48 @@ def handle(
     )
     if wanted is not None and context.api_version < TOPIC_ID_VERSION:
         _check_names(wanted)
-    creatable, refused = missing(services, context, request, wanted)
+    creatable, refused = _to_create(services, context, request, wanted)
     if creatable:
         topics = [new_topic(name) for name in creatable]
         services.auto_creation.begin(topics, context)
     return _answer(services, context, wanted, operations, refused)
+
+
+class Missing(NamedTuple):
+    """Requested topics that do not exist, by whether the client may create them."""
+
+    creatable: Sequence[str] = ()
+    refused: frozenset[str] = frozenset()
+
+
+def _to_create(
+    services: DiscoveryServices,
+    context: RequestContext,
+    request: schema.MetadataRequest,
+    wanted: list[_Wanted] | None,
+) -> Missing:
+    """The topics that this request is to create, without duplicates."""
+    if not wanted or not request.allow_auto_topic_creation:
+        return Missing()
+    if not services.settings.auto_create_topics:
+        return Missing()
+    image = services.image()
+    named = [w.name for w in wanted if w.name is not None and not any(w.topic_id)]
+    names = [name for name in named if image.topic(name) is None]
+    possible = [n for n in dict.fromkeys(names) if n not in INTERNAL_TOPICS and not name_fault(n)]
+    if not possible:
+        return Missing()
+    known = [
+        n
+        for n in possible
+        if services.access.is_allowed(context, Operation.DESCRIBE, topic_resource(n))
+    ]
+    if services.access.is_allowed(context, Operation.CREATE, CLUSTER):
+        return Missing(known[:AUTO_CREATE_MAX])
+    allowed = [
+        n for n in known if services.access.may_access(context, Operation.CREATE, topic_resource(n))
+    ]
+    return Missing(allowed[:AUTO_CREATE_MAX], frozenset(known).difference(allowed))
 
 
 def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> list[_Wanted] | None:

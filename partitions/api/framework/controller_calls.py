@@ -13,7 +13,7 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.framework.services import Configs, Controller, ControllerReply
-from partitions.errors import ErrorCode, KafkaError
+from partitions.errors import ErrorCode
 from partitions.security import AuditLog
 from partitions.security.quotas import Allowance, ClientQuotas
 from raftlog.seams import Reactor
@@ -73,17 +73,6 @@ def fail(answer: Result, code: ErrorCode, message: str | None) -> None:
     """Write an error into an answer."""
     answer.error_code = code.value
     answer.error_message = message
-
-
-def refusing(make: Callable[[], A]) -> Callable[[RequestContext, object, KafkaError], A]:
-    """The `refuse` of an API whose response has one error for the whole request."""
-
-    def refuse(context: RequestContext, request: object, error: KafkaError) -> A:
-        response = make()
-        fail(response, error.code, error.message)
-        return response
-
-    return refuse
 
 
 class Mutations(NamedTuple):

@@ -13,7 +13,7 @@ from metadata.cluster.access_rules import AclFilter, rule_text
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items, fail, refusing
+from partitions.api.framework.controller_calls import Items, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -167,6 +167,3 @@ def refuse_delete(
             for _ in request.filters
         ]
     )
-
-
-refuse_describe = refusing(describe_acls.DescribeAclsResponse)

@@ -17,7 +17,7 @@ from metadata.cluster.scram_credentials import (
 )
 from metadata.quorum.controller_operations import ALTER_CREDENTIALS
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items, refusing
+from partitions.api.framework.controller_calls import Items
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -124,6 +124,3 @@ def refuse_alter(
             for user in users
         ]
     )
-
-
-refuse_describe = refusing(describing.DescribeUserScramCredentialsResponse)

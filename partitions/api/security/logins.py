@@ -191,13 +191,6 @@ def _failure(code: ErrorCode, message: str) -> sasl_authenticate.SaslAuthenticat
     )
 
 
-def refuse_handshake(
-    context: RequestContext, request: sasl_handshake.SaslHandshakeRequest, error: KafkaError
-) -> sasl_handshake.SaslHandshakeResponse:
-    """The error, without mechanisms."""
-    return sasl_handshake.SaslHandshakeResponse(error_code=error.code.value, mechanisms=[])
-
-
 def refuse_authenticate(
     context: RequestContext, request: sasl_authenticate.SaslAuthenticateRequest, error: KafkaError
 ) -> _Reply:

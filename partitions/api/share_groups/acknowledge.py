@@ -183,10 +183,3 @@ def _part(number: int) -> acks.PartitionData:
         error_code=ErrorCode.REQUEST_TIMED_OUT.value,
         current_leader=acks.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1),
     )
-
-
-def refuse(
-    context: RequestContext, request: acks.ShareAcknowledgeRequest, error: KafkaError
-) -> acks.ShareAcknowledgeResponse:
-    """One error for everything."""
-    return acks.ShareAcknowledgeResponse(error_code=error.code.value, error_message=error.message)

@@ -283,15 +283,6 @@ def _readable(
     return services.image().topic(name), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def refuse_alter(
-    context: RequestContext, request: altering.AlterShareGroupOffsetsRequest, error: KafkaError
-) -> altering.AlterShareGroupOffsetsResponse:
-    """One error for everything."""
-    return altering.AlterShareGroupOffsetsResponse(
-        error_code=error.code.value, error_message=error.message
-    )
-
-
 def delete(
     services: ShareServices,
     context: RequestContext,
@@ -323,12 +314,3 @@ def delete(
 
     change.prepare(begin)
     return change.answer(deleting.DeleteShareGroupOffsetsResponse(responses=answers))
-
-
-def refuse_delete(
-    context: RequestContext, request: deleting.DeleteShareGroupOffsetsRequest, error: KafkaError
-) -> deleting.DeleteShareGroupOffsetsResponse:
-    """One error for everything."""
-    return deleting.DeleteShareGroupOffsetsResponse(
-        error_code=error.code.value, error_message=error.message
-    )

@@ -126,12 +126,3 @@ def _matching(
             if open_ms >= 0 and now_ms - known.started_ms <= open_ms:
                 continue  # as in Kafka, ids without an open transaction may be old enough too
             yield name, known
-
-
-def refuse_list(
-    context: RequestContext,
-    request: wire.list_transactions.ListTransactionsRequest,
-    error: KafkaError,
-) -> wire.list_transactions.ListTransactionsResponse:
-    """The error code."""
-    return wire.list_transactions.ListTransactionsResponse(error_code=error.code.value)

@@ -8,7 +8,7 @@ from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
-from partitions.errors import ErrorCode, KafkaError
+from partitions.errors import ErrorCode
 from partitions.security import Operation, transaction_resource
 from partitions.wire import end_txn as schema
 
@@ -40,8 +40,3 @@ def handle(
     producer = Producer(request.producer_id, request.producer_epoch)
     coordinator.end(name, producer, request.committed, version, done)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
-
-
-def refuse(context: RequestContext, request: schema.EndTxnRequest, error: KafkaError) -> _Response:
-    """The error code."""
-    return _Response(error_code=error.code.value)

@@ -23,17 +23,13 @@ _Response = schema.InitProducerIdResponse
 
 
 class _Allocation(CancellablePending[_Response]):
-    """Waits for a producer id."""
+    """Waits for a producer id. If the client leaves, one of 2**63 ids is lost."""
 
     __slots__ = ("_version",)
 
     def __init__(self, version: int) -> None:
         super().__init__()
         self._version = version
-
-    def cancel(self) -> None:
-        """The client has left; one of 2**63 ids is lost."""
-        self.done = True
 
     def allocated(self, reply: ProducerIdReply) -> None:
         """The callback of `allocate_producer_id`."""

@@ -131,12 +131,3 @@ def add_offsets(
     # A producer looks for the group's coordinator after this, and there may be no consumer yet.
     services.offsets_topic.ensure(add_partition)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
-
-
-def refuse_add_offsets(
-    context: RequestContext,
-    request: wire.add_offsets_to_txn.AddOffsetsToTxnRequest,
-    error: KafkaError,
-) -> wire.add_offsets_to_txn.AddOffsetsToTxnResponse:
-    """The error code."""
-    return wire.add_offsets_to_txn.AddOffsetsToTxnResponse(error_code=error.code.value)
