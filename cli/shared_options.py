@@ -101,10 +101,6 @@ class Target:
         """The addresses as Kafka clients write them."""
         return ",".join(map(str, self.bootstrap))
 
-    def step_s(self, usual_s: float) -> float:
-        """The time for one of several questions; see `step_s`."""
-        return step_s(usual_s, self.timeout_s)
-
     def without(self, *names: str) -> Target:
         """The same without these client settings, so that the command's own values count."""
         rest = tuple([each for each in self.client_settings if each[0] not in names])

@@ -1,8 +1,9 @@
 """Workloads: the operations of the clients, and the checkers for their histories.
 
-`workload` has the interface, and `judging` the checks that all share. `queue`, `copy`, `offsets`,
-`share`, `table` and `admin` are for logs like Kafka's, the others for databases. Workloads
-are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes them.
+`workload` has the interface, `bases` what several share, and `judging` the checks of all. `queue`,
+`copy`, `offsets`, `share`, `table` and `admin` are for logs like Kafka's, the others for databases.
+Workloads are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes
+them.
 """
 
 from __future__ import annotations

@@ -8,32 +8,21 @@ from typing import ClassVar, Final
 
 from jepsen.checkers.foreign import counter, unique_ids
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Op
+from jepsen.histories.operation import Op
+from jepsen.workloads.bases import OneLastRead
 from jepsen.workloads.workload import Invocation
 
 ADDED_MAX: Final = 5
 
 
-class Counter:
+class Counter(OneLastRead):
     """See `Workload`."""
 
     client: ClassVar[str] = "counter"
     checks: ClassVar[str] = "each read is within the bounds of the additions"
-    reads_last: ClassVar[bool] = True
-
-    def __init__(self) -> None:
-        self._read: set[int | str] = set()
-        """Processes that have completed a read."""
 
     def next(self, process: int, random: Random) -> Invocation:
         return ("read", None) if random.random() < 0.5 else ("add", random.randint(1, ADDED_MAX))
-
-    def last(self, process: int) -> Invocation | None:
-        return None if process in self._read else ("read", None)
-
-    def ended(self, op: Op) -> None:
-        if op.type == OK and op.f == "read":
-            self._read.add(op.process)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return counter.judge(history)

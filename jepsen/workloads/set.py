@@ -8,34 +8,26 @@ from typing import ClassVar
 
 from jepsen.checkers import sets
 from jepsen.checkers.verdict import Verdict
-from jepsen.histories.operation import OK, Op
+from jepsen.histories.operation import Op
+from jepsen.workloads.bases import OneLastRead
 from jepsen.workloads.workload import Invocation
 
 
-class Set:
+class Set(OneLastRead):
     """See `Workload`. Elements are 1, 2, 3..."""
 
     client: ClassVar[str] = "set"
     checks: ClassVar[str] = "no element is lost, and reads are linearizable"
-    reads_last: ClassVar[bool] = True
 
     def __init__(self) -> None:
+        super().__init__()
         self._added = 0
-        self._read: set[int | str] = set()
-        """Processes that have completed their last read."""
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() < 0.3:
             return "read", None
         self._added += 1
         return "add", self._added
-
-    def last(self, process: int) -> Invocation | None:
-        return None if process in self._read else ("read", None)
-
-    def ended(self, op: Op) -> None:
-        if op.type == OK and op.f == "read":
-            self._read.add(op.process)
 
     def judge(self, history: Iterable[Op]) -> Verdict:
         return sets.judge(history, linearizable=True)

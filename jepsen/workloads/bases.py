@@ -1,0 +1,72 @@
+"""What several workloads have in common."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+from typing import ClassVar, Final
+
+from jepsen.checkers.transactions.isolation import STRICT
+from jepsen.histories.operation import OK, Op
+from jepsen.workloads.workload import Invocation
+
+KEYS: Final = 4
+"""Keys in use at the same time."""
+PARTS_MAX: Final = 4
+READ: Final = 50
+"""Keys per transaction in the last reads."""
+
+
+class OneLastRead:
+    """Each process ends with one `read`, which returns everything."""
+
+    reads_last: ClassVar[bool] = True
+
+    def __init__(self) -> None:
+        self._read: set[int | str] = set()
+        """Processes that have completed a read."""
+
+    def last(self, process: int) -> Invocation | None:
+        return None if process in self._read else ("read", None)
+
+    def ended(self, op: Op) -> None:
+        if op.type == OK and op.f == "read":
+            self._read.add(op.process)
+
+
+class KeyTransactions:
+    """Transactions that read and write a few keys. The last ones read all keys."""
+
+    write: ClassVar[str]
+    """The name of a write in a transaction."""
+    writes: ClassVar[int]
+    """Writes of a key before a new one replaces it."""
+    consistency_model = STRICT
+
+    def __init__(self) -> None:
+        self._keys = list(range(KEYS))
+        self._written = Counter[int]()
+        self._read: dict[int | str, int] = {}
+        """The number of keys that each process has read in the last reads."""
+
+    def next(self, process: int, random: Random) -> Invocation:
+        return "txn", [self._part(random) for _ in range(random.randint(1, PARTS_MAX))]
+
+    def _part(self, random: Random) -> list[object]:
+        place = random.randrange(KEYS)
+        key = self._keys[place]
+        if random.random() < 0.5:
+            return ["r", key, None]
+        self._written[key] += 1
+        if self._written[key] == self.writes:
+            self._keys[place] = max(self._keys) + 1
+        return [self.write, key, self._written[key]]
+
+    def last(self, process: int) -> Invocation | None:
+        read = self._read.setdefault(process, 0)
+        keys = sorted(self._written)[read : read + READ]
+        return ("txn", [["r", key, None] for key in keys]) if keys else None
+
+    def ended(self, op: Op) -> None:
+        if op.type == OK and op.process in self._read:
+            self._read[op.process] += len(op.value)
