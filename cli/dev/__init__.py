@@ -3,7 +3,7 @@
 It automates what an operator does by hand on several machines: choose ports and directory ids
 (`plan`, `ports`), format the directories, write one configuration file per broker (`directories`),
 run every broker as a separate process (`supervisor`, with `cli.supervision`), wait until the
-cluster is ready for clients (`probe`), and write the ready file (`ready`). Temporary directories of
+cluster is ready for clients, and write the ready file (`ready`). Temporary directories of
 killed runs are removed by the next run (`temporary`).
 
 Rules: brokers get no special treatment, they run `quorate broker start` with an ordinary settings

@@ -3,27 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from subprocess import Popen
 
 import trio
 
-from cli.dev import probe, ready, security
+from cli.dev import ready, security
 from cli.dev.options import Options, broker_command
 from cli.dev.plan import BrokerPlan, Plan
 from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Address
+from cli.kafka import connecting
+from cli.shared_options import Address, Target
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
+from partitions.client import NO_RETRY, Client, ClientError, Network
+from partitions.wire import ApiKey
 
 TAIL_LINES = 15
 TAIL_BYTES = 16 * 1024
 
 Say = Callable[[str], None]
 CommandOf = Callable[[BrokerPlan], list[str]]
+ASK_TIMEOUT_S = 2.0
+POLL_S = 0.05
+VERSIONS = {ApiKey.METADATA: 4}
 
 
 class Supervisor:
@@ -101,7 +107,7 @@ class Supervisor:
     async def _wait_ready(self) -> None:
         login = security.client_settings(self._plan, security.ADMIN) if self._plan.secure else {}
         with trio.move_on_after(self._options.ready_timeout_s) as scope:
-            await probe.wait_until_serving(self._expected, login)
+            await _wait_until_serving(self._expected, login)
         if scope.cancelled_caught:
             for number, reason in sorted(self._down.items()):
                 self._say(f"broker {number} is down: {reason}")
@@ -178,6 +184,36 @@ class Supervisor:
             ready.write(file, ready.document(self._plan, self.pids, self._down))
         except OSError as error:
             self._say(f"cannot write {file}: {error.strerror}")
+
+
+def _listed_by(network: Network, address: Address) -> frozenset[int]:
+    """The brokers that one broker lists; none when it does not answer (properly) yet."""
+    client = Client(network, [address], timeout_s=ASK_TIMEOUT_S, retry=NO_RETRY, versions=VERSIONS)
+    with closing(client), suppress(ClientError):
+        return frozenset(connecting.complete(client.brokers()))
+    return frozenset()
+
+
+async def _wait_until_serving(
+    wanted: Callable[[], Mapping[int, Address]], client_settings: Mapping[str, str]
+) -> None:
+    """Return once each of the wanted brokers lists them all: the controller has registered them.
+
+    `wanted` is called each time, so that a broker that fails to start is no longer waited for.
+    There is no time-out here: the caller sets it.
+    """
+    network = connecting.network(Target((), ASK_TIMEOUT_S, tuple(client_settings.items())))
+    # No event to wait for: only polling shows that another process is ready.
+    while not await _all_serve(network, wanted()):  # noqa: ASYNC110
+        await trio.sleep(POLL_S)
+
+
+async def _all_serve(network: Network, brokers: Mapping[int, Address]) -> bool:
+    for address in brokers.values():
+        listed = await trio.to_thread.run_sync(_listed_by, network, address, abandon_on_cancel=True)
+        if not listed >= set(brokers):
+            return False
+    return True
 
 
 def tail(path: Path) -> str:

@@ -10,14 +10,13 @@ import json
 import socket
 import ssl
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
 import trio
 
 from cli import admin_port
-from cli.workers.merged_metrics import merged
 from cli.workers.worker import Worker
 from metadata.settings.addresses import Endpoint
 from partitions.ops import health, http
@@ -25,8 +24,10 @@ from partitions.ops.endpoints import PATHS, Answer, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
 from raftlog.host.threads import in_thread
 from raftlog.metrics import exposition
+from raftlog.metrics.parsing import families
 
 WORKER_S = 5.0
+LABEL = "broker"
 
 
 class MachineEndpoints:
@@ -89,6 +90,29 @@ class MachineEndpoints:
             for worker in self._workers:
                 nursery.start_soon(ask, worker)
         return dict(sorted(bodies.items()))
+
+
+def merged(own: Iterable[str], pages: Mapping[int, bytes], *, openmetrics: bool) -> Iterator[bytes]:
+    """The page in pieces: the lines `own`, and the brokers' metrics, by node id, each sample
+    labelled with its broker.
+
+    Prometheus wants all samples of a metric together, below its type. So the pages are taken apart,
+    and the samples of all brokers are put together by metric.
+    """
+    texts: dict[str, list[str]] = {}
+    for node, page in pages.items():
+        broker = f'{LABEL}="{node}"'
+        for family in families(page):
+            texts.setdefault(family.name, [family.head]).extend(
+                f"{name}{{{broker}{labels and ','}{labels}}} {value}\n"
+                for name, labels, value in family.lines
+            )
+        yield b""  # other tasks may run
+    yield "".join([f"{line}\n" for line in own]).encode()
+    for text in texts.values():
+        yield "".join(text).encode()
+    if openmetrics:
+        yield b"# EOF\n"
 
 
 def _readiness(reasons: list[str], *, as_json: bool) -> Answer:

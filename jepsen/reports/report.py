@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import starmap
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
-from jepsen.reports import anomalies, effects, moments, offsets, timeline
+from jepsen.reports import anomalies, moments, offsets, timeline
 from jepsen.reports.fault_windows import windows
 from jepsen.reports.markup import brief, element, page, table
 from jepsen.reports.moments import Line, Moment
@@ -22,6 +22,7 @@ TABLES: Final = ("availability", "effects", "no effect")
 """Figures that have sections of their own."""
 _KEY: Final = re.compile(r"key (.*?): ")
 """The beginning of an explanation about one key."""
+EFFECTS: Final = {True: "yes", False: "no effect", None: "not checked"}
 
 
 @gc_disabled()
@@ -37,7 +38,7 @@ def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
         *_head(results),
         *anomalies.section(found, counts, lines),
         *_availability(results),
-        *effects.section(verdict["figures"].get("effects", ())),
+        *_effects(verdict["figures"].get("effects", ())),
         *(_performance(history) if results.get("has_times", True) else ()),
         *(_offsets(history) if results["workload"] in ("queue", "subscribe") else ()),
         *_timeline(history, found, lines),
@@ -108,6 +109,20 @@ def _availability(results: Mapping[str, Any]) -> Iterator[Element]:
             for row in found
         ]
         yield table(titles, rows)
+
+
+def _effects(rows: Sequence[Mapping[str, Any]]) -> Iterator[Element]:
+    """The effect of each fault. `rows` are those of `jepsen.faults.evidence`."""
+    if rows:
+        yield element("h2", "Effects of the faults")
+        yield table(("time (s)", "fault", "targets", "effect", "seen"), map(_effect_cells, rows))
+
+
+def _effect_cells(row: Mapping[str, Any]) -> list[Element | str]:
+    word = EFFECTS[row["had_effect"]]
+    marked = word if row["had_effect"] else element("span", word, class_="word unknown")
+    seen = element("span", row["seen"])
+    return [f"{row['at_s']:.3f}", row["fault"], str(row["targets"]), marked, seen]
 
 
 def _figure(value: Any) -> str:

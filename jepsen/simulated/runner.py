@@ -12,7 +12,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from hashlib import sha256
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.faults import evidence
@@ -20,7 +20,6 @@ from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op, named
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
 from jepsen.simulated.faults import new_fault
-from jepsen.simulated.parameters import Parameters
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.schedule import Step
 from jepsen.simulated.system import Brokers, SimSystem
@@ -41,6 +40,9 @@ COMPACTED: Final = {
     "min.cleanable.dirty.ratio": "0",
     "segment.bytes": "2048",
 }
+KIB: Final = 1024
+SLOW: Final = LinkQuality(delay_min_us=5_000, delay_max_us=20_000)
+"""Slow links: a round trip takes a considerable part of a heartbeat interval."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +58,28 @@ class Outcome:
     simulated_us: int
     trace: str
     """All events, and the traceback of an exception, if any."""
+
+
+class Parameters(NamedTuple):
+    """The random parameters of a run that do not concern the faults. Each run has few
+    difficulties; many runs have all of them."""
+
+    padding_bytes_max: int
+    """Maximum size of the padding in each record."""
+    segment_bytes: int
+    """Small segments are rolled often, and recovered after a crash."""
+    wire: LinkQuality
+    """The quality of every link."""
+    spare_descriptors: int
+    """Descriptors above the least that a broker needs. With few, files are closed unsynced."""
+
+    @classmethod
+    def draw(cls, random: Random) -> Parameters:
+        """Draw the parameters."""
+        padding = random.choice((0, 0, 200, 3_000, 30_000))
+        segment = random.choice((2, 16, 128, 1024)) * KIB
+        wires = (LinkQuality(), LinkQuality(loss=0.01), LinkQuality(slow=0.02), SLOW)
+        return cls(padding, segment, random.choice(wires), random.choice((0, 20, 1 << 20, 1 << 20)))
 
 
 def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> Outcome:

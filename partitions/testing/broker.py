@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import traceback
 from collections.abc import Callable, Mapping
+from functools import partial
 from random import Random
 
 from metadata.cluster.records import Listener
@@ -14,7 +15,8 @@ from partitions.broker.control_plane import Addresses
 from partitions.broker.descriptor_budget import STORAGE, divide
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
-from partitions.testing.compactor import SimCompactor
+from partitions.storage.compaction.compact import attempt
+from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
 from partitions.testing.mesh import SimMesh
 from partitions.testing.serving import ServerConnection
 from partitions.testing.tasks import Promise
@@ -24,6 +26,7 @@ from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties, Voter, read_properties, write_properties
 from raftlog.engine.network.handshake import hello_of
 from raftlog.ready import SoftState
+from raftlog.seams import FileSystem
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import Latency, VirtualProcess, steady_disk, steady_reads
 from raftlog.testing.streams import Stream
@@ -55,6 +58,33 @@ REFERENCE_BYTES = (1, 1, 1, 80, 400, 0)
 """Each broker draws its `wal.reference.min.bytes` from these: simulated batches are small."""
 DRAIN_LIMIT_US = 5_000_000
 _CLOCK_SPREAD_US = 3_600_000_000
+COMPACTION_BYTES_PER_SECOND = 50_000_000
+COMPACTION_START_US = 20_000
+
+
+class SimCompactor:
+    """Implements `partitions.replicas.compaction.Compactor`. Compactions take virtual time, and
+    happen at its end."""
+
+    def __init__(self, fs: FileSystem, reactor: VirtualProcess) -> None:
+        self._fs = fs
+        self._reactor = reactor
+
+    def start(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+        """Run the job later."""
+        size = sum([source.size for source in job.sources])
+        when_us = (
+            self._reactor.now_us()
+            + COMPACTION_START_US
+            + size * 1_000_000 // COMPACTION_BYTES_PER_SECOND
+        )
+        self._reactor.call_at(when_us, partial(self._run, job, done))
+
+    def _run(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+        self._reactor.in_job = True
+        result = attempt(self._fs, job, lambda seconds: None)
+        self._reactor.in_job = False
+        done(result)
 
 
 class SimBroker:

@@ -7,31 +7,105 @@ import os
 import signal
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from cli.commands.meta.serve_tls import PortsTls, tls_options
 from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
-from cli.meta_credentials import PEER_SECRET_VARIABLE, SECRET_VARIABLE
+from cli.meta_credentials import (
+    KEY_PASSWORD_VARIABLE,
+    PEER_SECRET_VARIABLE,
+    PEM_FILE,
+    SECRET_VARIABLE,
+)
 from cli.shared_options import (
     DEFAULT_META,
     Address,
     AddressList,
     AddressText,
+    Command,
     output_option,
+    passed_as,
 )
 from cli.stacks import write_on_request
 from cli.terminal.output import echo, emit_json, note
 from raftlog.addresses import is_loopback
 
 if TYPE_CHECKING:
-    from metadata import StoreLimits
+    from metadata import StoreLimits, Tls
 
 DESCRIPTORS_MAX = 2**20
+_TLS_FILES = {
+    "cert-file": "Use TLS, with the certificate in this PEM file. Between members it needs the URI "
+    "quorate:member.",
+    "key-file": "The private key of --cert-file, if it is in another file.",
+    "trusted-ca-file": "The CAs of other members and of clients.",
+}
+_TLS_NAMES = ("cert_file", "key_file", "trusted_ca_file", "client_cert_auth")
+
+
+class PortsTls(NamedTuple):
+    """TLS of a member's two ports."""
+
+    own: Tls | None
+    etcd: Tls | None
+
+
+def tls_options(command: Command) -> Command:
+    """Add the options of TLS, which have the names of etcd's, passed on as one PortsTls."""
+    options = [
+        *[click.option(f"--{name}", type=PEM_FILE, help=text) for name, text in _TLS_FILES.items()],
+        click.option(
+            "--client-cert-auth",
+            is_flag=True,
+            help="Clients need a certificate, whose common name is their user.",
+        ),
+        *[
+            click.option(
+                f"--peer-{name}", type=PEM_FILE, help=f"At --address, instead of --{name}."
+            )
+            for name in _TLS_FILES
+        ],
+        click.option(
+            "--peer-client-cert-auth",
+            is_flag=True,
+            help="As --client-cert-auth, only at --address. Members always need a certificate.",
+        ),
+        click.option(
+            "--peer-cert-allowed-cn",
+            multiple=True,
+            metavar="NAME",
+            help="Certificates with this common name are those of members, too. May be repeated.",
+        ),
+        click.option(
+            "--tls-optional",
+            is_flag=True,
+            help="Also accept connections without TLS at --address, while a running store is "
+            "changed to TLS.",
+        ),
+    ]
+    return passed_as("tls", _ports_tls, options, command)
+
+
+def _ports_tls(given: dict[str, Any]) -> PortsTls:
+    from metadata.store.tls import Tls
+
+    both = {name: value for name in _TLS_NAMES if (value := given.pop(name))}
+    peer = {name: value for name in _TLS_NAMES if (value := given.pop(f"peer_{name}"))}
+    own = both | peer
+    if "cert_file" in peer and "key_file" not in peer:
+        own.pop("key_file", None)
+    if names := given.pop("peer_cert_allowed_cn"):
+        own["peer_cert_allowed_cn"] = names
+    if given.pop("tls_optional"):
+        own["optional"] = True
+    if (both and "cert_file" not in both) or (own and "cert_file" not in own):
+        raise click.UsageError("TLS needs a certificate: give --cert-file")
+    password = os.environ.get(KEY_PASSWORD_VARIABLE, "")
+    return PortsTls(*[Tls(**each, key_password=password) if each else None for each in (own, both)])
 
 
 @click.command(

@@ -1,7 +1,7 @@
 """Users, roles and their rights on ranges of keys, with etcd's rules.
 
 - `changes`: the operations in the log, and who a write is from.
-- `table`: the replicated state. `ranges` has the keys that roles cover.
+- `table`: the replicated state.
 - `rights`: what a user may do. Writes are checked when they are applied, so all members agree on
   the order of a write and a change of rights. Reads and watches are checked when they are answered.
 - `passwords`: their hashes, which are computed in threads. `logins`: a member's checks of passwords

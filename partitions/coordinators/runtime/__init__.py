@@ -2,7 +2,7 @@
 
 One partition of the topic has one coordinator, where the partition's leader is. `loading` reads the
 log when a leadership is confirmed, `appending` writes changes and applies them when they are
-committed, `leader_confirmation` asks a majority before results are returned, `raftlog.time_slices`
+committed, `coordinator` asks a majority before results are returned, `raftlog.time_slices`
 divides long work. `coordinators` finds the coordinator of a group or a transactional id.
 
 What the state means is not known here. A kind of coordinator has a module that encodes its records

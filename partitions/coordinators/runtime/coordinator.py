@@ -8,10 +8,10 @@ from enum import Enum
 import structlog
 
 from partitions.coordinators.runtime.appending import Appender
-from partitions.coordinators.runtime.leader_confirmation import LeaderConfirmation
 from partitions.coordinators.runtime.loading import Loader
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
 from partitions.coordinators.runtime.state import Change, Done, Schema
+from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
 from partitions.storage import TransactionEnd
 from raftlog.seams import Reactor
@@ -27,6 +27,37 @@ class State(Enum):
     FAILED = "failed"
     """The log could not be read; another leader may be able to."""
     CLOSED = "closed"
+
+
+class LeaderConfirmation:
+    """Confirms that this broker still leads: one round to a majority for all callers of a pass."""
+
+    def __init__(self, replica: Replica, reactor: Reactor, active: Callable[[], bool]) -> None:
+        """`active()`: is the coordinator still active?"""
+        self._replica = replica
+        self._reactor = reactor
+        self._active = active
+        self._waiting: list[Done] = []
+
+    def ask(self, done: Done) -> None:
+        """Call `done` with NONE when a majority has confirmed that this leader has everything
+        acknowledged until now, else with NOT_COORDINATOR."""
+        self._waiting.append(done)
+        if len(self._waiting) == 1:
+            self._reactor.call_soon(self._confirm)
+
+    def _confirm(self) -> None:
+        waiting, self._waiting = self._waiting, []
+
+        def answered(leads: bool) -> None:
+            sure = leads and self._active()
+            for done in waiting:
+                done(ErrorCode.NONE if sure else ErrorCode.NOT_COORDINATOR)
+
+        if self._active():
+            self._replica.confirm(answered)
+        else:
+            answered(False)
 
 
 class PartitionCoordinator:

@@ -13,16 +13,19 @@ from partitions.api import SessionServices
 from partitions.ops.requests import RequestCounters
 from partitions.security import ANONYMOUS, Principal
 from partitions.server.host.connections import Connections
-from partitions.server.host.hangups import Hangups
 from partitions.server.host.stalled_clients import Progress, StallDetector
 from partitions.server.host.tls import ClientTls
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.server.session import Session, SessionStatistics
+from raftlog import system
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
 from raftlog.host.accepting import accept
 from raftlog.host.stream import Consume
+
+HANGUP_CHECK_S = 0.25
+"""The interval of `Hangups` on systems that report no closed connections."""
 
 
 class Pump:
@@ -59,6 +62,47 @@ class Shared(NamedTuple):
     connections: Connections
     stalls: StallDetector
     complaints: Complaints
+
+
+class Hangups:
+    """Detects clients of one listener that close their connection while it is not read.
+
+    The end of a stream is normally detected by reading. While a request is delayed, nothing is
+    read, so it is watched instead: otherwise a group would wait for a consumer that was killed
+    while joining.
+    """
+
+    def __init__(self) -> None:
+        self._watch = system.CloseWatch()
+        self._watched: dict[int, Callable[[], None]] = {}
+
+    def watch(self, descriptor: int, on_closed: Callable[[], None]) -> None:
+        """Run `on_closed` once if the client closes the connection or it breaks."""
+        if descriptor not in self._watched:
+            self._watch.add(descriptor)
+        self._watched[descriptor] = on_closed
+
+    def forget(self, descriptor: int) -> None:
+        """Stop watching; no effect if it is not watched."""
+        if self._watched.pop(descriptor, None) is not None:
+            self._watch.remove(descriptor)
+
+    async def run(self) -> None:
+        """Serve until cancelled."""
+        while True:
+            if self._watch.descriptor is None:
+                await trio.sleep(HANGUP_CHECK_S)
+            else:
+                await trio.lowlevel.wait_readable(self._watch.descriptor)
+            for descriptor in self._watch.closed():
+                on_closed = self._watched.get(descriptor)
+                self.forget(descriptor)
+                if on_closed is not None:
+                    on_closed()
+
+    def close(self) -> None:
+        """Release its descriptor, after `run`."""
+        self._watch.close()
 
 
 class Connection:

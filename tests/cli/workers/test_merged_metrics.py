@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cli.workers.merged_metrics import LABEL, merged
+from cli.workers.endpoints import LABEL, merged
 from partitions.ops.collector import TABLE
 from partitions.ops.exported_metrics import METRICS, WORKER_UP
 from raftlog.histogram import Histogram

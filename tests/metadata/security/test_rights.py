@@ -13,7 +13,7 @@ from metadata.etcd import snapshots as etcd_files
 from metadata.store import errors
 from metadata.store.auth import changes, table
 from metadata.store.auth.changes import MEMBER, Actor, AddToken, ChangeAuth, User
-from metadata.store.auth.ranges import Ranges
+from metadata.store.auth.rights import Ranges
 from metadata.store.errors import InvalidRequest, LoginRequired, PermissionDenied, SessionExpired
 from metadata.store.operations import (
     EQUAL,

@@ -8,8 +8,7 @@ from random import Random
 import pytest
 
 from raftlog.core.membership import encode_configuration
-from raftlog.disk.segment_log import SegmentLog
-from raftlog.disk.segment_tail import TAIL_BYTES
+from raftlog.disk.segment_log import TAIL_BYTES, SegmentLog
 from raftlog.errors import Compacted, CorruptLog, DiskFailed
 from raftlog.storage import GroupLog
 from raftlog.testing.disk import PowerCut, VirtualDisk

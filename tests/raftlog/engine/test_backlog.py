@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 
-from raftlog.disk.segment_tail import TAIL_BYTES
+from raftlog.disk.segment_log import TAIL_BYTES
 from raftlog.types import Entry, EntryKind
 from tests.raftlog.engine.rig import TIMING, Rig
 
