@@ -67,7 +67,7 @@ class Client:
         """Encode a request; the frames must be sent in order."""
         self.last_id = self.last_id % _ID_MAX + 1
         frame = b"".join(encode_request(key, version, self.last_id, self._client_id, body))
-        if key != ApiKey.PRODUCE or getattr(body, "acks", 1):  # acks=0 has no response
+        if key != ApiKey.PRODUCE or getattr(body, "acks", True):  # acks=0 has no response
             self._open.append((self.last_id, body.RESPONSE, version))
         return frame
 
