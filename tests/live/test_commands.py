@@ -9,6 +9,7 @@ import pytest
 from cli.exits import ExitCode
 from tests.live.cluster import Cluster
 from tests.live.conftest import Command
+from tests.soak import first
 
 pytestmark = pytest.mark.live
 
@@ -42,7 +43,7 @@ def test_a_topic_lives_from_create_to_delete(common_quorate: Command) -> None:
     common_quorate.succeeds("topic", "delete", "orders", "--if-exists")
 
 
-@pytest.mark.parametrize("compression", ["none", "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.parametrize("compression", first(2, ["none", "zstd", "gzip", "snappy", "lz4"]))
 def test_what_is_produced_is_consumed_in_order(common_quorate: Command, compression: str) -> None:
     topic = f"in-{compression}"
     common_quorate.succeeds("topic", "create", topic, "-p", "1", "-r", "3")

@@ -13,6 +13,7 @@ import pytest
 
 from tests.live.cluster import ROOT
 from tests.live.waiting import wait_for
+from tests.soak import first
 
 pytestmark = pytest.mark.live
 
@@ -96,7 +97,7 @@ def left(project: Path) -> list[object]:
     return [*of_project(project), *(project / "temporary").glob("quorate-*")]
 
 
-@pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.parametrize("workers", first(1, [2, 0]))
 def test_each_test_finds_a_broker_without_the_topics_of_others(project: Path, workers: int) -> None:
     done = run(project, "test_fresh.py", "-n", str(workers))
     assert done.returncode == 0, done.stdout + done.stderr

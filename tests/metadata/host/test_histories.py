@@ -95,7 +95,7 @@ class Simulation:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", first(3, SEEDS))
+@pytest.mark.parametrize("seed", first(1, SEEDS))
 def test_seed(seed: int) -> None:
     """STORE_SEEDS=1000 runs more of them."""
     simulation = Simulation(seed)
