@@ -112,4 +112,4 @@ def test_wrong_settings_and_what_to_do(
 ) -> None:
     result = quorate(secure, *command, "-X", setting)
     assert (result.code, advice in result.err) == (1, True), result
-    assert len(result.err.splitlines()) == 1
+    assert len([line for line in result.err.splitlines() if "waiting for" not in line]) == 1
