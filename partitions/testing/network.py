@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Awaitable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from partitions import wire
@@ -50,6 +51,16 @@ class SimNetwork:
         return [await task for task in [spawn(self.world.reactor, work) for work in works]]
 
 
+class _Response(Awaitable[T]):
+    """Unlike a coroutine, it need not be awaited: the caller may give up at an earlier one."""
+
+    def __init__(self, wait: Callable[[], Awaitable[T]]) -> None:
+        self._wait = wait
+
+    def __await__(self) -> Generator[Any, None, T]:
+        return self._wait().__await__()
+
+
 class SimConnection:
     """See `Connection`. A request is sent by the call, so several can be in flight."""
 
@@ -78,7 +89,8 @@ class SimConnection:
         else:
             self._responses.append(response)
             self._world.send(self._stream, self._codec.ask(request.API_KEY, version, request))
-        return self._wait(response, timeout_s, "the connection was closed without a response")
+        broken = "the connection was closed without a response"
+        return _Response(partial(self._wait, response, timeout_s, broken))
 
     def close(self) -> None:
         if self._stream is not None:
