@@ -61,7 +61,7 @@ SIMULATED: Final = (
     Trial("trim-leaders-only", "simulated", "behind"),
     Trial("vouch-for-what-a-follower-once-knew", "simulated", "idle"),
     Trial("forget-the-duplicate", "simulated", "cut", workload="subscribe"),
-    Trial("go-on-with-a-bad-log", "simulated", "rot", 5),
+    Trial("go-on-with-a-bad-log", "simulated", "rot", 25),
     Trial("call-late-changes-done", "simulated", "topics", workload="admin"),
     Trial("let-engines-stand", "simulated", "disk-full", 2),
     Trial("wait-for-tcp", "simulated", "blackout"),
