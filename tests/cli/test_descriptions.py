@@ -133,9 +133,10 @@ def test_brokers_that_do_not_answer_or_not_well() -> None:
 def test_wrong_settings_and_addresses_without_a_broker(
     quorate: Runner, command: tuple[str, ...]
 ) -> None:
-    result = quorate(*command, "-X", "ssl.engine.id=x")
+    unsupported = ("-X", "security.protocol=ssl", "-X", "ssl.engine.location=x")
+    result = quorate(*command, "-b", "127.0.0.1:1", *unsupported)
     assert result.code == ExitCode.USAGE
-    assert "ssl.engine.id" in result.err
+    assert "ssl.engine.location" in result.err
     result = quorate(*command, "-b", "127.0.0.1:1")
     assert result.code == ExitCode.UNREACHABLE
     assert "127.0.0.1:1" in result.err
