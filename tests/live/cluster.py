@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -21,6 +22,8 @@ from partitions.client import Client, ClientError
 from partitions.client.sockets import Sockets, run
 from tests.live.waiting import wait_for
 
+RECENT_MS = int(time.time() - 3600) * 1000
+"""For the timestamps of records: older ones would vanish at the next check of the retention."""
 ROOT = Path(__file__).resolve().parent.parent.parent
 READY_S = 60.0
 STOP_S = 30.0

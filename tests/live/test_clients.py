@@ -14,7 +14,7 @@ from tests.live.clients import Client, Record
 from tests.live.clients.aiokafka_client import AiokafkaClient
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.clients.kafka_python_client import KafkaPythonClient
-from tests.live.cluster import Cluster
+from tests.live.cluster import RECENT_MS, Cluster
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
 
@@ -27,7 +27,6 @@ LIBRARIES: dict[str, Make] = {
     "aiokafka": AiokafkaClient,
     "kafka_python": KafkaPythonClient,
 }
-START_MS = 1_700_000_000_000
 PATIENCE_S = 60.0
 _numbers = count()
 
@@ -78,14 +77,14 @@ def test_keys_values_headers_and_timestamps_come_back_as_they_were(
     client: Client, topic: str
 ) -> None:
     records = [
-        Record(b"plain", b"key", (), START_MS),
-        Record(b"null key", None, (), START_MS + 1),
-        Record(b"", b"", (), START_MS + 2),
-        Record(None, b"tombstone", (), START_MS + 3),
-        Record(bytes(range(256)), bytes(range(255, -1, -1)), (), START_MS + 4),
-        Record(b"v", b"k", (("one", b"1"), ("empty", b""), ("one", b"again")), START_MS + 5),
-        Record("tekst zażółć".encode(), "ключ".encode(), (("näme", b"\x00\xff"),), START_MS + 6),
-        Record(b"earlier than the first", b"k", (), START_MS - 86_400_000),
+        Record(b"plain", b"key", (), RECENT_MS),
+        Record(b"null key", None, (), RECENT_MS + 1),
+        Record(b"", b"", (), RECENT_MS + 2),
+        Record(None, b"tombstone", (), RECENT_MS + 3),
+        Record(bytes(range(256)), bytes(range(255, -1, -1)), (), RECENT_MS + 4),
+        Record(b"v", b"k", (("one", b"1"), ("empty", b""), ("one", b"again")), RECENT_MS + 5),
+        Record("tekst zażółć".encode(), "ключ".encode(), (("näme", b"\x00\xff"),), RECENT_MS + 6),
+        Record(b"earlier than the first", b"k", (), RECENT_MS - 86_400_000),
     ]
     assert client.produce(topic, records) == list(range(len(records)))
     assert [each.record for each in client.consume(topic, len(records))] == records
@@ -154,16 +153,16 @@ def test_an_offset_out_of_range_is_told_so(client: Client, topic: str) -> None:
 
 
 def test_offsets_by_timestamp(client: Client, topic: str) -> None:
-    records = [Record(b"v", timestamp_ms=START_MS + 10 * number) for number in range(200)]
+    records = [Record(b"v", timestamp_ms=RECENT_MS + 10 * number) for number in range(200)]
     client.produce(topic, records[:100])
     client.produce(topic, records[100:])
     assert client.offset_at(topic, 0) == 0
-    assert client.offset_at(topic, START_MS) == 0
-    assert client.offset_at(topic, START_MS + 1) == 1
-    assert client.offset_at(topic, START_MS + 990) == 99
-    assert client.offset_at(topic, START_MS + 991) == 100
-    assert client.offset_at(topic, START_MS + 1990) == 199
-    assert client.offset_at(topic, START_MS + 1991) is None
+    assert client.offset_at(topic, RECENT_MS) == 0
+    assert client.offset_at(topic, RECENT_MS + 1) == 1
+    assert client.offset_at(topic, RECENT_MS + 990) == 99
+    assert client.offset_at(topic, RECENT_MS + 991) == 100
+    assert client.offset_at(topic, RECENT_MS + 1990) == 199
+    assert client.offset_at(topic, RECENT_MS + 1991) is None
 
 
 def test_deleted_records_are_gone_and_offsets_go_on(client: Client, topic: str) -> None:
@@ -227,7 +226,7 @@ def test_what_one_library_writes_the_others_read(common_cluster: Cluster) -> Non
         zip(clients, ("gzip", "lz4", "none"), strict=True)
     ):
         own = [
-            Record(f"{number}-{i}".encode(), b"k", (("from", b"%d" % number),), START_MS + i)
+            Record(f"{number}-{i}".encode(), b"k", (("from", b"%d" % number),), RECENT_MS + i)
             for i in range(50)
         ]
         client.produce("shared", own, compression=compression)

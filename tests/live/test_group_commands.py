@@ -20,7 +20,7 @@ from confluent_kafka import KafkaException, Producer, ShareConsumer
 
 from cli.exits import ExitCode
 from tests.cli.conftest import Result, Runner
-from tests.live.cluster import ROOT, Cluster
+from tests.live.cluster import RECENT_MS, ROOT, Cluster
 from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.soak
@@ -125,7 +125,7 @@ def test_json_records_come_back_as_they_were_sent(here: Here) -> None:
         {"key": "tombstone", "value": None, "headers": []},
     ]
     for number, row in enumerate(rows):
-        row |= {"partition": number % 2, "timestamp_ms": 1_700_000_000_000 + number}
+        row |= {"partition": number % 2, "timestamp_ms": RECENT_MS + number}
     sent = json.loads(
         here.succeeds("produce", "odd", "--input", "json", "-o", "json", stdin=lines(rows))
     )

@@ -13,7 +13,7 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.wire import ApiKey
 from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster
+from tests.live.cluster import RECENT_MS, Broker, Cluster
 from tests.live.raw import Connection, connected, wait_for_leaders
 from tests.live.waiting import wait_for
 
@@ -50,7 +50,7 @@ def connection(leader: Broker) -> Iterator[Connection]:
 
 def batch(count: int = 1, **options: Any) -> bytearray:
     records = [Record(value=b"value") for _ in range(count)]
-    return build_batch(records, base_timestamp=1_700_000_000_000, **options)
+    return build_batch(records, base_timestamp=RECENT_MS, **options)
 
 
 def overwritten(position: int, data: bytes) -> bytes:
