@@ -17,6 +17,7 @@ from typing import Final
 from uuid import uuid4
 
 from cli.exits import CommandFailed, ExitCode
+from cli.input import openssl
 from cli.input.client_files import GUARDED, is_known
 from cli.input.stores import with_contents
 from metadata.input import files
@@ -26,8 +27,6 @@ from raftlog.system import secret_file
 
 PROTOCOLS: Final = ("plaintext", "ssl", "sasl_plaintext", "sasl_ssl")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
-UNSUPPORTED: Final = ("ssl.sigalgs.list", "ssl.engine.location")
-"""Python's `ssl` has no way to these."""
 PROVIDERS: Final = frozenset(["", "default", "base", "legacy"])
 """Those of OpenSSL that make no difference to a connection."""
 CURVES: Final = "ssl.curves.list"
@@ -41,6 +40,8 @@ CURVE_NAMES: Final = {
 YES, NO = ("true", "t", "1"), ("false", "f", "0")
 OAUTH: Final = "sasl.oauthbearer."
 ASSERTION: Final = f"{OAUTH}assertion."
+TOKEN_URL: Final = f"{OAUTH}token.endpoint.url"
+AZURE_TOKEN_URL: Final = "http://169.254.169.254/metadata/identity/oauth2/token"
 GRANTS: Final = ("client_credentials", "urn:ietf:params:oauth:grant-type:jwt-bearer")
 
 
@@ -110,10 +111,12 @@ def _kerberos(given: Mapping[str, str]) -> Login:
 
 
 def _context(given: Mapping[str, str]) -> ssl.SSLContext:
-    for name in filter(given.get, UNSUPPORTED):
-        raise _wrong(name, "only `produce` and `consume` support it")
-    if not PROVIDERS.issuperset(given.get("ssl.providers", "").replace(" ", "").split(",")):
-        raise _wrong("ssl.providers", "only `produce` and `consume` support these")
+    if given.get(name := "ssl.engine.location"):
+        raise _wrong(name, "only `produce` and `consume` support engines; use ssl.providers")
+    providers = given.get("ssl.providers", "").replace(" ", "").split(",")
+    if not PROVIDERS.issuperset(providers):
+        for provider in filter(None, providers):
+            _apply("ssl.providers", openssl.load_provider, provider)
     context = _trusting(given, "ssl.ca")
     verify = _is_on(given, "enable.ssl.certificate.verification", default=True)
     named = _one_of(given, "ssl.endpoint.identification.algorithm", ("https", "none")) == "https"
@@ -127,6 +130,8 @@ def _context(given: Mapping[str, str]) -> ssl.SSLContext:
         _apply("ssl.cipher.suites", context.set_ciphers, ciphers)
     if curves := given.get(CURVES):
         _set_curve(context, curves)
+    if algorithms := given.get(name := "ssl.sigalgs.list"):
+        _apply(name, partial(openssl.set_signature_algorithms, context), algorithms)
     if revoked := given.get("ssl.crl.location"):
         _apply("ssl.crl.location", context.load_verify_locations, revoked)
         context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
@@ -183,11 +188,10 @@ def _bearer(given: Mapping[str, str], timeout_s: float) -> Login:
 
     if _one_of(given, f"{OAUTH}method", ("default", "oidc")) == "default":
         return _unsigned(given)
-    if given.get(name := f"{OAUTH}metadata.authentication.type", "none") != "none":
-        raise _wrong(name, "only `produce` and `consume` support it")
-    url = _needed(given, f"{OAUTH}token.endpoint.url", "the method oidc")
-    if not url.lower().startswith(("https://", "http://")):
-        raise _wrong(f"{OAUTH}token.endpoint.url", "it is no URL of HTTPS or HTTP")
+    tls, extensions = _trusting(given, "https.ca"), _pairs(given, f"{OAUTH}extensions", ",")
+    if _one_of(given, f"{OAUTH}metadata.authentication.type", ("none", "azure_imds")) != "none":
+        return Bearer(Provider(_azure_url(given), None, None, tls, timeout_s).token, extensions)
+    url = _token_url(given)
     given = {name.replace(".client.credentials.", "."): value for name, value in given.items()}
     grant, secret = _one_of(given, f"{OAUTH}grant.type", GRANTS), None
     if grant == "client_credentials":
@@ -202,8 +206,23 @@ def _bearer(given: Mapping[str, str], timeout_s: float) -> Login:
         return {name: value for name, value in fields.items() if value}
 
     form()  # for its errors
-    provider = Provider(url, form, secret, _trusting(given, "https.ca"), timeout_s)
-    return Bearer(provider.token, _pairs(given, f"{OAUTH}extensions", ","))
+    return Bearer(Provider(url, form, secret, tls, timeout_s).token, extensions)
+
+
+def _token_url(given: Mapping[str, str]) -> str:
+    url = _needed(given, TOKEN_URL, "the method oidc")
+    if not url.lower().startswith(("https://", "http://")):
+        raise _wrong(TOKEN_URL, "it is no URL of HTTPS or HTTP")
+    return url
+
+
+def _azure_url(given: Mapping[str, str]) -> str:
+    """The token of a managed identity: a whole URL, or a query for the usual one."""
+    query = _pairs(given, f"{OAUTH}config", ",").get("query")
+    if not query:
+        return _token_url(given)
+    url = _token_url({TOKEN_URL: AZURE_TOKEN_URL, **given})
+    return f"{url.partition('?')[0]}?{query}"
 
 
 def _pairs(given: Mapping[str, str], name: str, separator: str) -> dict[str, str]:

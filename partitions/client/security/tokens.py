@@ -43,14 +43,18 @@ class Provider:
     def __init__(
         self,
         url: str,
-        form: Callable[[], Mapping[str, str]],
+        form: Callable[[], Mapping[str, str]] | None,
         secret: tuple[str, str] | None,
         tls: ssl.SSLContext,
         timeout_s: float,
     ) -> None:
-        """`form`: the fields of a request. `secret`: the client's id and secret, if it has any."""
+        """`form`: the fields of a request; None for Azure's metadata service, which takes a GET
+        without a proxy. `secret`: the client's id and secret, if it has any."""
         self._url, self._form, self._secret = url, form, secret
-        self._opener = request.build_opener(request.HTTPSHandler(context=tls), _NoRedirects)
+        proxies = request.ProxyHandler(None if form else {})
+        self._opener = request.build_opener(
+            request.HTTPSHandler(context=tls), proxies, _NoRedirects
+        )
         self._timeout_s = timeout_s
         self._lock = threading.Lock()
         self._token, self._expires = "", 0.0
@@ -74,11 +78,14 @@ class Provider:
         return OSError(reason) if passes else refused(f"{reason}; check sasl.oauthbearer.*")
 
     def _fetch(self) -> str:
-        post = request.Request(self._url, urlencode(self._form()).encode())
+        if self._form is None:
+            asking = request.Request(self._url, headers={"Metadata": "true"})
+        else:
+            asking = request.Request(self._url, urlencode(self._form()).encode())
         if self._secret is not None:
             basic = b64encode(":".join(self._secret).encode()).decode()
-            post.add_unredirected_header("Authorization", f"Basic {basic}")
-        with self._opener.open(post, timeout=self._timeout_s) as response:
+            asking.add_unredirected_header("Authorization", f"Basic {basic}")
+        with self._opener.open(asking, timeout=self._timeout_s) as response:
             document = json.loads(response.read(RESPONSE_BYTES_MAX))
         token = document.get("access_token") if isinstance(document, dict) else None
         if not isinstance(token, str) or not _TOKEN.fullmatch(token):

@@ -31,9 +31,10 @@ class Endpoint(BaseHTTPRequestHandler):
         self.wfile.write(self.server.body)
 
     def do_GET(self):
+        self.server.requests.append((self.headers["Metadata"], self.path))
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(b'{"access_token": "redirected"}')
+        self.wfile.write(b'{"access_token": "got"}')
 
     def log_message(self, *_):
         pass
@@ -80,6 +81,15 @@ def test_assertions(provider):
     token = jwt.decode(signed, key)
     assert given == "a.b.c"
     assert (token.header["kid"], token.claims["aud"], token.claims["sub"]) == ("k", "idp", "me")
+
+
+@pytest.mark.parametrize(
+    ("more", "path"), [({}, "/token"), ({"config": "query=a=1&b=2"}, "/token?a=1&b=2")]
+)
+def test_a_managed_identity_of_azure(provider, more, path):
+    azure = {"method": "oidc", "metadata.authentication.type": "azure_imds"}
+    assert b"Bearer got" in next(login(provider.setting | azure | more).exchange("a"))
+    assert provider.requests == [("true", path)]
 
 
 def test_a_token_without_signature_and_kafkas_refusal():

@@ -120,8 +120,11 @@ def test_certificates(tmp_path: Path) -> None:
     [
         ({"security.protocol": "tls"}, "'tls' is none of plaintext, ssl"),
         ({"security.protocol": "ssl", "ssl.engine.location": "x"}, "location: only `produce` and"),
-        ({"security.protocol": "ssl", "ssl.sigalgs.list": "x"}, "list: only `produce` and"),
-        ({"security.protocol": "ssl", "ssl.providers": "base,fips"}, "only `produce` and"),
+        ({"security.protocol": "ssl", "ssl.sigalgs.list": "x"}, "does not know these"),
+        (
+            {"security.protocol": "ssl", "ssl.providers": "default,absent"},
+            "'absent' cannot be used",
+        ),
         ({"security.protocol": "ssl", "ssl.curves.list": "x:y"}, "none of these curves"),
         ({"no.such": "x"}, "no.such: there is no such setting"),
         ({"security.protocol": "ssl", "ssl.crl.location": "/none"}, "ssl.crl.location"),
@@ -165,6 +168,21 @@ def test_only_a_listed_curve_is_offered(curves: str, agrees: bool) -> None:
     with server(serve) as address:
         said = why_not(address, security_protocol="SSL", ssl_ca_pem=trusted, ssl_curves_list=curves)
     assert ("if its clients log in" in said) is agrees, said
+
+
+@pytest.mark.parametrize(("listed", "agrees"), [("ECDSA+SHA256", True), ("RSA-PSS+SHA256", False)])
+def test_only_listed_signature_algorithms_are_accepted(listed: str, agrees: bool) -> None:
+    trusted = AUTHORITY.cert_pem.bytes().decode()
+    with server(tls(AUTHORITY.issue_cert("localhost"))) as address:
+        said = why_not(
+            address, security_protocol="SSL", ssl_ca_pem=trusted, ssl_sigalgs_list=listed
+        )
+    assert ("if its clients log in" in said) is agrees, said
+
+
+def test_another_provider_is_loaded() -> None:
+    """OpenSSL always has `null`, which has no algorithms."""
+    assert parse({"security.protocol": "ssl", "ssl.providers": "default,null"}, 1).tls
 
 
 def test_librdkafka_is_not_stopped_by_a_check_with_fewer_curves() -> None:
