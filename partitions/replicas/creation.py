@@ -7,6 +7,9 @@ acknowledged yet. The replica is postponed (`PostponedReplica`), and its group r
 from __future__ import annotations
 
 import errno
+from collections import OrderedDict
+from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 import cbor2
@@ -14,8 +17,9 @@ import cbor2
 from metadata.settings import TopicConfig
 from partitions.storage import FileCache, LogConfig, PartitionLog
 from raftlog.cbor_schema import Id, Int, Items, Kind, SchemaError, Struct, Text, tuple_of
+from raftlog.engine import Engine
 from raftlog.errors import CorruptLog
-from raftlog.seams import FileSystem
+from raftlog.seams import FileSystem, Reactor
 from raftlog.types import (
     ZERO_POSITION,
     Configuration,
@@ -28,6 +32,9 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 from raftlog.wal.wal import RecoveredGroup
 
 PARTITIONS_DIRECTORY = "partitions"
+CREATIONS_PER_TURN = 16
+"""Creating a replica's files takes up to a millisecond."""
+_BETWEEN_TURNS_US = 1_000
 _NAME_CHARACTERS = 200
 _NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 """Lack of space, descriptors or memory is temporary. Any other error means that the disk is
@@ -120,3 +127,39 @@ class PostponedReplica(NamedTuple):
 def was_never_written(known: RecoveredGroup) -> bool:
     """Does the group have neither valid files nor entries in the write-ahead log?"""
     return known.checkpoint is None and not known.trusted and not known.last_index
+
+
+class CreationTurns:
+    """Lets the event loop serve others while the replicas of a large topic are created. To a
+    replica, waiting for its turn is like an image that lags."""
+
+    def __init__(self, engine: Engine, reactor: Reactor, consider: Callable[[int], None]) -> None:
+        """`consider(group)` is called in a waiting group's turn, and asks again if need be."""
+        self._engine = engine
+        self._reactor = reactor
+        self._consider = consider
+        self._waiting: OrderedDict[int, None] = OrderedDict()
+        self._admitted = 0
+
+    def admits(self, group: int) -> bool:
+        """May its replica be created now? If not, it waits."""
+        if self._admitted >= CREATIONS_PER_TURN:
+            self._waiting[group] = None
+            return False
+        if not self._admitted:
+            self._engine.after_durable(self._turn_is_durable)
+        self._admitted += 1
+        return True
+
+    def _turn_is_durable(self) -> None:
+        if self._waiting:
+            # Through the engine, which calls nobody once it has stopped.
+            then = partial(self._engine.after_durable, self._next_turn)
+            self._reactor.call_at(self._reactor.now_us() + _BETWEEN_TURNS_US, then)
+        else:
+            self._admitted = 0
+
+    def _next_turn(self) -> None:
+        self._admitted = 0
+        while self._waiting and self._admitted < CREATIONS_PER_TURN:
+            self._consider(self._waiting.popitem(last=False)[0])

@@ -25,6 +25,7 @@ from partitions.replicas.catch_up import CatchUp, CatchUpSettings
 from partitions.replicas.creation import (
     PARTITIONS_DIRECTORY,
     Creation,
+    CreationTurns,
     PostponedReplica,
     lacks_room,
     was_never_written,
@@ -129,6 +130,7 @@ class ReplicaManager:
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
         """Groups whose directories are not removed yet. They cannot be created again before."""
+        self._turns = CreationTurns(engine, reactor, self._consider_again)
         self._guard.on_room = self._make_up
         self.former_traffic = Traffic()
         """Traffic of replicas that this broker no longer has."""
@@ -360,7 +362,7 @@ class ReplicaManager:
         founds = self._me in partition.founders
         if not self._was_current or not (founds or self._me in partition.replicas):
             return  # an outdated image may have a replica that was deleted before the restart
-        if group in self._removing:
+        if group in self._removing or not self._turns.admits(group):
             return
         creation = Creation(topic.topic_id, topic.name, number, partition.founders)
         if not founds:
@@ -474,6 +476,9 @@ class ReplicaManager:
         self._removing[group] -= 1
         if not self._removing[group]:
             del self._removing[group]
+        self._consider_again(group)
+
+    def _consider_again(self, group: int) -> None:
         image = self._image()
         found = image.group(group)
         if found is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from metadata.quorum.leader_notices import TOPIC as LEADERS
 from metadata.quorum.visibility import LATE_US, LEADERS_KNOWN, ROUND_US
 from metadata.rpc import UNSUPPORTED, Answer
 from partitions import wire
+from partitions.replicas.creation import CREATIONS_PER_TURN, Creation
 from partitions.testing import SimCluster
 from raftlog.cbor_schema import ANYTHING
 from tests.partitions.sim.test_offline import SECOND_US, ask
@@ -63,6 +65,27 @@ def test_every_broker_names_the_leaders_of_new_partitions(seed: int) -> None:
             assert not missing(cluster, name, 9)
 
     cluster.run(story())
+
+
+def test_a_large_topic_is_created_in_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, count = SimCluster(1), 2 * CREATIONS_PER_TURN + 1
+    cluster.start()
+    at_once: Counter[tuple[object, int]] = Counter()
+    open_log = Creation.open_log
+
+    def counted(self: Creation, fs: object, *rest: Any) -> Any:
+        at_once[fs, cluster.reactor.now_us()] += 1
+        return open_log(self, fs, *rest)
+
+    async def story() -> None:
+        await cluster.all_alive()
+        await create(cluster, "large", count)
+        assert not missing(cluster, "large", count)
+        await cluster.sleep(SECOND_US)
+
+    monkeypatch.setattr(Creation, "open_log", counted)
+    cluster.run(story())
+    assert (at_once.total(), max(at_once.values())) == (3 * count, CREATIONS_PER_TURN)
 
 
 async def named(cluster: SimCluster, node: int) -> int:
