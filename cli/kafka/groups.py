@@ -1,4 +1,4 @@
-"""What `quorate group` and the debug bundle show of groups: a document for each."""
+"""Groups for the commands, the console and the debug bundle: a document for each, and resets."""
 
 from __future__ import annotations
 
@@ -7,17 +7,24 @@ from typing import Any
 
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka.broker_metrics import admin_ports, samples
-from cli.kafka.connecting import doing, silent
-from cli.kafka.topic_partitions import offsets_failure
+from cli.kafka.connecting import doing, silent, told
+from cli.kafka.error_codes import code_name
+from cli.kafka.topic_partitions import PartitionSelection, existing, offsets_failure
 from cli.shared_options import step_s
+from metadata.input.text import hint
 from partitions import wire
 from partitions.client import Client, ClientError, Leader, TopicPartition, by_topic
-from partitions.client.groups import descriptions
+from partitions.client.groups import descriptions, resets
 from partitions.client.groups.descriptions import Group, Kind, Listed, Member, sources_of
-from partitions.client.groups.progress import Progress, progress
+from partitions.client.groups.progress import Progress, positions, progress
+from partitions.client.groups.resets import Goal, Move
 from partitions.client.sockets import Sockets
+from partitions.errors import ErrorCode
 
 Document = dict[str, Any]
+Plan = Goal | Mapping[TopicPartition, Goal]
+"""For all partitions of a group, or for each."""
+
 
 LOCKED, REDELIVERED = "locked", "redelivered"
 METRICS_S = 3.0
@@ -32,10 +39,11 @@ async def listing(client: Client) -> tuple[list[Listed], list[str]]:
     return found, silent(client.routes.brokers, failures)
 
 
-async def describe(client: Client, name: str) -> Document:
+async def describe(client: Client, name: str, *, with_locks: bool = True) -> Document:
     """The whole of one group of any kind; CommandFailed when it does not exist.
 
-    `failures` has the partitions whose end offset is unknown, with the reasons.
+    `failures` has the partitions whose end offset is unknown, with the reasons. `with_locks`: ask
+    the admin ports for a share group's locked records, which blocks.
     """
     with doing(f"describing group {name!r}", COORDINATOR, down=ExitCode.TIMED_OUT):
         group = await descriptions.describe(client, name)
@@ -47,7 +55,7 @@ async def describe(client: Client, name: str) -> Document:
         found = await progress(client, group)
         offsets = _offset_rows(group, found)
         if group.kind is Kind.SHARE:
-            offsets = await _share_rows(client, group, found)
+            offsets = await _share_rows(client, group, found, with_locks)
         return {
             **head,
             "assignor": group.assignor or None,
@@ -94,9 +102,12 @@ def _member_row(member: Member) -> Document:
 # --- share groups
 
 
-async def _share_rows(client: Client, group: Group, found: Progress) -> list[Document]:
+async def _share_rows(
+    client: Client, group: Group, found: Progress, with_locks: bool
+) -> list[Document]:
     """`locked` and `redelivered` are None if the leader's admin port does not tell them."""
-    counts = await record_counts(client, group.name, found.partitions) if group.members else {}
+    asks = with_locks and group.members
+    counts = await record_counts(client, group.name, found.partitions) if asks else {}
     return [
         partition._asdict()
         | {"offset": each.offset, "end": each.end, "lag": each.lag}
@@ -121,10 +132,10 @@ async def record_counts(
     names = {f"quorate_share_group_{name}_records": name for name in (LOCKED, REDELIVERED)}
     for address, _ in ports.values():
         try:
-            told = samples(address, step_s(METRICS_S, client.timeout_s), tls) if address else ()
+            said = samples(address, step_s(METRICS_S, client.timeout_s), tls) if address else ()
         except OSError:
             continue
-        for metric, labels, value in told:
+        for metric, labels, value in said:
             if metric in names and labels["group"] == group:
                 partition = TopicPartition(labels["topic"], int(labels["partition"]))
                 found.setdefault(partition, {})[names[metric]] = int(value)
@@ -197,3 +208,74 @@ def _by_subtopology(
     tasks: Sequence[wire.streams_group_describe.TaskIds],
 ) -> Mapping[str, list[int]]:
     return {each.subtopology_id: sorted(each.partitions) for each in tasks}
+
+
+# --- resetting offsets
+
+
+async def reset(
+    client: Client, name: str, wanted: Sequence[PartitionSelection], plan: Plan, execute: bool
+) -> list[dict[str, Any]]:
+    """Move the offsets of one group, or only plan it; a row for each partition."""
+    group = await descriptions.describe(client, name)
+    if group is not None and group.state != "Empty":
+        raise _active(group)
+    kind = Kind.CLASSIC if group is None else group.kind
+    current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
+    if isinstance(plan, Goal):
+        chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
+        plan = dict.fromkeys(chosen, plan)
+    else:
+        await existing(client, [PartitionSelection(topic, (number,)) for topic, number in plan])
+    planned = await resets.plan(client, plan, current)
+    moves = {at: _required(at, planned[at]) for at in sorted(planned)}
+    offsets = {at: move.new for at, move in moves.items()}
+    codes = await resets.set_offsets(client, name, kind, offsets) if execute else {}
+    errors = {
+        at: code_name(code) if kind is Kind.SHARE else told(ClientError.of(code))
+        for at, code in codes.items()
+        if code
+    }
+    about = {"new_group": group is None and not current, "group": name}
+    return [
+        at._asdict() | move._asdict() | {"error": errors.get(at)} | about
+        for at, move in moves.items()
+    ]
+
+
+def _active(group: Group) -> CommandFailed:
+    count = len(group.members)
+    members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
+    users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
+    return CommandFailed(
+        f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
+        f"has no members. Stop {users} first; "
+        f"{hint('quorate group describe', group.name, options='--members')} shows them"
+    )
+
+
+def _all_topics(
+    name: str, group: Group | None, current: Mapping[TopicPartition, int]
+) -> list[TopicPartition]:
+    """Without repartition topics: what they have was made from the old offsets."""
+    sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
+    found = [each for each in current if sources is None or each.topic in sources]
+    if not found:
+        raise CommandFailed(
+            f"group {name!r} has committed nothing: name a topic with --topic, or see "
+            "`quorate group list`"
+        )
+    return found
+
+
+def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
+    if move is None:
+        raise CommandFailed(
+            f"{at.topic} {at.partition}: there is no committed offset to shift; leave the "
+            "partition out, or use --to-offset"
+        )
+    if isinstance(move, Move):
+        return move
+    if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        raise CommandFailed(f"{at.topic} has no partition {at.partition} any more")
+    raise offsets_failure(at, move)

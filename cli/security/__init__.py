@@ -1,5 +1,5 @@
 """What stands open in a running cluster (`quorate security check`), and the texts of
-`quorate user` and `quorate acl`.
+`quorate user`, `quorate acl` and `quorate quota`.
 
 `collector` asks the brokers for their settings, the access rules and the users, and looks at the
 certificates of their ports. It makes `facts` of the answers. `rules` judges them, without a

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cli.commands.quota import parse, shown
 from cli.exits import CommandFailed, ExitCode
+from cli.security.quotas import parse, shown
 from tests.cli.conftest import Runner
 
 

@@ -15,28 +15,17 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input.paths import InputFile
 from cli.input.values import Duration, Moment
 from cli.kafka.completion import complete_topics
-from cli.kafka.connecting import doing, run, told
-from cli.kafka.error_codes import code_name
-from cli.kafka.groups import COORDINATOR
+from cli.kafka.connecting import doing, run
+from cli.kafka.groups import COORDINATOR, Plan, reset
 from cli.kafka.topic_partitions import (
     PartitionSelection,
     PartitionSelectionType,
-    existing,
-    offsets_failure,
 )
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
-from metadata.input.text import hint
-from partitions.client import Client, ClientError, TopicPartition
-from partitions.client.groups import resets
-from partitions.client.groups.descriptions import Group, Kind, describe
-from partitions.client.groups.progress import positions
-from partitions.client.groups.resets import Goal, Move
-from partitions.errors import ErrorCode
-
-Plan = Goal | Mapping[TopicPartition, Goal]
-"""For all partitions of a group, or for each."""
+from partitions.client import Client, TopicPartition
+from partitions.client.groups.resets import Goal
 
 _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": "NEW OFFSET"}
 
@@ -189,7 +178,7 @@ async def _reset_all(
                 to_csv(group, {})  # refuses its name before anything is changed
             text = f"resetting offsets of group {group!r}"
             with doing(text, COORDINATOR, down=ExitCode.TIMED_OUT):
-                rows += await _reset(client, group, wanted, goal, execute)
+                rows += await reset(client, group, wanted, goal, execute)
         except CommandFailed as failure:
             if not several:
                 raise
@@ -225,71 +214,3 @@ def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
         if not row["error"]:
             text = to_csv(row["group"] if several else None, {place: row["new"]})
             emit_bytes(text.encode())
-
-
-async def _reset(
-    client: Client, name: str, wanted: tuple[PartitionSelection, ...], plan: Plan, execute: bool
-) -> list[dict[str, Any]]:
-    """A row for each partition of one group."""
-    group = await describe(client, name)
-    if group is not None and group.state != "Empty":
-        raise _active(group)
-    kind = Kind.CLASSIC if group is None else group.kind
-    current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
-    if isinstance(plan, Goal):
-        chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
-        plan = dict.fromkeys(chosen, plan)
-    else:
-        await existing(client, [PartitionSelection(topic, (number,)) for topic, number in plan])
-    planned = await resets.plan(client, plan, current)
-    moves = {at: _required(at, planned[at]) for at in sorted(planned)}
-    offsets = {at: move.new for at, move in moves.items()}
-    codes = await resets.set_offsets(client, name, kind, offsets) if execute else {}
-    errors = {
-        at: code_name(code) if kind is Kind.SHARE else told(ClientError.of(code))
-        for at, code in codes.items()
-        if code
-    }
-    about = {"new_group": group is None and not current, "group": name}
-    return [
-        at._asdict() | move._asdict() | {"error": errors.get(at)} | about
-        for at, move in moves.items()
-    ]
-
-
-def _active(group: Group) -> CommandFailed:
-    count = len(group.members)
-    members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
-    users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
-    return CommandFailed(
-        f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
-        f"has no members. Stop {users} first; "
-        f"{hint('quorate group describe', group.name, options='--members')} shows them"
-    )
-
-
-def _all_topics(
-    name: str, group: Group | None, current: Mapping[TopicPartition, int]
-) -> list[TopicPartition]:
-    """Without repartition topics: what they have was made from the old offsets."""
-    sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
-    found = [each for each in current if sources is None or each.topic in sources]
-    if not found:
-        raise CommandFailed(
-            f"group {name!r} has committed nothing: name a topic with --topic, or see "
-            "`quorate group list`"
-        )
-    return found
-
-
-def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
-    if move is None:
-        raise CommandFailed(
-            f"{at.topic} {at.partition}: there is no committed offset to shift; leave the "
-            "partition out, or use --to-offset"
-        )
-    if isinstance(move, Move):
-        return move
-    if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        raise CommandFailed(f"{at.topic} has no partition {at.partition} any more")
-    raise offsets_failure(at, move)

@@ -14,8 +14,7 @@ import click
 
 from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
-from cli.commands.queue.progress import RecordCounter, offsets
-from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender, settings_of
+from cli.commands.queue.queues import SENT_S, sender
 from cli.commands.queue.work import work
 from cli.exits import CommandFailed
 from cli.input.paths import InputFile
@@ -23,14 +22,13 @@ from cli.input.values import Seconds, Separator
 from cli.kafka import configs
 from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
-from cli.kafka.groups import COORDINATOR, LOCKED, record_counts
-from cli.kafka.topic_partitions import positions
+from cli.kafka.groups import COORDINATOR
+from cli.kafka.queues import PREFIX, among, require_queue
+from cli.kafka.queues import stats as stats_of
 from cli.records.parsing import Headers, Outgoing, Text
 from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows
-from partitions.client import Client, TopicPartition, topics
-from partitions.client.groups.descriptions import Kind, describe
-from partitions.client.offsets import EARLIEST, LATEST
+from partitions.client import Client, topics
 from partitions.errors import ErrorCode
 
 
@@ -215,35 +213,7 @@ def stats(names: tuple[str, ...], output: str, target: Target) -> None:
 
 async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
     there, rows = await require_queue(client, *names), []
-    for name in names or [each for each in sorted(there) if PREFIX + each in there]:
+    for name in names or among(there):
         with doing(f"asking for the progress of group {name!r}", COORDINATOR):
-            rows.append(await _row(client, name, has_letters=PREFIX + name in there))
+            rows.append(await stats_of(client, name, has_letters=PREFIX + name in there))
     return rows
-
-
-async def _row(client: Client, name: str, *, has_letters: bool) -> dict[str, Any]:
-    """Done messages were accepted, rejected, or deleted by the topic's retention."""
-    partitions = await offsets(client, name)
-    group = await describe(client, name, [Kind.SHARE])
-    workers = 0 if group is None else len(group.members)
-    isolation = (await settings_of(client, name)).get("share.isolation.level", {}).get("value")
-    counter = RecordCounter(client, committed=isolation == "read_committed")
-    ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
-    left = sum(min(ahead[at], each.lag) for at, each in partitions.items())
-    before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
-    counts = await record_counts(client, name, partitions) if workers else {}
-    return {
-        "queue": name,
-        "open": left,
-        "locked": sum(each[LOCKED] for each in counts.values()) if counts or not workers else None,
-        "done": sum(before) + sum(ahead.values()) - left,
-        "dead": await _size(client, TopicPartition(PREFIX + name, 0)) if has_letters else None,
-        "workers": workers,
-    }
-
-
-async def _size(client: Client, partition: TopicPartition) -> int:
-    """The number of its records."""
-    first = (await positions(client, {partition: EARLIEST})).required()[partition]
-    end = (await positions(client, {partition: LATEST})).required()[partition]
-    return await RecordCounter(client).count(partition, first, end)

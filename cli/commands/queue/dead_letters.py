@@ -12,11 +12,13 @@ import click
 
 from cli.commands.consume import consume_partitions, places_of, read_ranges
 from cli.commands.produce import Tally, send_all
-from cli.commands.queue.queues import PREFIX, SENT_S, require_queue, sender
+from cli.commands.queue.queues import SENT_S, sender
 from cli.exits import CommandFailed
 from cli.kafka import clients
 from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
+from cli.kafka.queues import PREFIX, require_queue
+from cli.kafka.queues.letters import Origin, origin, own_headers
 from cli.records.parsing import Outgoing
 from cli.records.ranges import Selection, ranges_of
 from cli.records.rendering import HeaderReader, exact_headers, headers_of, json_lines
@@ -27,12 +29,6 @@ from partitions.client import Client, TopicPartition, results, topics
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
-
-HEADERS = "__dlq.errors."
-"""What brokers add (KIP-1191)."""
-REJECTED = b"Offset rejected by client"
-EXHAUSTED = b"Offset delivery count exceeded the threshold"
-NOT_COPIED = b"The record is not copied"
 
 
 @click.command(
@@ -65,16 +61,9 @@ def dead_letters(name: str, replay: bool, output: str, target: Target) -> None:
 def line(message: Message, read_headers: HeaderReader = headers_of) -> bytes:
     """A dead letter as text: which message it was, as in the worker's log, why it is here, and its
     value."""
-    headers: Any = dict(read_headers(message))
     value: Any = message.value() or b""
-    offset, partition, deliveries, why = [
-        headers.get(HEADERS + name) or b"?"
-        for name in ("offset", "partition", "delivery.count", "message")
-    ]
-    reason, _, fault = why.rstrip(b".").partition(b". ")
-    reason = {REJECTED: b"rejected", EXHAUSTED: b"failed %s times" % deliveries}.get(reason, reason)
-    fault = b" (%s)" % fault if fault else b""
-    text = b"message %s of partition %s, %s%s: %s" % (offset, partition, reason, fault, value)
+    offset, partition, reason, _ = origin(read_headers(message))
+    text = b"message %s of partition %s, %s: %s" % (offset, partition, reason, value)
     return for_terminal(printable(text) + "\n")
 
 
@@ -112,26 +101,17 @@ class Reviver:
         self.missing = 0
 
     def messages(self, letters: Iterable[Message]) -> Iterator[Outgoing]:
-        """The messages as they were sent first. In the names of headers, bytes that are not UTF-8
-        are replaced, as Java's clients do: the client library cannot send them."""
+        """The messages as they were sent first."""
         for letter in letters:
             headers = self._read_headers(letter)
-            about = dict(headers)
-            if NOT_COPIED in (about.get(HEADERS + "message") or b""):
+            if (about := origin(headers)).has_copy:
+                yield Outgoing(letter.key(), letter.value(), own_headers(headers))
+            else:
                 self._tell_missing(about)
-                continue
-            own = [
-                (name.encode(errors="surrogateescape").decode(errors="replace"), value)
-                for name, value in headers
-                if not name.startswith(HEADERS)
-            ]
-            yield Outgoing(letter.key(), letter.value(), own)
 
-    def _tell_missing(self, about: dict[str, bytes | None]) -> None:
+    def _tell_missing(self, about: Origin) -> None:
         self.missing += 1
-        offset, partition = [
-            printable(about.get(HEADERS + name) or b"?") for name in ("offset", "partition")
-        ]
+        offset, partition = printable(about.offset), printable(about.partition)
         note(
             f"quorate: message {offset} of partition {partition} is not sent again: its dead "
             f"letter has no copy. It stays in the topic {self._queue} until its retention ends"

@@ -10,13 +10,13 @@ from uuid import uuid4
 import click
 
 from cli.commands.queue.commands import CommandRunner
-from cli.commands.queue.progress import offsets
-from cli.commands.queue.queues import require_queue, settings_of
 from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, Worker
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import complete, connected, failure, run, told
+from cli.kafka.queues import require_queue, settings_of
+from cli.kafka.queues.progress import offsets
 from cli.shared_options import Target, target_options
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cli.commands.queue import progress
+from cli.kafka.queues import progress
 from partitions.client import sockets
 from partitions.records import Record, build_batch, parse_header
 
