@@ -1,6 +1,6 @@
 """The Kafka client of the commands, the test suite, the simulation and the benchmarks. Sans-I/O.
 
-Its logic is coroutines over a `Network`, which is blocking sockets or a simulation's:
+Its logic is coroutines over a `Network`, which is blocking sockets, trio's or a simulation's:
 
     client = Client(network, [Address("localhost", 9092)])
     await topics.create(client, "words", 6, 3)

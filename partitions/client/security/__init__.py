@@ -10,14 +10,22 @@ the setting, by librdkafka's name. Connections without TLS and logins import onl
 
 from __future__ import annotations
 
-from collections.abc import Generator
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from collections.abc import Awaitable, Callable, Generator
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 if TYPE_CHECKING:
     import ssl
 
+T = TypeVar("T")
 Exchange = Generator[bytes, bytes, None]
 """Yields the client's messages of one login, and is sent the broker's."""
+
+
+class Blocking(Protocol):
+    """Makes calls that may block: at once, or in a thread."""
+
+    def __call__(self, call: Callable[[], T], /) -> Awaitable[T]:
+        """The result of the call."""
 
 
 class Login(Protocol):

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from partitions import wire
 from partitions.client import ClientError, Connection, Failure
-from partitions.client.security import Exchange, Login
+from partitions.client.security import Blocking, Exchange, Login
 from partitions.errors import ErrorCode
 
 VERSION: Final = 1
@@ -16,14 +17,14 @@ MESSAGES_MAX: Final = 16
 
 
 async def log_in(
-    connection: Connection, login: Login, host: str, left_s: Callable[[], float]
+    connection: Connection, login: Login, host: str, left_s: Callable[[], float], blocking: Blocking
 ) -> int:
     """Log in within `left_s()`; returns for how many milliseconds that lasts, or 0 for ever.
 
     Raises what the connection raises, and ClientError.
     """
     exchange = login.exchange(host)
-    message = next(exchange)
+    message = await blocking(partial(next, exchange))
     handshake = wire.sasl_handshake.SaslHandshakeRequest(mechanism=login.mechanism)
     offer = await connection.request(handshake, VERSION, left_s())
     if offer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
@@ -36,11 +37,19 @@ async def log_in(
         response = await connection.request(request, VERSION, left_s())
         if response.error_code:
             raise refused(login.refusal)
-        try:
-            message = exchange.send(bytes(response.auth_bytes))
-        except StopIteration:
+        reply = await blocking(partial(_reply, exchange, bytes(response.auth_bytes)))
+        if reply is None:
             return response.session_lifetime
+        message = reply
     raise refused(f"the login does not end after {MESSAGES_MAX} messages")
+
+
+def _reply(exchange: Exchange, message: bytes) -> bytes | None:
+    """None at the end of the login."""
+    try:
+        return exchange.send(message)
+    except StopIteration:
+        return None
 
 
 def refused(reason: str) -> ClientError:

@@ -1,0 +1,34 @@
+"""Says which packages of an extra are missing, without importing any."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib.util import find_spec
+from typing import Final
+
+from cli.exits import CommandFailed, ExitCode
+
+CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "starlette": "starlette"}
+
+
+def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
+    """A sentence, unless all are installed. `packages` has their names by those of modules."""
+    absent = [package for module, package in packages.items() if not _is_installed(module)]
+    if not absent:
+        return None
+    return (
+        f"{what} needs the extra `{extra}`: pip install {' '.join(absent)} (docs/start/install.md)"
+    )
+
+
+def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
+    """CommandFailed (PRECONDITION) with the sentence of `missing`."""
+    if sentence := missing(what, extra, packages):
+        raise CommandFailed(sentence, ExitCode.PRECONDITION)
+
+
+def _is_installed(module: str) -> bool:
+    try:
+        return find_spec(module) is not None
+    except ModuleNotFoundError:  # its parent
+        return False

@@ -1,0 +1,194 @@
+"""Turns the Kafka credentials of a user into a client of the cluster, which acts as that user.
+
+Brokers check the credentials: a login here is a login there. It is repeated every minute of use,
+so that a password that was changed or deleted ends here too.
+"""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+from base64 import b64decode
+from collections.abc import Callable
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+import trio
+
+from cli.exits import CommandFailed, ExitCode
+from cli.kafka import connecting
+from cli.shared_options import Target, step_s
+from partitions.client import NO_RETRY, Client, ClientError, Network
+from partitions.client.security import Login, Security
+from partitions.client.security.logins import Bearer, Password
+from partitions.client.trio_sockets import TrioSockets
+
+CHECKED_S: Final = 60.0
+GREETING_S: Final = 3.0
+"""For a login at one broker, before the next one is tried."""
+USERS_MAX: Final = 1000
+LOGINS_AT_ONCE: Final = 8
+CREDENTIAL_CHARACTERS_MAX: Final = 32 * 1024
+PASSWORDS: Final = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN")
+TOKENS: Final = "OAUTHBEARER"
+
+
+class LoginRefused(Exception):
+    """Credentials are missing or wrong. `str` gives a sentence."""
+
+
+@dataclass(eq=False)
+class User:
+    """Somebody whose credentials the brokers have accepted. Without logins, everybody."""
+
+    name: str
+    """Empty without logins, and for a token."""
+    network: Network
+    client: Client
+    login: Login | None = field(default=None, repr=False)
+    checked_s: float = 0.0
+    is_refused: bool = False
+    """The brokers no longer accept the credentials."""
+
+
+def network(target: Target, security: Security | None = None) -> Network:
+    """trio's sockets with the target's settings, or with this security instead of theirs."""
+    return TrioSockets(
+        dict(target.client_settings).get("client.id", connecting.CLIENT_ID),
+        connecting.security(target) if security is None else security,
+        lookup_s=target.timeout_s,
+        doubts_settings=True,
+    )
+
+
+_sockets = network
+
+
+class Logins:
+    """The users of one cluster."""
+
+    def __init__(
+        self, target: Target, network: Callable[[Security], Network] | None = None
+    ) -> None:
+        """Users get the target's TLS and mechanism. CommandFailed (USAGE) if these are wrong."""
+        self.target = target
+        self._network = network or partial(_sockets, target)
+        settings = dict(target.client_settings)
+        protocol = settings.get("security.protocol", "").lower()
+        self.required = protocol.startswith("sasl_")
+        given = settings.get("sasl.mechanism", settings.get("sasl.mechanisms", ""))
+        self.mechanism = given.upper() or PASSWORDS[0]
+        if self.required:
+            if self.mechanism not in (*PASSWORDS, TOKENS):
+                text = f"users can log in here with {', '.join(PASSWORDS)} or {TOKENS}"
+                raise CommandFailed(f"client setting sasl.mechanism: {text}", ExitCode.USAGE)
+            settings["security.protocol"] = protocol.removeprefix("sasl_")
+        self._security = connecting.security(
+            Target(target.bootstrap, target.timeout_s, tuple(settings.items()))
+        )
+        self.anonymous = self._user("", None)
+        self._known: dict[bytes, User] = {}
+        """By a digest of the credentials, the least recently used first."""
+        self._key = secrets.token_bytes(32)
+        self._turns = trio.Semaphore(LOGINS_AT_ONCE)
+
+    @property
+    def tls(self) -> Security:
+        """The target's TLS, without a login."""
+        return self._security
+
+    def own(self) -> Client:
+        """A new client with all settings of the target, also its login."""
+        return self._client(self._network(connecting.security(self.target)))
+
+    def close(self) -> None:
+        """Close the connections of all users."""
+        for user in (self.anonymous, *self._known.values()):
+            user.client.close()
+
+    async def of_header(self, authorization: str | None) -> User:
+        """The user of an Authorization header, Basic or Bearer. Raises as `log_in`."""
+        if not self.required:
+            return self.anonymous
+        scheme, _, text = (authorization or "").partition(" ")
+        if scheme.lower() == "bearer":
+            return await self._logged_in(TOKENS, "", text.strip())
+        try:
+            name, colon, password = b64decode(text, validate=True).decode().partition(":")
+        except ValueError:
+            colon = ""
+        if scheme.lower() != "basic" or not colon:
+            raise LoginRefused("Log in with the name and the password of your Kafka user.")
+        return await self.log_in(name, password)
+
+    async def log_in(self, name: str, password: str) -> User:
+        """With OAUTHBEARER, the password is a token. Raises LoginRefused, and ClientError if no
+        broker can tell."""
+        return await self._logged_in(
+            self.mechanism, "" if self.mechanism == TOKENS else name, password
+        )
+
+    async def check(self, user: User) -> None:
+        """Raises LoginRefused if the brokers no longer accept the user. While none responds, the
+        last answer counts."""
+        now_s = user.network.now_s()
+        if user.login is not None and not user.is_refused and now_s > user.checked_s + CHECKED_S:
+            user.checked_s = now_s
+            with suppress(ClientError):
+                user.is_refused = not await self._is_accepted(user, user.login)
+        if user.is_refused:
+            user.client.close()
+            raise LoginRefused("The brokers no longer accept this login.")
+
+    async def _logged_in(self, mechanism: str, name: str, secret: str) -> User:
+        both = f"{name}{secret}"
+        if not secret or len(both) > CREDENTIAL_CHARACTERS_MAX or "\0" in both or "\1" in both:
+            raise _refusal(mechanism)
+        key = hmac.digest(self._key, f"{mechanism}\0{name}\0{secret}".encode(), "sha256")
+        user = self._known.pop(key, None)
+        if user is None or user.is_refused:
+            is_token = mechanism == TOKENS
+            login = Bearer(lambda: secret, {}) if is_token else Password(mechanism, name, secret)
+            user = self._user(name, login)
+            if not await self._is_accepted(user, login):
+                raise _refusal(mechanism)
+        user = self._known.setdefault(key, user)
+        if len(self._known) > USERS_MAX:
+            self._known.pop(next(iter(self._known))).client.close()
+        await self.check(user)
+        return user
+
+    def _user(self, name: str, login: Login | None) -> User:
+        own = self._network(Security(self._security.tls, login))
+        return User(name, own, self._client(own), login, own.now_s())
+
+    def _client(self, own: Network) -> Client:
+        return Client(own, self.target.bootstrap, timeout_s=self.target.timeout_s)
+
+    async def _is_accepted(self, user: User, login: Login) -> bool:
+        """One broker's refusal is enough: each further one would count as another failed login."""
+        errors, addresses = [], user.client.routes.in_turn()
+        limit_s = self.target.timeout_s
+        if len(addresses) > 1:
+            limit_s = step_s(GREETING_S, limit_s)
+        async with self._turns:
+            for address in addresses:
+                client = Client(user.network, [address], timeout_s=limit_s, retry=NO_RETRY)
+                try:
+                    with closing(client):
+                        await client.connect(address)
+                except ClientError as error:
+                    if error.reason == login.refusal:
+                        return False
+                    errors.append(error)
+                    user.client.routes.rotate()
+                else:
+                    return True
+        raise ClientError.of_all(errors)
+
+
+def _refusal(mechanism: str) -> LoginRefused:
+    what = "token" if mechanism == TOKENS else "name and password"
+    return LoginRefused(f"The brokers do not accept this {what}.")

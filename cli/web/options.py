@@ -1,0 +1,102 @@
+"""The options of a command that serves HTTP."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, fields
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from cli.input.addresses import parse_address
+from cli.input.paths import InputFile
+from cli.shared_options import Command, passed_as
+from raftlog.addresses import Address, InvalidAddress, split
+
+LOOPBACK: Final = "127.0.0.1"
+
+
+@dataclass(frozen=True, slots=True)
+class Listener:
+    """Where and how a command listens."""
+
+    address: Address
+    tls_cert: Path | None = None
+    tls_key: Path | None = None
+    hosts: tuple[str, ...] = ()
+    unsafe_no_tls: bool = False
+    unsafe_no_login: bool = False
+    descriptor: int | None = None
+    """A listening socket of the parent, instead of `address`."""
+    stop_with_stdin: bool = False
+
+
+class _ListenAddress(click.ParamType[Address]):
+    """`host:port`, or one of the two."""
+
+    name = "host:port"
+
+    def __init__(self, port: int) -> None:
+        self._port = port
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> Address:
+        """Parse, or fail with what is wrong."""
+        text = f"{LOOPBACK}:{value}" if str(value).isdecimal() else str(value)
+        try:
+            if not text.rpartition(":")[2].isdecimal():
+                return parse_address(text, self._port)
+            host, port = split(text, to_bind=True)
+        except InvalidAddress as error:
+            self.fail(str(error), param, ctx)
+        return Address(host or "0.0.0.0", port)
+
+
+def listener_options(port: int) -> Callable[[Command], Command]:
+    """Add `--listen` with this default port, and the options of TLS, passed on as one Listener."""
+    options = [
+        click.option(
+            "--listen",
+            "address",
+            type=_ListenAddress(port),
+            default=f"{LOOPBACK}:{port}",
+            show_default=True,
+            help="Where to serve; port 0 is any free one. Elsewhere than on loopback it needs TLS, "
+            "and a cluster with logins.",
+        ),
+        click.option(
+            "--tls-cert",
+            type=InputFile(),
+            help="Serve HTTPS with this certificate chain (PEM). It is read again when it changes.",
+        ),
+        click.option(
+            "--tls-key", type=InputFile(), help="Its key, unless that is in the same file."
+        ),
+        click.option(
+            "--allow-host",
+            "hosts",
+            metavar="NAME",
+            multiple=True,
+            help="A name by which clients reach it, besides localhost, IP addresses and the host "
+            "of --listen. May be repeated.",
+        ),
+        click.option(
+            "--unsafe-no-tls",
+            is_flag=True,
+            help="Serve other machines without TLS: passwords and data cross the network as text.",
+        ),
+        click.option(
+            "--unsafe-no-login",
+            is_flag=True,
+            help="Serve other machines without a login: whoever reaches the port may use it.",
+        ),
+        click.option("--listen-fd", "descriptor", type=click.IntRange(min=0), hidden=True),
+        click.option("--stop-with-stdin", is_flag=True, hidden=True),
+    ]
+
+    def listener(given: dict[str, Any]) -> Listener:
+        return Listener(**{each.name: given.pop(each.name) for each in fields(Listener)})
+
+    return lambda command: passed_as("listener", listener, options, command)

@@ -1,0 +1,170 @@
+"""What the networks on real sockets share: settings, clocks, connecting, TLS and logins.
+
+`sockets` and `trio_sockets` add how to wait.
+"""
+
+from __future__ import annotations
+
+import math
+import socket
+import time
+from abc import abstractmethod
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from partitions import wire
+from partitions.client import Address, ClientError, Connection, Failure
+from partitions.client.dialing import dial, left_s, resolve
+from partitions.client.retry import READS
+from partitions.client.security import Blocking, Security
+
+READ_BYTES: Final = 1 << 18
+LOGIN_USED: Final = 0.85
+"""After this share of a login's lifetime, the next request gets a new connection."""
+NO_SECURITY: Final = Security()
+
+
+class SocketNetwork:
+    """The settings and the clocks of a `Network`."""
+
+    def __init__(
+        self,
+        client_id: str,
+        security: Security = NO_SECURITY,
+        *,
+        response_bytes_max: int = wire.FRAME_BYTES_MAX,
+        lookup_s: float = 0.0,
+        on_slow_lookup: Callable[[str], None] | None = None,
+        doubts_settings: bool = False,
+    ) -> None:
+        """`lookup_s`: the time for a name server, if that is more than a connection has.
+
+        `doubts_settings`: until a broker has served a request, a connection that is closed at a
+        read means that the port wants TLS or a login. ApiVersions is served without a login.
+        """
+        self.client_id = client_id
+        self.security = security
+        self.response_bytes_max = response_bytes_max
+        self.lookup_s = lookup_s
+        self.on_slow_lookup = on_slow_lookup
+        self.doubts_settings = doubts_settings
+
+    def now_s(self) -> float:
+        """See `Network`."""
+        return time.monotonic()
+
+    def wall_ms(self) -> int:
+        """See `Network`."""
+        return time.time_ns() // 1_000_000
+
+
+class SocketConnection(Connection):
+    """The state of a connection, and how it is opened."""
+
+    def __init__(self, network: SocketNetwork, address: Address) -> None:
+        self._network = network
+        self._address = address
+        self._frames = wire.Client(network.client_id, network.response_bytes_max)
+        self._socket: socket.socket | None = None
+        self._closed = self._has_responded = False
+        self._login_ends = math.inf
+        self._failure: Exception = ConnectionAbortedError("the connection was closed")
+        """For those who were waiting for their turn when it was closed."""
+
+    @property
+    @abstractmethod
+    def is_closed(self) -> bool:
+        """See `Connection`."""
+
+    def _close_if_over(self) -> None:
+        """Called between requests."""
+        if time.monotonic() >= self._login_ends or self._has_input():
+            self.close()
+
+    def _has_input(self) -> bool:
+        """Between requests, a broker sends nothing but the end."""
+        assert self._socket is not None
+        try:
+            self._socket.settimeout(0)
+            socket.socket.recv(self._socket, 1, socket.MSG_PEEK)  # below TLS
+        except OSError as error:
+            return not isinstance(error, BlockingIOError)
+        return True
+
+    async def _open(self, timeout_s: float, blocking: Blocking) -> None:
+        began = await blocking(partial(self._connect, timeout_s))
+        if (login := self._network.security.login) is None:
+            return
+        from partitions.client.security.logins import log_in
+
+        left = partial(left_s, began + timeout_s)
+        try:
+            if lifetime_ms := await log_in(self, login, self._address.host, left, blocking):
+                self._login_ends = began + LOGIN_USED * lifetime_ms / 1000
+        except TimeoutError as error:
+            raise _no_response(timeout_s) from error
+
+    def _connect(self, timeout_s: float) -> float:
+        """Connect and encrypt, which blocks. Returns the time at which the name was known."""
+        network, host = self._network, self._address.host
+        resolve(host, max(timeout_s, network.lookup_s), network.on_slow_lookup)
+        began = time.monotonic()
+        self._socket = dial(self._address, timeout_s)
+        try:
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if (context := network.security.tls) is not None:
+                from partitions.client.security import tls
+
+                try:
+                    self._socket = tls.encrypted(self._socket, host, context)
+                except tls.Refused as error:
+                    raise ClientError(str(error), Failure.SETTINGS) from error
+        except TimeoutError as error:
+            raise _no_response(timeout_s) from error
+        finally:
+            if self._closed:  # meanwhile, by another thread
+                self._socket.close()
+        return began
+
+    def _responded(self, key: wire.ApiKey) -> None:
+        self._has_responded = True
+        if key is not wire.ApiKey.API_VERSIONS:
+            self._network.doubts_settings = False
+
+    def _end(self, error: BaseException) -> None:
+        """Close it because of this."""
+        self._failure = error if isinstance(error, Exception) else self._failure
+        self.close()
+
+    def _explained(self, error: Exception, key: wire.ApiKey) -> Exception:
+        """A port that wants another protocol closes the connection at the first request, or
+        responds with bytes of TLS. TLS 1.3 refuses a client's certificate only then."""
+        if key not in READS and key is not wire.ApiKey.SASL_HANDSHAKE:
+            return error  # its outcome is unknown
+        security, closed = self._network.security, isinstance(error, ConnectionError)
+        if security.tls is not None:
+            import ssl
+
+            from partitions.client.security import tls
+
+            closed = isinstance(error, tls.CLOSED)
+            if isinstance(error, ssl.SSLError) and not closed and not self._has_responded:
+                return ClientError(tls.advice(error), Failure.SETTINGS)
+        if not self._network.doubts_settings or (isinstance(error, OSError) and not closed):
+            return error
+        found = "the connection was closed without a response" if closed else str(error)
+        return ClientError(f"{found}{security.why_closed()}", Failure.SETTINGS)
+
+    def close(self) -> None:
+        """See `Connection`."""
+        self._closed = True
+        if self._socket is not None:
+            with suppress(OSError):  # it wakes a thread that waits for a response
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+            self._socket.close()
+
+
+def _no_response(timeout_s: float) -> ClientError:
+    return ClientError(f"no response within {timeout_s:g} s", Failure.NO_RESPONSE)
