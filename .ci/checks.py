@@ -26,7 +26,8 @@ from threading import Lock
 
 ROOT = Path(__file__).resolve().parent.parent
 BIN = Path(sys.executable).parent
-PYTEST = [sys.executable, "-m", "pytest", "-q"]
+PYTEST = [sys.executable, "-m", "pytest", "-q", "--randomly-seed=1"]
+"""Always the same order within a module, so that a failure can be repeated. `make soak` draws."""
 NOTHING_COLLECTED = 5
 
 STEPS: dict[str, list[str]] = {

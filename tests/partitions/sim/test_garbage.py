@@ -18,6 +18,6 @@ def test_a_produce_request_is_freed_without_the_garbage_collector() -> None:
     gc.disable()
     try:
         cluster.run(client.pipeline("t", 0, [batch_of(b"x")] * 200))
-        assert gc.collect() < 200
+        assert gc.collect(0) < 200  # older garbage may be that of other tests
     finally:
         gc.enable()
