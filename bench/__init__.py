@@ -10,7 +10,8 @@ loopback. Machines are noisy: compare ratios from one run, and run more than onc
 - `kafka`: the same client against Apache Kafka.
 - `large`: terabytes, old data on slow disks, and starts with many partitions.
 - `queues`: share groups beside Apache Kafka's, and RabbitMQ's quorum queues.
-- `client`: what runs in the client's process (produce, latency, consume).
+- `client`: what runs in the client's process (produce, latency, consume). Its producer is that of
+  `quorate bench` (`cli.bench`).
 - `consumers`: consumer groups; it writes requests itself where a client library is too slow
   (`frames`).
 - `compaction`: its speed, and what it costs producers.

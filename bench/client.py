@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import resource
 import select
 import sys
 import time
@@ -17,6 +16,14 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
+from cli.bench.plan import Span
+from cli.bench.producing import SETTINGS, Deliveries, greet, saturate
+
+TUNABLE = {
+    "linger_ms": "linger.ms",
+    "idempotent": "enable.idempotence",
+    "batch_messages": "batch.num.messages",
+}
 CONSUMER_TUNING = {
     "queued.max.messages.kbytes": 262_144,
     # librdkafka stops fetching at so many queued messages and by default looks again a second
@@ -40,40 +47,9 @@ def percentiles(seconds: list[float]) -> dict[str, float]:
     }
 
 
-def cpu_seconds() -> float:
-    """User and system time of this process so far."""
-    usage = resource.getrusage(resource.RUSAGE_SELF)
-    return usage.ru_utime + usage.ru_stime
-
-
-class Deliveries:
-    """Counts delivery reports."""
-
-    def __init__(self) -> None:
-        self.good = 0
-        self.bad = 0
-        self.last_error = ""
-
-    def __call__(self, error: KafkaError | None, message: Message) -> None:
-        """librdkafka's on_delivery."""
-        if error is None:
-            self.good += 1
-        else:
-            self.bad += 1
-            self.last_error = str(error)
-
-
 def _producer(options: dict[str, Any]) -> Producer:
-    settings: dict[str, Any] = {
-        "acks": "all",
-        "linger.ms": options.get("linger_ms", 5),
-        "enable.idempotence": options.get("idempotent", False),
-        "socket.nagle.disable": True,
-        "queue.buffering.max.messages": 200_000,
-        "queue.buffering.max.kbytes": 65_536,
-        "batch.num.messages": options.get("batch_messages", 10_000),
-        **options.get("librdkafka", {}),
-    }
+    tuned = {name: options[option] for option, name in TUNABLE.items() if option in options}
+    settings = {**SETTINGS, **tuned, **options.get("librdkafka", {})}
     if options.get("mock_brokers"):
         settings["test.mock.num.brokers"] = options["mock_brokers"]
         settings["bootstrap.servers"] = "127.0.0.1:1"
@@ -84,34 +60,19 @@ def _producer(options: dict[str, Any]) -> Producer:
 
 def produce(options: dict[str, Any]) -> dict[str, Any]:
     """As many messages as the client can hand over in `seconds`, all delivery reports awaited."""
-    producer, done = _producer(options), Deliveries()
-    topic, partitions = options["topic"], options["partitions"]
+    producer, topic, partitions = _producer(options), options["topic"], options["partitions"]
     payload = os.urandom(options["size"])
-    for partition in range(partitions):
-        producer.produce(topic, payload, partition=partition, on_delivery=done)
-    producer.flush(20)
-    assert done.good == partitions, f"warm-up failed: {done.last_error}"
-    begin, cpu_begin = time.perf_counter(), cpu_seconds()
-    end, sent, send, poll = begin + options["seconds"], 0, producer.produce, producer.poll
-    while time.perf_counter() < end:
-        for _ in range(500):
-            try:
-                send(topic, payload, partition=sent % partitions, on_delivery=done)
-            except BufferError:
-                poll(0.01)
-                continue
-            sent += 1
-        poll(0)
-    producer.flush(60)
-    took = time.perf_counter() - begin
-    delivered = done.good - partitions
+    problem = greet(producer, topic, partitions, payload)
+    assert not problem, f"warm-up failed: {problem}"
+    made = saturate(producer, topic, partitions, [payload], Span(options["seconds"]))
+    done = made.deliveries
     return {
-        "per_second": delivered / took,
-        "mb_per_second": delivered * options["size"] / took / 1e6,
+        "per_second": done.good / made.seconds,
+        "mb_per_second": done.good * options["size"] / made.seconds / 1e6,
         "errors": done.bad,
-        "undelivered": sent - delivered - done.bad,
-        "delivered": delivered,
-        "client_cores": (cpu_seconds() - cpu_begin) / took,
+        "undelivered": made.sent - done.good - done.bad,
+        "delivered": done.good,
+        "client_cores": made.client_cores,
         "error": done.last_error,
     }
 
@@ -209,13 +170,13 @@ def consume(options: dict[str, Any]) -> dict[str, Any]:
         if not batch:
             break
         if not begin:
-            begin, cpu_begin, first = time.perf_counter(), cpu_seconds(), len(batch)
+            begin, cpu_begin, first = time.perf_counter(), time.process_time(), len(batch)
         count += len(batch)
     took = time.perf_counter() - begin
     result = {
         "per_second": (count - first) / took,
         "messages": count,
-        "client_cores": (cpu_seconds() - cpu_begin) / took,
+        "client_cores": (time.process_time() - cpu_begin) / took,
     }
     print(json.dumps(result), flush=True)
     os._exit(0)  # closing a consumer with a full queue takes longer than the measurement

@@ -61,6 +61,7 @@ COMMANDS = {
         "cli.commands.container", "container", "Run a broker in a container; found a cluster."
     ),
     "meta": Entry("cli.commands.meta", "meta", "Use a key-value store with locks and watches."),
+    "bench": Entry("cli.commands.bench", "bench", "Measure throughput and latency of a cluster."),
     "jepsen": Entry("cli.commands.jepsen", "jepsen", "Test consistency under faults."),
     "debug": Entry("cli.commands.debug", "debug", "Collect diagnostics for a problem report."),
     "completion": Entry(

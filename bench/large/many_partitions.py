@@ -12,12 +12,12 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
-from bench.client import Deliveries
 from bench.cluster import cpu_of
 from bench.large import brokers
 from bench.large.brokers import ELECTIONS, PATIENCE_S, Brokers, heap_mib
 from bench.large.machine import core_shares
 from bench.large.report import Report, Sizes, progress
+from cli.bench.producing import Deliveries
 
 TOPICS = [f"many-{number}" for number in range(10)]
 POLL_S = 0.25

@@ -18,8 +18,9 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from bench.client import Deliveries, percentiles
+from bench.client import percentiles
 from bench.large.slow_disk import evict
+from cli.bench.producing import Deliveries
 
 OLD, NEW, GROUP = "old", "new", "replay"
 CONSUMERS, PARTITIONS_EACH, NEW_PARTITIONS = 4, 48, 6

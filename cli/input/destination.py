@@ -70,8 +70,6 @@ class _Named(NamedTuple):
 
 def cluster_of(ctx: click.Context) -> Destination:
     """The cluster of a command with `target_options`. Raises CommandFailed and InvalidFile."""
-    from cli.input.stores import with_contents
-
     typed, file = typed_settings(ctx), _given(ctx, "client_config", CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []
     # A file with an address describes a cluster of its own, to which the current profile's login
@@ -89,9 +87,32 @@ def cluster_of(ctx: click.Context) -> Destination:
     named = [each for each in named if each.text.strip()] if first is None else [_Named("", first)]
     if not named and is_chosen:
         raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
+    return _cluster(named, layers, profile, "--bootstrap")
+
+
+def other_cluster(
+    addresses: str | None, profile_name: str | None, file: Path | None, option: str
+) -> Destination:
+    """A second cluster of a command, whose addresses `option` gives. The environment and the
+    current profile describe the first one, so they do not count."""
+    profile = None if profile_name in (None, profiles.NONE) else profiles.load(profile_name or "")
+    layers = [_of_profile(profile)] if profile is not None else []
+    layers += [_of_file(file)] if file else []
+    named = [_Named(each.origin, each.settings.get(_ADDRESSES, "")) for each in layers[::-1]]
+    named = named if addresses is None else [_Named(option, addresses)]
+    if not (named := [each for each in named if each.text.strip()]):
+        raise _usage(f"the second cluster has no address: give {option}")
+    return _cluster(named, layers, profile, option)
+
+
+def _cluster(
+    named: list[_Named], layers: list[ClientSettings], profile: profiles.Profile | None, option: str
+) -> Destination:
+    from cli.input.stores import with_contents
+
     settings = merged([each.settings for each in layers])
     settings.pop(_ADDRESSES, None)
-    addresses, origin = _agreed(named, KAFKA_PORT, "--bootstrap")
+    addresses, origin = _agreed(named, KAFKA_PORT, option)
     _check_protocol(named, settings)
     warnings = [text for each in layers for text in each.warnings()]
     warnings += [*_unprotected(settings), *_exposed(profile)]

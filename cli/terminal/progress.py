@@ -6,10 +6,13 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from cli.shared_options import Address
 from cli.terminal.output import note
+
+if TYPE_CHECKING:
+    from concurrent.futures import Future
 
 SILENT_S = 2.0
 """Longest wait without a message to the user."""
@@ -40,7 +43,17 @@ def run_in_background(call: Callable[[], Value], check: Callable[[], object]) ->
     `check` is called repeatedly, and ends the wait by raising. `call` continues in the background
     then, so nothing that it uses may be closed before the process ends.
     """
-    from concurrent.futures import Future, wait
+    from concurrent.futures import wait
+
+    future = started(call)
+    while not wait([future], CHECK_S).done:
+        check()
+    return future.result()
+
+
+def started(call: Callable[[], Value]) -> Future[Value]:
+    """Run `call` on a thread for which the end of the process does not wait."""
+    from concurrent.futures import Future
 
     future: Future[Value] = Future()
 
@@ -51,9 +64,7 @@ def run_in_background(call: Callable[[], Value], check: Callable[[], object]) ->
             future.set_exception(error)
 
     threading.Thread(target=run, daemon=True).start()
-    while not wait([future], CHECK_S).done:
-        check()
-    return future.result()
+    return future
 
 
 def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:

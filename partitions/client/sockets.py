@@ -39,8 +39,22 @@ async def _at_once(call: Callable[[], T]) -> T:
     return call()
 
 
+def _filled(opened: socket.socket, buffer: memoryview, deadline: float) -> memoryview:
+    rest = buffer
+    while rest:
+        opened.settimeout(left_s(deadline))
+        if not (count := opened.recv_into(rest)):
+            raise ConnectionResetError("the connection was closed without a response")
+        rest = rest[count:]
+    return buffer
+
+
 class Sockets(SocketNetwork):
     """Implements `Network`."""
+
+    reuses_buffers = False
+    """Each connection that is made from now on receives its fetches in one buffer, without copies.
+    The records of a response are then only valid until the connection's next fetch."""
 
     async def sleep(self, seconds: float) -> None:
         """See `Network`."""
@@ -81,6 +95,7 @@ class _Connection(SocketConnection):
     def __init__(self, network: Sockets, address: Address) -> None:
         super().__init__(network, address)
         self._turn = threading.RLock()
+        self._buffer = memoryview(bytearray()) if network.reuses_buffers else None
 
     @property
     def is_closed(self) -> bool:
@@ -123,6 +138,15 @@ class _Connection(SocketConnection):
         deadline = time.monotonic() + timeout_s
         opened.settimeout(left_s(deadline))
         opened.sendall(self._frames.ask(request.API_KEY, version, request))
+        if self._buffer is not None and request.API_KEY is wire.ApiKey.FETCH:
+            size = int.from_bytes(_filled(opened, memoryview(bytearray(4)), deadline), signed=True)
+            if not 0 < size <= self._network.response_bytes_max:
+                raise wire.MalformedFrame(f"a frame of {size} bytes is announced")
+            if size > len(self._buffer):
+                self._buffer = memoryview(bytearray(size + size // 2))
+            _, response = self._frames.answer(_filled(opened, self._buffer[:size], deadline))
+            assert isinstance(response, request.RESPONSE)
+            return response
         while True:
             opened.settimeout(left_s(deadline))
             if not (data := opened.recv(READ_BYTES)):

@@ -1,0 +1,163 @@
+"""A consumer that costs next to nothing for each record: it reads only the headers of batches.
+
+Each leader has a lane: a client of its own with one fetch in flight, which waits for no other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from typing import Final
+
+from partitions import wire
+from partitions.client import Address, Client, ClientError, Leader, TopicPartition
+from partitions.client.sockets import THREADS_MAX
+from partitions.errors import ErrorCode
+from partitions.records import HEADER_BYTES, BatchHeader, parse_header
+from partitions.records.header import MAGIC_AT, check_magic
+
+WAIT_MS: Final = 100
+RESPONSE_BYTES: Final = 16 * 2**20
+_VERSIONS: Final = range(4, 13)
+"""Those with the topic's name."""
+
+Batches = list[tuple[BatchHeader, memoryview]]
+
+
+def whole_batches(records: memoryview) -> Iterator[tuple[BatchHeader, memoryview]]:
+    """Kafka may cut the last batch of a response short. Raises KafkaError for old formats."""
+    while len(records) >= HEADER_BYTES:
+        check_magic(records[MAGIC_AT])
+        header = parse_header(records)
+        if not HEADER_BYTES <= header.size <= len(records):
+            return
+        yield header, records[: header.size]
+        records = records[header.size :]
+
+
+class Reader:
+    """Reads partitions of one topic, from given offsets on."""
+
+    def __init__(
+        self, client: Client, topic: str, offsets: Mapping[int, int], fetch_bytes: int
+    ) -> None:
+        """`client` is a pattern for its own. `fetch_bytes` is for each partition."""
+        self._topic, self._fetch_bytes = topic, fetch_bytes
+        self._offsets = dict(offsets)
+        self._clients = [
+            Client(client.network, client.routes.bootstrap, timeout_s=client.timeout_s)
+            for _ in range(THREADS_MAX)
+        ]
+        self._lanes: list[list[int]] = []
+        self._leaders: dict[int, Address | None] = {}
+        self._have_moved = False
+        self.stopped = False
+        """Set it to end `read`."""
+
+    def close(self) -> None:
+        """For good."""
+        self.stopped = True
+        for client in self._clients:
+            client.close()
+
+    async def connect(self) -> None:
+        """Find the leaders, and connect to them."""
+        first = self._clients[0]
+        await first.metadata([self._topic])
+        self._leaders = {number: self._leader(first, number) for number in self._offsets}
+        places = {at: n % THREADS_MAX for n, at in enumerate(dict.fromkeys(self._leaders.values()))}
+        self._lanes = [[] for _ in range(min(len(places), THREADS_MAX))]
+        for number, leader in self._leaders.items():
+            self._lanes[places[leader]].append(number)
+        for client, lane in zip(self._clients, self._lanes, strict=False):
+            client.routes.known = dict(first.routes.known)
+            with suppress(ClientError):  # a fetch tries again
+                await client.version(Leader(self._topic, lane[0]), wire.ApiKey.FETCH)
+        self._have_moved = False
+
+    def _leader(self, client: Client, number: int) -> Address | None:
+        broker = client.routes.known.get(Leader(self._topic, number))
+        return None if broker is None else broker.address
+
+    async def read(self, ends: Mapping[int, int], take: Callable[[Batches], object]) -> None:
+        """Give `take` the batches of data before these offsets; lanes call it at the same time,
+        and it must not keep them. Errors that may pass are outlasted, so the caller has to watch
+        the progress."""
+        network = self._clients[0].network
+        while not self.stopped and any(self._offsets[n] < end for n, end in ends.items()):
+            if self._have_moved or not self._lanes:
+                await self.connect()
+            lanes = zip(self._clients, self._lanes, strict=False)
+            await network.gather([self._follow(client, lane, ends, take) for client, lane in lanes])
+
+    async def _follow(
+        self,
+        client: Client,
+        lane: list[int],
+        ends: Mapping[int, int],
+        take: Callable[[Batches], object],
+    ) -> None:
+        async def fetch(
+            leader: Address, places: list[TopicPartition]
+        ) -> dict[TopicPartition, ClientError | None]:
+            self._have_moved |= any(self._leaders[each.partition] != leader for each in places)
+            response = await client.send(leader, self._request(places), version=_VERSIONS)
+            return dict.fromkeys(places) | self._taken(response, leader, ends, take)
+
+        try:
+            while not (self.stopped or self._have_moved):
+                turned = lane[1:] + lane[:1]  # a full response leaves out the last ones
+                lane = [number for number in turned if self._offsets[number] < ends[number]]
+                if not lane:
+                    return
+                places = [TopicPartition(self._topic, number) for number in lane]
+                for error in (await client.per_leader(places, fetch)).values():
+                    if error is not None and error.code not in client.retry.codes:
+                        raise error
+        except BaseException:
+            self.stopped = True  # the other lanes too
+            raise
+
+    def _request(self, places: list[TopicPartition]) -> wire.fetch.FetchRequest:
+        parts = [
+            wire.fetch.FetchPartition(
+                partition=number,
+                fetch_offset=self._offsets[number],
+                partition_max_bytes=self._fetch_bytes,
+            )
+            for _, number in places
+        ]
+        return wire.fetch.FetchRequest(
+            max_wait=WAIT_MS,
+            min_bytes=1,
+            max_bytes=RESPONSE_BYTES,
+            topics=[wire.fetch.FetchTopic(topic=self._topic, partitions=parts)],
+        )
+
+    def _taken(
+        self,
+        response: wire.fetch.FetchResponse,
+        leader: Address,
+        ends: Mapping[int, int],
+        take: Callable[[Batches], object],
+    ) -> dict[TopicPartition, ClientError | None]:
+        """Move on, and return the errors."""
+        if response.error_code:
+            raise ClientError.of(response.error_code, address=leader)
+        errors: dict[TopicPartition, ClientError | None] = {}
+        found: Batches = []
+        for part in (part for topic in response.responses for part in topic.partitions):
+            number = part.partition_index
+            if part.error_code != ErrorCode.NONE:
+                error = ClientError.of(part.error_code, address=leader)
+                errors[TopicPartition(self._topic, number)] = error
+                continue
+            for header, batch in whole_batches(memoryview(part.records or b"")):
+                if header.base_offset >= ends[number]:
+                    break  # it is left for the next `read`
+                if not header.control:
+                    found.append((header, batch))
+                self._offsets[number] = header.next_offset
+        if found:
+            take(found)
+        return errors

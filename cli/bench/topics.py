@@ -1,0 +1,98 @@
+"""The topic of a round: a new one that is deleted afterwards, or the user's, which never is."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from cli.bench.plan import Plan
+from cli.exits import CommandFailed
+from cli.kafka.connecting import complete, doing, failure, told
+from cli.kafka.topic_partitions import no_topic
+from cli.terminal.output import note
+from metadata.input.text import hint
+from partitions.client import Client, ClientError, Leader, TopicPartition, topics
+from partitions.client.offsets import list_offsets
+from partitions.client.routing import why_no_leader
+from partitions.errors import ErrorCode
+
+PREFIX: Final = "quorate-bench-"
+REPLICAS: Final = 3
+
+
+class Topic(NamedTuple):
+    """As the cluster describes it."""
+
+    name: str
+    partitions: int
+    replicas: int
+
+
+@contextmanager
+def topic_for(client: Client, plan: Plan) -> Iterator[Topic]:
+    """A topic whose leaders are known."""
+    if plan.topic is not None:
+        yield complete(_described(client, plan.topic, is_new=False))
+        return
+    name = PREFIX + secrets.token_hex(6)
+    replicas = plan.replication_factor or min(REPLICAS, len(complete(client.brokers())))
+    may_exist = True
+    try:
+        with doing(f"creating topic {name}"):
+            try:
+                complete(topics.create(client, name, plan.partitions, replicas, plan.configs))
+            except ClientError as error:
+                may_exist = error.unknown
+                if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                    advice = f"allow topics that begin with {PREFIX}, or give --topic and --write"
+                    raise CommandFailed(f"creating topic {name}: {told(error)}; {advice}") from None
+                raise
+        yield complete(_described(client, name, is_new=True))
+    finally:
+        if may_exist:
+            _delete(client, name)
+
+
+def _delete(client: Client, name: str) -> None:
+    try:
+        with doing(f"deleting topic {name}"):
+            complete(topics.delete(client, name, missing_ok=True))
+    except BaseException:  # also a further Ctrl-C
+        command = hint("quorate topic delete", name)
+        note(f"quorate: the topic may be left; delete it with {command}")
+        raise
+
+
+async def _described(client: Client, name: str, *, is_new: bool) -> Topic:
+    async def attempt() -> Topic:
+        metadata = await client.metadata([name])
+        for topic in metadata.topics:
+            if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                if not is_new:
+                    raise no_topic(name)
+                raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{name} is not known yet")
+            if topic.partitions and not topic.error_code:
+                return Topic(name, len(topic.partitions), len(topic.partitions[0].replica_nodes))
+        raise why_no_leader(metadata, Leader(name, 0))
+
+    return await client.retrying(attempt)
+
+
+async def offsets(client: Client, topic: Topic, time: int) -> dict[int, int]:
+    """The first or the next offset of each partition."""
+
+    async def attempt() -> dict[int, int]:
+        times = {TopicPartition(topic.name, number): time for number in range(topic.partitions)}
+        found = {}
+        for place, each in (await list_offsets(client, times)).items():
+            if not isinstance(each, ClientError):
+                found[place.partition] = each.offset
+            elif each.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # its leader learns it later
+                raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, each.reason)
+            else:
+                raise failure(each, f"asking for the offsets of {topic.name}")
+        return found
+
+    return await client.retrying(attempt)
