@@ -1,0 +1,103 @@
+"""Avro schemas. fastavro has the last word on a new schema's structure, and writes the values."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Mapping
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, Self
+
+import fastavro
+from fastavro.schema import SchemaParseException, UnknownType
+
+from partitions.registry.formats import avro_data, avro_types, json_text, limits
+from partitions.registry.formats.avro_rules import Rules
+from partitions.registry.formats.comparison import Break, Sides, compare
+from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
+from partitions.registry.formats.schema import Decoded, Schema
+
+
+class AvroSchema(Schema):
+    schema_type = "AVRO"
+
+    def __init__(
+        self, text: str, references: Mapping[str, str], stored: bool, budget: limits.Budget
+    ) -> None:
+        known: dict[str, avro_types.Type] = {}
+        for name, referenced in references.items():
+            try:
+                avro_types.Reader(known, False, budget).read(_load(referenced))
+            except InvalidSchema as error:
+                raise type(error)(f"The reference {brief(name)}: {error}") from None
+        reader = avro_types.Reader(known, not stored, budget)
+        self._root = reader.read(_load(text))
+        named = known.keys() - reader.defined.keys()
+        self.canonical = json_text.compact(avro_types.write(self._root, "canonical", budget, named))
+        self.normalized = json_text.compact(
+            avro_types.write(self._root, "normalized", budget, named)
+        )
+        if not stored:
+            _check_defaults(reader.defined, budget)
+            _ = self._for_fastavro
+
+    @cached_property
+    def _for_fastavro(self) -> Any:
+        bare = avro_types.write(self._root, "bare", limits.Budget("Parsing the schema"))
+        try:
+            return fastavro.parse_schema(bare)
+        except UnknownType as error:
+            raise InvalidSchema(f"The type {brief(error)} is not defined.") from None
+        except SchemaParseException as error:
+            raise InvalidSchema(f"The schema is not valid Avro: {brief(error)}.") from None
+
+    def formatted(self, name: str | None) -> str:
+        if name != "resolved":
+            return self.canonical
+        budget = limits.Budget("Resolving the schema")
+        try:
+            return json_text.compact(avro_types.write(self._root, "canonical", budget))
+        except RecursionError:
+            raise limits.too_deep() from None
+
+    def breaks(self, writer: Self, sides: Sides) -> list[Break]:
+        return compare(Rules(sides), self._root, writer._root, sides.budget)
+
+    def _decode(self, payload: bytes) -> Decoded:
+        if self._root.kind == "bytes":  # Confluent's serializers write these without a length.
+            payload = self._with_length(payload)
+        return Decoded(avro_data.decode(self._root, payload), self._root.name or None)
+
+    def _encode(self, text: bytes, message: str | None) -> bytes:
+        converter = avro_data.Converter(limits.Budget("Encoding it"))
+        datum = converter.datum(self._root, json_text.load_value(text, Decimal))
+        if isinstance(datum, bytes) and self._root.kind == "bytes":
+            return datum
+        output = io.BytesIO()
+        try:
+            fastavro.schemaless_writer(output, self._for_fastavro, datum)
+        except ValueError as error:
+            raise InvalidData(f"It cannot be written: {brief(error)}.") from None
+        return output.getvalue()
+
+    @staticmethod
+    def _with_length(payload: bytes) -> bytes:
+        output = io.BytesIO()
+        fastavro.schemaless_writer(output, "bytes", payload)
+        return output.getvalue()
+
+
+def _load(text: str) -> Any:
+    return json_text.load(json_text.without_comments(text))  # Avro for Java allows comments.
+
+
+def _check_defaults(types: Mapping[str, avro_types.Type], budget: limits.Budget) -> None:
+    converter = avro_data.Converter(budget, is_default=True)
+    for record in types.values():
+        for one in record.fields:
+            if "default" in one.source:
+                try:
+                    converter.datum(one.type, one.source["default"])
+                except InvalidData as error:
+                    name = brief(f"{record.short_name}.{one.name}")
+                    raise InvalidSchema(f"The default of {name} is invalid. {error}") from None

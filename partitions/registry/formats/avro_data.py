@@ -1,0 +1,312 @@
+"""Avro's values as JSON.
+
+The JSON is that of Avro's specification, with two changes for people. A union of null and one
+other type is not wrapped in an object, and logical types are text: dates and times in ISO 8601,
+decimals in digits. The specification's forms are accepted too.
+
+Records are decoded here and not by fastavro, which bounds neither recursion nor the number of
+values that a few bytes can stand for.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import struct
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
+from decimal import Context, Decimal, Inexact
+from typing import Any, Final
+from uuid import UUID
+
+from partitions.registry.formats.avro_types import Type
+from partitions.registry.formats.errors import InvalidData, brief
+from partitions.registry.formats.limits import Budget
+
+_EPOCH: Final = datetime(1970, 1, 1)
+_SECOND: Final = timedelta(seconds=1)
+_DIGITS: Final = {"millis": 3, "micros": 6, "nanos": 9}
+_TIMES: Final = {
+    ("int", "date"): ("date", 0),
+    ("int", "time-millis"): ("time", 3),
+    ("long", "time-micros"): ("time", 6),
+    **{
+        ("long", f"{name}-{unit}"): (name, digits)
+        for name in ("timestamp", "local-timestamp")
+        for unit, digits in _DIGITS.items()
+    },
+}
+_EXAMPLES: Final = {
+    "date": "2026-01-31",
+    "time": "09:30:00",
+    "timestamp": "2026-01-31T09:30:00Z",
+    "local-timestamp": "2026-01-31T09:30:00",
+}
+_FRACTION: Final = re.compile(r"(?<=:\d\d)[.,](\d+)")
+_NOT_FINITE: Final = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
+_VALUES_MAX: Final = 100_000
+_VALUES_PER_BYTE_MAX: Final = 8
+
+
+def _time_kind(one: Type) -> tuple[str, int] | None:
+    logical = one.source.get("logicalType")
+    return _TIMES.get((one.kind, logical)) if isinstance(logical, str) else None
+
+
+def _is_uuid(one: Type) -> bool:
+    return one.size == 16 and one.source.get("logicalType") == "uuid"
+
+
+def decode(root: Type, payload: bytes) -> object:
+    decoder = _Decoder(payload)
+    value = decoder.value(root)
+    if decoder.position < len(payload):
+        raise InvalidData(f"{len(payload) - decoder.position} bytes follow the end of the value.")
+    return value
+
+
+class _Decoder:
+    def __init__(self, payload: bytes) -> None:
+        self._payload = payload
+        self._values_left = _VALUES_MAX + _VALUES_PER_BYTE_MAX * len(payload)
+        self.position = 0
+
+    def value(self, one: Type) -> object:
+        self._count("")
+        kind = one.kind
+        if kind == "record":
+            return {self._count(each.name): self.value(each.type) for each in one.fields}
+        if kind == "union":
+            branch = one.inner[self._index(len(one.inner))]
+            value = self.value(branch)
+            is_optional = len(one.inner) == 2 and "null" in (one.inner[0].kind, one.inner[1].kind)
+            return value if is_optional or value is None else {self._count(branch.label): value}
+        if kind == "array":
+            return [self.value(one.inner[0]) for _ in self._items()]
+        if kind == "map":
+            return {self._string(): self.value(one.inner[0]) for _ in self._items()}
+        if kind == "enum":
+            return self._count(one.symbols[self._index(len(one.symbols))])
+        return self._scalar(one)
+
+    def _scalar(self, one: Type) -> object:
+        kind = one.kind
+        if kind == "string":
+            return self._string()
+        if kind in ("int", "long"):
+            number, time_kind = self._long(), _time_kind(one)
+            return _time_text(number, *time_kind) if time_kind else number
+        if kind in ("bytes", "fixed"):
+            return _bytes_text(one, self._take(one.size if kind == "fixed" else self._long()))
+        if kind in ("float", "double"):
+            return _real(self._take(4 if kind == "float" else 8))
+        return None if kind == "null" else self._take(1) != b"\0"
+
+    def _count(self, name: str) -> str:
+        self._values_left -= len(name) // 64 if name else 1
+        if self._values_left < 0:
+            raise InvalidData("It stands for more values than the limit for its size.")
+        return name
+
+    def _items(self) -> Any:
+        while count := self._long():
+            if count < 0:
+                self._long()  # This is the size of the block.
+            yield from range(abs(count))
+
+    def _index(self, count: int) -> int:
+        index = self._long()
+        if not 0 <= index < count:
+            raise InvalidData(f"It chooses number {index} of {count} branches or symbols.")
+        return index
+
+    def _string(self) -> str:
+        return self._take(self._long()).decode(errors="replace")
+
+    def _take(self, size: int) -> bytes:
+        start, self.position = self.position, self.position + size
+        if size < 0 or self.position > len(self._payload):
+            raise InvalidData("It ends in the middle of a value.")
+        return self._payload[start : self.position]
+
+    def _long(self) -> int:
+        number, self.position = read_long(self._payload, self.position)
+        return number
+
+
+def read_long(data: bytes, position: int) -> tuple[int, int]:
+    """A variable-length zigzag integer, and the position after it."""
+    number = shift = 0
+    for byte in data[position : position + 10]:
+        number |= (byte & 0x7F) << shift
+        shift += 7
+        if byte < 0x80:
+            return (number >> 1) ^ -(number & 1), position + shift // 7
+    raise InvalidData("It ends in the middle of a value.")
+
+
+def _real(data: bytes) -> float | str:
+    number: float = struct.unpack("<f" if len(data) == 4 else "<d", data)[0]
+    if not math.isfinite(number):
+        return _NOT_FINITE[str(number)]
+    for digits in (6, 7, 8, 9) if len(data) == 4 else ():
+        with suppress(OverflowError):
+            if struct.pack("<f", short := float(f"{number:.{digits}g}")) == data:
+                return short
+    return number
+
+
+def _bytes_text(one: Type, data: bytes) -> str:
+    if decimal := one.decimal:
+        if len(data) > 1700:
+            raise InvalidData(f"It has a decimal of {len(data)} bytes.")
+        return f"{Decimal(f'{int.from_bytes(data, signed=True)}e-{decimal[1]}'):f}"
+    return str(UUID(bytes=data)) if _is_uuid(one) else data.decode("latin-1")
+
+
+def _time_text(number: int, name: str, digits: int) -> str | int:
+    """A number that is no time of the calendar stays a number."""
+    seconds, fraction = divmod(number, 10**digits)
+    try:
+        if name == "date":
+            return (_EPOCH + timedelta(days=number)).date().isoformat()
+        text = f"{(_EPOCH + seconds * _SECOND).isoformat()}.{fraction:0{digits}}"
+    except OverflowError:
+        return number
+    if name == "time":
+        return text.partition("T")[2] if 0 <= seconds < 86400 else number
+    return text + "Z" if name == "timestamp" else text
+
+
+class Converter:
+    """From JSON to what fastavro writes with the bare schema, in which branches are named."""
+
+    def __init__(self, budget: Budget, is_default: bool = False) -> None:
+        self._budget = budget
+        self._is_default = is_default  # Defaults in a schema have no forms for people.
+
+    def datum(self, one: Type, value: Any, path: str = "") -> object:
+        self._budget.step()
+        if one.kind == "union":
+            return self._branch(one, value, path)
+        if one.kind == "record" and isinstance(value, dict):
+            return self._record(one, value, path)
+        if one.kind == "map" and isinstance(value, dict):
+            return {k: self.datum(one.inner[0], v, f"{path}.{k}") for k, v in value.items()}
+        if one.kind == "array" and isinstance(value, list):
+            return [self.datum(one.inner[0], v, f"{path}[{i}]") for i, v in enumerate(value)]
+        try:
+            return self._scalar(one, value)
+        except (ValueError, ArithmeticError):
+            raise _mismatch(path, value, _expected(one)) from None
+
+    def _record(self, one: Type, value: dict[str, Any], path: str) -> dict[str, object]:
+        unknown = value.keys() - {each.name for each in one.fields}
+        if unknown and not self._is_default:
+            raise InvalidData(f"{_place(f'{path}.{min(unknown)}')} is not in {one.short_name}.")
+        record = {}
+        for each in one.fields:
+            inner = f"{path}.{each.name}"
+            if each.name in value:
+                record[each.name] = self.datum(each.type, value[each.name], inner)
+            elif "default" in each.source:
+                defaults = Converter(self._budget, is_default=True)
+                record[each.name] = defaults.datum(each.type, each.source["default"], inner)
+            else:
+                raise InvalidData(f"{_place(inner)} is missing, and has no default.")
+        return record
+
+    def _branch(self, union: Type, value: Any, path: str) -> tuple[str, object]:
+        choices = [(branch, value) for branch in union.inner]
+        if isinstance(value, dict) and len(value) == 1 and not self._is_default:
+            [(label, inner)] = value.items()
+            named = [one for one in union.inner if label in (one.label, one.short_name or None)]
+            choices = [(branch, inner) for branch in named] + choices
+        errors = []
+        for branch, content in choices:
+            try:
+                return branch.label, self.datum(branch, content, path)
+            except InvalidData as error:
+                if branch.kind != "null":
+                    errors.append(error)
+        if errors and (len(errors) == 1 or len(choices) > len(union.inner)):
+            raise errors[0]
+        raise _mismatch(path, value, " or ".join(branch.label for branch in union.inner))
+
+    def _scalar(self, one: Type, value: Any) -> object:
+        kind = one.kind
+        if kind in ("int", "long"):
+            if isinstance(value, str) and (time_kind := _time_kind(one)) and not self._is_default:
+                value = _time_number(value, *time_kind)
+            limit = 2**31 if kind == "int" else 2**63
+            fits = type(value) is int and -limit <= value < limit
+        elif kind in ("float", "double"):
+            fits = type(value) in (int, float, Decimal) or value in _NOT_FINITE.values()
+            if fits:
+                is_finite, value = not isinstance(value, str), float(value)
+                struct.pack("<f" if kind == "float" else "<d", value)  # It raises if too large.
+                fits = math.isfinite(value) == is_finite
+        elif kind in ("bytes", "fixed"):
+            value = self._bytes(one, value)
+            fits = kind == "bytes" or len(value) == one.size
+        elif kind == "enum":
+            fits = isinstance(value, str) and (self._is_default or value in one.symbols)
+        else:
+            fits = type(value) is {"null": type(None), "boolean": bool, "string": str}.get(kind)
+        if not fits:
+            raise ValueError(value)
+        return value
+
+    def _bytes(self, one: Type, value: Any) -> bytes:
+        if (decimal := one.decimal) and not self._is_default and type(value) in (str, int, Decimal):
+            context = Context(prec=decimal[0], traps=[Inexact])
+            number = Decimal(value).quantize(Decimal(f"1e-{decimal[1]}"), context=context)
+            unscaled = int(number.scaleb(decimal[1], context))
+            return unscaled.to_bytes(one.size or unscaled.bit_length() // 8 + 1, signed=True)
+        if not isinstance(value, str):
+            raise ValueError(value)
+        if self._is_default:  # Avro for Java is as lenient.
+            data = value.encode("latin-1", errors="replace")
+            return data[: one.size].ljust(min(one.size, 1 << 20), b"\0") if one.size else data
+        return UUID(value).bytes if _is_uuid(one) and len(value) > 16 else value.encode("latin-1")
+
+
+def _time_number(text: str, name: str, digits: int) -> int:
+    if name == "date":
+        return (date.fromisoformat(text) - _EPOCH.date()).days
+    found = _FRACTION.search(text)
+    fraction = found[1].rstrip("0") if found else ""
+    text = _FRACTION.sub("", text)
+    if name == "time":
+        moment = datetime.combine(_EPOCH, time.fromisoformat(text))
+    else:
+        moment = datetime.fromisoformat(text)
+    offset = moment.utcoffset()
+    if len(fraction) > digits or moment.microsecond or (offset is None) == (name == "timestamp"):
+        raise ValueError(text)
+    seconds = (moment.replace(tzinfo=None) - _EPOCH - (offset or timedelta())) // _SECOND
+    return int(seconds * 10**digits + int(fraction.ljust(digits, "0")))
+
+
+def _expected(one: Type) -> str:
+    if time_kind := _time_kind(one):
+        return f'a {one.source["logicalType"]} such as "{_EXAMPLES[time_kind[0]]}"'
+    if decimal := one.decimal:
+        return f"a decimal of at most {decimal[0]} digits, {decimal[1]} of them after the point"
+    if one.kind == "enum":
+        return f"one of {brief(', '.join(one.symbols))}"
+    if one.kind == "fixed":
+        return f"a string of {one.size} bytes"
+    return f"of the type {one.label}"
+
+
+def _mismatch(path: str, value: object, expected: str) -> InvalidData:
+    shown = {dict: "an object", list: "an array", type(None): "null"}.get(type(value))
+    if isinstance(value, str):
+        shown = f'"{brief(value, 60)}"'
+    shown = shown or brief(value, 60).lower()
+    return InvalidData(f"{_place(path)} is {shown}, but must be {brief(expected, 300)}.")
+
+
+def _place(path: str) -> str:
+    return f"The field {brief(path.removeprefix('.'))}" if path else "It"

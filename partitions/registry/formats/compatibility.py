@@ -1,0 +1,79 @@
+"""The seven levels of compatibility, and the sentences about what breaks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Final
+
+from partitions.registry.formats.comparison import Break, Sides
+from partitions.registry.formats.errors import brief
+from partitions.registry.formats.limits import Budget
+from partitions.registry.formats.schema import Schema
+
+LEVELS: Final = (
+    "NONE",
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+)
+_NEW: Final = "the new schema"
+
+
+@dataclass(frozen=True)
+class Incompatibility:
+    kind: str
+    field: str
+    version: int
+    is_backward: bool  # Whether it is the new schema that cannot read.
+    description: str
+
+
+def check(
+    level: str, new: Schema, earlier: Iterable[tuple[int, Schema]], *, lenient: bool = False
+) -> list[Incompatibility]:
+    """What breaks with the newest of the `earlier` versions that has a conflict at this level.
+
+    `earlier` starts with the newest version, and is read no further than necessary.
+    """
+    if level not in LEVELS:
+        raise ValueError(f"{level} is not a level of compatibility.")
+    if level == "NONE":
+        return []
+    budget = Budget("The check of compatibility")
+    directions = {"BACKWARD": [True], "FORWARD": [False], "FULL": [True, False]}
+    for version, old in islice(earlier, None if level.endswith("_TRANSITIVE") else 1):
+        budget.look()
+        found = []
+        for is_backward in directions[level.removesuffix("_TRANSITIVE")]:
+            reader, writer = (new, old) if is_backward else (old, new)
+            names = (_NEW, f"version {version}") if is_backward else (f"version {version}", _NEW)
+            sides = Sides(*names, budget, lenient)
+            for one in _breaks(reader, writer, sides):
+                description = (
+                    f"Readers with {sides.reader} cannot read data written with {sides.writer}: "
+                    f"{brief(one.field or 'the schema', 300)} {brief(one.cause, 600)}."
+                )
+                found.append(
+                    Incompatibility(one.kind, one.field, version, is_backward, description)
+                )
+        if found:
+            return found
+    return []
+
+
+def _breaks(reader: Schema, writer: Schema, sides: Sides) -> list[Break]:
+    if reader.schema_type == writer.schema_type:
+        return reader.breaks(writer, sides)
+    cause = f"is {writer.schema_type} in {sides.writer} and {reader.schema_type} in {sides.reader}"
+    return [Break("SCHEMA_TYPE_CHANGED", "", cause)]
+
+
+def messages(found: Sequence[Incompatibility]) -> list[str]:
+    """The reasons in the shape that Confluent's registry gives them."""
+    lines = [f"{{errorType:'{one.kind}', description:'{one.description}'}}" for one in found]
+    return [*lines, f"{{oldSchemaVersion: {found[0].version}}}"] if found else []

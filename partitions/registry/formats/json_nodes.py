@@ -1,0 +1,192 @@
+"""A JSON Schema as a graph in which each node makes one kind of demand.
+
+A schema with several kinds, such as a type and an `enum`, is the `allOf` of them, and a list of
+types is an `anyOf`. This is how Confluent's registry sees schemas, and its verdicts depend on it.
+The drafts' differing keywords become the same ones here, and each `$ref` is followed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
+
+from referencing import Specification
+from referencing.exceptions import Unresolvable
+
+from partitions.registry.formats.errors import InvalidSchema, brief
+from partitions.registry.formats.limits import Budget
+
+if TYPE_CHECKING:
+    from referencing._core import Resolver
+
+COMBINATIONS: Final = ("allOf", "anyOf", "oneOf")
+_TYPES: Final = ("null", "boolean", "string", "integer", "number", "array", "object")
+_KEYWORDS: Final = {
+    "array": "items prefixItems additionalItems unevaluatedItems minItems maxItems uniqueItems "
+    "contains",
+    "object": "properties required minProperties maxProperties dependencies dependentRequired "
+    "dependentSchemas patternProperties additionalProperties unevaluatedProperties propertyNames",
+    "number": "minimum maximum exclusiveMinimum exclusiveMaximum multipleOf",
+    "string": "minLength maxLength pattern format",
+    "if": "if then else",
+}
+
+
+@dataclass(eq=False, slots=True)
+class Node:
+    kind: str  # It is a type, a combination, or any, nothing, enum, const, not, if or ref.
+    place: str
+    source: dict[str, Any] = field(default_factory=dict)
+    parts: list[Node] = field(default_factory=list)  # These are alternatives, or a tuple's items.
+    properties: dict[str, Node] = field(default_factory=dict)
+    patterns: dict[str, Node] = field(default_factory=dict)
+    dependents: dict[str, Node] = field(default_factory=dict)
+    items: Node | None = None
+    additional: Node | None = None
+    unevaluated: Node | None = None
+
+    @property
+    def target(self) -> Node:
+        return self.parts[0] if self.kind == "ref" else self
+
+    def get(self, keyword: str, kind: Any) -> Any:
+        """A keyword's value if it has this type. Stored schemas were not checked for that."""
+        value = self.source.get(keyword)
+        return value if isinstance(value, kind) else None
+
+
+class Builder:
+    def __init__(self, draft: Specification[Any], is_modern: bool, budget: Budget) -> None:
+        self._draft = draft
+        self._is_modern = is_modern  # Since 2019-09, the keywords beside a $ref count.
+        self._budget = budget
+        self._nodes: dict[int, Node] = {}
+        self._refs: list[tuple[Node, str, Resolver[Any]]] = []
+
+    def build(self, document: Any, resolver: Resolver[Any]) -> Node:
+        root = self._node(document, "#", resolver, enters=False)
+        for node, ref, scope in self._refs:  # The list grows meanwhile.
+            node.parts.append(self._follow(ref, node.place, scope))
+        for node, _, _ in self._refs:
+            chain = {node: None}
+            while (last := next(reversed(chain)).parts[0]).kind == "ref":
+                self._budget.step()
+                if last in chain:
+                    raise InvalidSchema(f"The $ref at {brief(node.place)} leads only to itself.")
+                chain[last] = None
+            for link in chain:
+                link.parts[0] = last
+        return root
+
+    def _follow(self, ref: str, place: str, resolver: Resolver[Any]) -> Node:
+        self._budget.look()
+        if urlsplit(ref).hostname == "json-schema.org":
+            return Node("const", ref, {"const": ref})  # A meta-schema is compatible with itself.
+        try:
+            found = resolver.lookup(ref)
+        except Unresolvable:
+            raise InvalidSchema(
+                f'The $ref "{brief(ref)}" at {brief(place)} is neither in the schema nor in its '
+                "references. Files and URLs are never read: register that schema under a "
+                "subject, and name it in a reference."
+            ) from None
+        return self._node(found.contents, ref, found.resolver, enters=False)
+
+    def _node(self, source: Any, place: str, resolver: Resolver[Any], enters: bool = True) -> Node:
+        self._budget.step()
+        place = place if len(place) < 400 else "..." + place[-300:]
+        if isinstance(source, bool):
+            return Node("any" if source else "nothing", place)
+        if not isinstance(source, dict):
+            raise InvalidSchema(
+                f"What is at {brief(place)} is no schema: not an object or boolean."
+            )
+        if id(source) not in self._nodes:
+            if enters:
+                resolver = resolver.in_subresource(self._draft.create_resource(source))
+            parts = self._parts(source, place, resolver) or [Node("any", place, source)]
+            whole = parts[0] if len(parts) == 1 else Node("allOf", place, source, parts)
+            self._nodes[id(source)] = whole
+        return self._nodes[id(source)]
+
+    def _parts(self, source: dict[str, Any], place: str, resolver: Resolver[Any]) -> list[Node]:
+        parts = []
+        if isinstance(source.get("$ref"), str):
+            parts.append(Node("ref", place, source))
+            self._refs.append((parts[0], source["$ref"], resolver))
+            if not self._is_modern:
+                return parts
+        parts += [Node(kind, place, source) for kind in ("enum", "const") if kind in source]
+        for kind in COMBINATIONS:
+            if isinstance(source.get(kind), list):
+                parts.append(Node(kind, place, source, self._each(source, kind, place, resolver)))
+        if "not" in source:
+            parts.append(Node("not", place, source, [self._node(source["not"], place, resolver)]))
+        return parts + self._typed_parts(source, place, resolver)
+
+    def _typed_parts(
+        self, source: dict[str, Any], place: str, resolver: Resolver[Any]
+    ) -> list[Node]:
+        implied = [kind for kind, words in _KEYWORDS.items() if source.keys() & words.split()]
+        stated = source.get("type", [])
+        kinds = stated if isinstance(stated, list) else [stated]
+        if any(kind not in _TYPES for kind in kinds):
+            raise InvalidSchema(f"The type {brief(stated)} at {brief(place)} is not one of JSON's.")
+        parts = [self._typed(kind, source, place, resolver) for kind in dict.fromkeys(kinds)]
+        if parts and isinstance(stated, list):
+            parts = [Node("anyOf", place, source, parts)]
+        others = [kind for kind in implied if not kinds or kind == "if"]
+        return parts + [self._typed(kind, source, place, resolver) for kind in others]
+
+    def _typed(
+        self, kind: str, source: dict[str, Any], place: str, resolver: Resolver[Any]
+    ) -> Node:
+        node = Node(kind, place, source)
+
+        def one(keyword: str) -> Node | None:
+            if keyword not in source or (keyword.startswith("uneval") and not self._is_modern):
+                return None
+            return self._node(source[keyword], f"{place}/{keyword}", resolver)
+
+        def named(keyword: str) -> dict[str, Node]:
+            return {
+                name: self._node(inner, f"{place}/{keyword}/{name}", resolver)
+                for name, inner in (node.get(keyword, dict) or {}).items()
+                if not isinstance(inner, list)
+            }
+
+        if kind == "object":
+            node.properties, node.patterns = named("properties"), named("patternProperties")
+            node.dependents = named("dependencies") | named("dependentSchemas")
+            node.additional = one("additionalProperties")
+            node.unevaluated = one("unevaluatedProperties")
+        elif kind == "array":
+            if node.get("items", list) is not None:
+                node.parts = self._each(source, "items", place, resolver)
+                node.additional = one("additionalItems")
+            elif self._is_modern and (
+                node.get("prefixItems", list) or source.get("items") is False
+            ):
+                node.parts = self._each(source, "prefixItems", place, resolver)
+                node.additional = one("items")
+            else:
+                node.items, node.additional = one("items"), one("additionalItems")
+            node.unevaluated = one("unevaluatedItems")
+        # These are not compared, but their references have to exist.
+        unused = {
+            "if": ("if", "then", "else"),
+            "array": ("contains",),
+            "object": ("propertyNames",),
+        }
+        for keyword in unused.get(kind, ()):
+            one(keyword)
+        return node
+
+    def _each(
+        self, source: dict[str, Any], keyword: str, place: str, resolver: Resolver[Any]
+    ) -> list[Node]:
+        return [
+            self._node(inner, f"{place}/{keyword}/{index}", resolver)
+            for index, inner in enumerate(source.get(keyword, ()))
+        ]

@@ -1,0 +1,153 @@
+"""JSON Schemas of the drafts 4 to 2020-12. Without `$schema`, the draft is 7."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import cache
+from typing import Any, Final, NamedTuple, Self
+from urllib.parse import urldefrag, urljoin
+
+import jsonschema
+import jsonschema_specifications
+from jsonschema.exceptions import ValidationError, best_match
+from jsonschema.protocols import Validator
+from referencing import Registry, Resource, Specification
+from referencing import jsonschema as drafts
+from referencing.exceptions import NoSuchResource, Unresolvable
+
+from partitions.registry.formats import json_text, limits
+from partitions.registry.formats.comparison import Break, Sides, compare
+from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
+from partitions.registry.formats.json_nodes import Builder
+from partitions.registry.formats.json_rules import Rules
+from partitions.registry.formats.schema import Decoded, Schema
+
+
+class _Draft(NamedTuple):
+    validator: type[Validator]
+    specification: Specification[Any]
+    is_modern: bool = False
+
+
+_DRAFTS: Final = {
+    "draft-04": _Draft(jsonschema.Draft4Validator, drafts.DRAFT4),
+    "draft-06": _Draft(jsonschema.Draft6Validator, drafts.DRAFT6),
+    "draft-07": _Draft(jsonschema.Draft7Validator, drafts.DRAFT7),
+    "2019-09": _Draft(jsonschema.Draft201909Validator, drafts.DRAFT201909, True),
+    "2020-12": _Draft(jsonschema.Draft202012Validator, drafts.DRAFT202012, True),
+}
+
+
+class JsonSchema(Schema):
+    schema_type = "JSON"
+
+    def __init__(
+        self, text: str, references: Mapping[str, str], stored: bool, budget: limits.Budget
+    ) -> None:
+        document = json_text.load(text)
+        if not isinstance(document, dict | bool):
+            raise InvalidSchema("A JSON Schema is an object, true or false.")
+        self.canonical = json_text.compact(document)
+        self.normalized = json_text.compact(document, sort_keys=True)
+        draft = _draft_of(document)
+        if not stored:
+            _check(document, draft, budget)
+        try:
+            root = _resource(document, draft)
+            base = urldefrag(root.id() or "").url
+            registry = _registry(base, root, references, draft)
+            builder = Builder(draft.specification, draft.is_modern, budget)
+            self._root = builder.build(document, registry.resolver(base))
+        except (AttributeError, TypeError, ValueError) as error:
+            # The library takes for granted that all is valid, also what no meta-schema covers.
+            raise InvalidSchema(f"The schema has a malformed part: {brief(error)}.") from None
+        self._validator = draft.validator(document, registry=registry)
+
+    def breaks(self, writer: Self, sides: Sides) -> list[Break]:
+        return compare(Rules(sides), self._root, writer._root, sides.budget)
+
+    def _decode(self, payload: bytes) -> Decoded:
+        return Decoded(json_text.load_value(payload, json_text.finite), None)
+
+    def _encode(self, text: bytes, message: str | None) -> bytes:
+        value = json_text.load_value(text, json_text.finite)
+        try:
+            error = best_match(self._validator.iter_errors(value))
+        except (Unresolvable, re.error) as failure:
+            raise InvalidData(f"The schema cannot be applied: {brief(failure)}.") from None
+        if error:
+            path = error.json_path.removeprefix("$").removeprefix(".")
+            place = f"The field {brief(path)}" if path else "It"
+            raise InvalidData(f"{place} does not fit: {brief(error.message)}.")
+        return text.strip()  # Numbers keep all their digits.
+
+
+def _draft_of(document: Any, default: _Draft = _DRAFTS["draft-07"]) -> _Draft:
+    stated = str(document.get("$schema")) if isinstance(document, dict) else ""
+    return next((draft for name, draft in _DRAFTS.items() if name in stated), default)
+
+
+def _resource(document: Any, draft: _Draft) -> Resource[Any]:
+    if isinstance(document, bool):
+        return Specification.OPAQUE.create_resource(document)
+    if draft.is_modern and isinstance(document.get("definitions"), dict):
+        # Confluent's registry finds definitions under their new name too.
+        document["$defs"] = document["definitions"] | document.get("$defs", {})
+    return draft.specification.create_resource(document)
+
+
+def _registry(
+    base: str, root: Resource[Any], references: Mapping[str, str], draft: _Draft
+) -> Registry[Any]:
+    named = {}
+    for name, text in references.items():
+        document = json_text.load(text)
+        key = urldefrag(name).url.removeprefix("./")
+        named[key] = _resource(document, _draft_of(document, draft))
+
+    def retrieve(uri: str) -> Resource[Any]:
+        """A reference's name is what a $ref says, which may be relative to any `$id`."""
+        for name in sorted(named, key=len, reverse=True):
+            if f"/{uri}".endswith("/" + name.lstrip("./")):
+                return named[name]
+        raise NoSuchResource(uri)
+
+    resources = [(urljoin(base, name), one) for name, one in named.items()]
+    options: dict[str, Any] = {"retrieve": retrieve}
+    registry: Registry[Any] = Registry(**options)
+    registry = registry.with_resources([*named.items(), *resources]).crawl()
+    registry = registry.with_resource(base, root)
+    return registry.crawl()
+
+
+@cache
+def _meta_schemas() -> Registry[Any]:
+    """The drafts without `$schema`, at which the library would go back to its own validator."""
+    known = jsonschema_specifications.REGISTRY
+    resources = []
+    for uri in known:
+        contents = dict(known.contents(uri))
+        specification = drafts.specification_with(contents.pop("$schema"))
+        resources.append((uri, specification.create_resource(contents)))
+    registry: Registry[Any] = Registry()
+    return registry.with_resources(resources).crawl()
+
+
+def _check(document: Any, draft: _Draft, budget: limits.Budget) -> None:
+    check_type = draft.validator.VALIDATORS["type"]
+
+    def counted(*arguments: Any) -> Iterator[ValidationError]:
+        budget.step()
+        yield from check_type(*arguments)
+
+    # Repeated values do no harm, and the library looks for them in quadratic time.
+    keywords = {"type": counted, "uniqueItems": lambda *_: ()}
+    meta_schema = {k: v for k, v in draft.validator.META_SCHEMA.items() if k != "$schema"}
+    validator = jsonschema.validators.extend(draft.validator, keywords)
+    first = next(validator(meta_schema, registry=_meta_schemas()).iter_errors(document), None)
+    if error := first and best_match([first]):
+        place = "/".join(["#", *map(str, error.absolute_path)])
+        raise InvalidSchema(
+            f"The JSON Schema is invalid at {brief(place)}: {brief(error.message)}."
+        )

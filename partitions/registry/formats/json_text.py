@@ -1,0 +1,74 @@
+"""JSON as Avro schemas and JSON Schemas are written in it."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable
+from typing import Any, Final
+
+from partitions.registry.formats import limits
+from partitions.registry.formats.errors import InvalidData, InvalidSchema
+
+# An end is optional in each alternative, so that nothing is scanned twice.
+STRING: Final = r""""(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?"""
+_STRING_OR_COMMENT: Final = re.compile(STRING + r"|(//[^\n]*|/\*[\s\S]*?(?:\*/|\Z))")
+
+
+def without_comments(text: str) -> str:
+    """Blanks comments in the style of C. Everything else keeps its line and column."""
+    return _STRING_OR_COMMENT.sub(
+        lambda found: re.sub(r"[^\n]", " ", found[1]) if found[1] else found[0], text
+    )
+
+
+def load(text: str) -> Any:
+    try:
+        document = json.loads(text, parse_float=finite, parse_constant=finite)
+        compact(document).encode()
+    except json.JSONDecodeError as error:
+        raise InvalidSchema(f"The schema is not JSON: {_located(error)}.") from None
+    except UnicodeEncodeError:
+        raise InvalidSchema("The schema has half of a surrogate pair in a string.") from None
+    except ValueError:
+        raise InvalidSchema("The schema has a number that is not finite, or too long.") from None
+    level = [document]
+    for _ in range(limits.DEPTH_MAX + 1):
+        level = [
+            child
+            for parent in level
+            if isinstance(parent, dict | list)
+            for child in (parent.values() if isinstance(parent, dict) else parent)
+        ]
+    if level:
+        raise limits.too_deep()
+    return document
+
+
+def load_value(text: bytes, parse_float: Callable[[str], object] = float) -> Any:
+    """The JSON of a key or a value."""
+    try:
+        return json.loads(text.decode(), parse_float=parse_float, parse_constant=finite)
+    except json.JSONDecodeError as error:
+        raise InvalidData(f"It is not JSON: {_located(error)}.") from None
+    except UnicodeDecodeError:
+        raise InvalidData("It is not JSON: it is not UTF-8.") from None
+    except (ValueError, ArithmeticError):
+        raise InvalidData("It has a number that is not finite, or too long.") from None
+
+
+def compact(document: object, *, sort_keys: bool = False) -> str:
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":"), sort_keys=sort_keys)
+
+
+def _located(error: json.JSONDecodeError) -> str:
+    cause = error.msg.removesuffix(" at")
+    return f"{cause[0].lower()}{cause[1:]} at line {error.lineno}, column {error.colno}"
+
+
+def finite(text: str) -> float:
+    number = float(text)
+    if not math.isfinite(number):
+        raise ValueError(text)
+    return number

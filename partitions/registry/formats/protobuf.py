@@ -1,0 +1,258 @@
+"""Protobuf schemas, which arrive as .proto text or as a FileDescriptorProto in base64."""
+
+from __future__ import annotations
+
+import base64
+import importlib
+import re
+import threading
+from collections import OrderedDict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Final, Self
+
+from google.protobuf import json_format, message_factory
+from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
+from google.protobuf.descriptor_pool import DescriptorPool
+from google.protobuf.message import DecodeError, EncodeError, Message
+
+from partitions.registry.formats import json_text, limits, protobuf_rules, protoc
+from partitions.registry.formats.avro_data import read_long
+from partitions.registry.formats.comparison import Break, Sides, compare
+from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
+from partitions.registry.formats.protobuf_text import Printer, json_name
+from partitions.registry.formats.schema import Decoded, Schema
+
+_DESCRIPTOR: Final = "google/protobuf/descriptor.proto"
+_OWN_NAME: Final = "default"  # Confluent's registry calls every file so.
+_GOOGLE: Final = {
+    f"google/{folder}/{name}.proto": f"google.{folder}.{name}_pb2"
+    for folder, names in {
+        "protobuf": "any api descriptor duration empty field_mask source_context struct "
+        "timestamp type wrappers",
+        "type": "calendar_period color date datetime dayofweek decimal expr fraction interval "
+        "latlng localized_text money month phone_number postal_address quaternion timeofday",
+    }.items()
+    for name in names.split()
+}
+_TYPE: Final = 'syntax = "proto3"; package confluent.type; '
+_CONFLUENT: Final = {
+    "confluent/type/decimal.proto": _TYPE
+    + "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+    "confluent/type/variant.proto": _TYPE
+    + "message Variant { bytes metadata = 1; bytes value = 2; }",
+    protoc.META: f'syntax = "proto3"; package confluent; import "{_DESCRIPTOR}"; '
+    "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; "
+    "repeated Rule rules = 4; } "
+    "message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; } "
+    + " ".join(
+        f"extend google.protobuf.{json_name('_' + place)}Options {{ Meta {place}_meta = 1088; }}"
+        for place in ("file", "message", "field", "enum", "enum_value")
+    ),
+}
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/\r\n]++=*+")
+_COMPILED_BYTES_MAX: Final = 8 << 20
+
+
+class _Compiled:
+    """Descriptors of texts that were compiled before, so that shared references are so once."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._entries: OrderedDict[tuple[bytes, ...], bytes] = OrderedDict()
+        self._bytes = 0
+
+    def get(
+        self, source: protoc.Source, text: str, files: _Files, budget: limits.Budget
+    ) -> FileDescriptorProto:
+        key = (text.encode(), *(file.SerializeToString() for file in files.values()))
+        with self._lock:
+            if key in self._entries:
+                self._entries.move_to_end(key)
+                return FileDescriptorProto.FromString(self._entries[key])
+        file = source.compile(files, budget)
+        with self._lock:
+            if key not in self._entries:
+                self._entries[key] = file.SerializeToString()
+                self._bytes += sum(map(len, key)) + len(self._entries[key])
+            while self._bytes > _COMPILED_BYTES_MAX:
+                oldest, data = self._entries.popitem(last=False)
+                self._bytes -= sum(map(len, oldest)) + len(data)
+        return file
+
+
+_Files = dict[str, FileDescriptorProto]
+_compiled: Final = _Compiled()
+
+
+class _Loader:
+    """Finds imports among the references and the well-known files, and nowhere else."""
+
+    def __init__(self, references: Mapping[str, str], budget: limits.Budget) -> None:
+        self._references = references
+        self._budget = budget
+        self._open: set[str] = set()
+        self.files: _Files = {}  # Each file comes after those that it imports.
+
+    def load(self, text: str) -> FileDescriptorProto:
+        if _BASE64.fullmatch(text.strip()):
+            text = self._as_text(text.strip())  # So whatever is stored is known to compile.
+        source = protoc.Source(text)
+        return _compiled.get(source, text, self._closure(source.imports), self._budget)
+
+    def pool(self, file: FileDescriptorProto) -> DescriptorPool:
+        pool = DescriptorPool()
+        file.name = _OWN_NAME
+        while file.name in self.files:
+            file.name += "_"
+        try:
+            imports = [_DESCRIPTOR, *file.dependency, *file.option_dependency]
+            for one in (*self._closure(imports).values(), file):
+                pool.AddSerializedFile(one.SerializeToString())
+        except TypeError as error:
+            cause = str(error).removeprefix("Couldn't build proto file into descriptor pool: ")
+            raise InvalidSchema(f"The schema is not valid Protobuf: {brief(cause)}.") from None
+        return pool
+
+    def _as_text(self, text: str) -> str:
+        try:
+            file = FileDescriptorProto.FromString(base64.b64decode(text))
+            if not all(isinstance(one, str) for one in (*file.dependency, *file.option_dependency)):
+                raise DecodeError
+            return Printer(file, self.pool(file), False, self._budget).text()
+        except (DecodeError, ValueError, LookupError, TypeError):
+            raise InvalidSchema(
+                "The schema is neither the text of a .proto file nor a descriptor in base64."
+            ) from None
+
+    def _closure(self, names: Iterable[str]) -> _Files:
+        needed = set()
+        waiting = list(names)
+        while waiting:
+            self._budget.step()
+            if (name := waiting.pop()) not in needed:
+                needed.add(name)
+                file = self.files.get(name) or self._import(name)
+                waiting += [*file.dependency, *file.option_dependency]
+        return {name: file for name, file in self.files.items() if name in needed}
+
+    def _import(self, name: str) -> FileDescriptorProto:
+        if name in self._open:
+            raise InvalidSchema(f"The file {brief(name)} imports itself.")
+        self._open.add(name)
+        text = None if name == _DESCRIPTOR else self._references.get(name, _CONFLUENT.get(name))
+        if text is not None:
+            try:
+                file = self.load(text)
+            except InvalidSchema as error:
+                raise type(error)(f"The reference {brief(name)}: {brief(error, 800)}") from None
+        elif name in _GOOGLE:
+            module = importlib.import_module(_GOOGLE[name])
+            file = FileDescriptorProto.FromString(module.DESCRIPTOR.serialized_pb)
+            self._closure(file.dependency)
+        else:
+            raise InvalidSchema(
+                f'The import "{brief(name)}" is not among the references. Register that file '
+                "under a subject, and name it in a reference."
+            )
+        file.name = name
+        self.files[name] = file
+        return file
+
+
+class ProtobufSchema(Schema):
+    schema_type = "PROTOBUF"
+
+    def __init__(self, text: str, references: Mapping[str, str], budget: limits.Budget) -> None:
+        self._loader = _Loader(references, budget)
+        self._file = self._loader.load(text)
+        self._pool = self._loader.pool(self._file)
+        try:
+            self.canonical = Printer(self._file, self._pool, False, budget).text()
+            self.normalized = Printer(self._file, self._pool, True, budget).text()
+        except DecodeError:
+            raise InvalidSchema("The schema has an option with an invalid value.") from None
+        if not self.normalized.strip():
+            self.normalized = self.canonical
+        self._root = protobuf_rules.index(self._file, self._loader.files.values())
+
+    def formatted(self, name: str | None) -> str:
+        if name != "serialized":
+            return self.canonical
+        return base64.b64encode(self._file.SerializeToString()).decode()
+
+    def breaks(self, writer: Self, sides: Sides) -> list[Break]:
+        return compare(protobuf_rules.Rules(sides), self._root, writer._root, sides.budget)
+
+    @cached_property
+    def _indexes(self) -> dict[str, tuple[int, ...]]:
+        """Each message's full name, with the path of indexes by which records name it."""
+        found = {}
+
+        def add(scope: str, path: tuple[int, ...], messages: Sequence[DescriptorProto]) -> None:
+            for index, one in enumerate(messages):
+                name = f"{scope}.{one.name}".removeprefix(".")
+                if not one.options.map_entry:
+                    found[name] = (*path, index)
+                    add(name, found[name], one.nested_type)
+
+        file = self._file
+        if not file.message_type and len(file.public_dependency) == 1:  # It stands for its import.
+            file = self._loader.files[file.dependency[file.public_dependency[0]]]
+        add(file.package, (), file.message_type)
+        return found
+
+    @cached_property
+    def _names(self) -> dict[tuple[int, ...], str]:
+        return {path: name for name, path in self._indexes.items()}
+
+    def message_names(self) -> list[str]:
+        return list(self._indexes)
+
+    def _new(self, name: str) -> Message:
+        return message_factory.GetMessageClass(self._pool.FindMessageTypeByName(name))()
+
+    def _decode(self, payload: bytes) -> Decoded:
+        count, position = read_long(payload, 0)
+        path = []
+        for _ in range(min(count, limits.DEPTH_MAX)):
+            index, position = read_long(payload, position)
+            path.append(index)
+        name = self._names.get(tuple(path) if count else (0,))
+        if name is None:
+            raise InvalidData(f"The schema has no message with the indexes {brief(path, 60)}.")
+        message = self._new(name)
+        try:
+            message.ParseFromString(payload[position:])
+            value = json_format.MessageToDict(
+                message,
+                always_print_fields_with_no_presence=True,
+                preserving_proto_field_name=True,
+                descriptor_pool=self._pool,
+            )
+        except (DecodeError, json_format.Error, TypeError, ValueError) as error:
+            raise InvalidData(f"It cannot be read as {name}: {brief(error)}") from None
+        return Decoded(value, name)
+
+    def _encode(self, text: bytes, message: str | None) -> bytes:
+        name = message or next(iter(self._indexes), "")
+        if name not in self._indexes:
+            raise InvalidData(f"The schema has no message {brief(name)}".strip() + ".")
+        value, new = json_text.load_value(text), self._new(name)
+        if not isinstance(value, dict):
+            raise InvalidData(f"It must be an object with the fields of {name}.")
+        try:
+            json_format.ParseDict(value, new, descriptor_pool=self._pool)
+            payload = new.SerializeToString()
+        except (json_format.Error, EncodeError, TypeError, ValueError) as error:
+            raise InvalidData(brief(error, 400)) from None
+        path = self._indexes[name]
+        return b"".join(map(_zigzag, (0,) if path == (0,) else (len(path), *path))) + payload
+
+
+def _zigzag(number: int) -> bytes:
+    data, number = bytearray(), number << 1
+    while number > 0x7F:
+        data.append(number & 0x7F | 0x80)
+        number >>= 7
+    return bytes([*data, number])

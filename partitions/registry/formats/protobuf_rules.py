@@ -1,0 +1,172 @@
+"""Which changes of a Protobuf schema Confluent's registry takes for compatible.
+
+Fields are matched by number, and messages by their name within the package. Names of fields and
+all changes of enums are free, since neither is on the wire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
+from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
+
+from partitions.registry.formats.comparison import Break, Sides, Steps
+from partitions.registry.formats.protobuf_text import type_name
+
+# Types of one family can read each other's bytes.
+_FAMILIES: Final = {
+    member: family[0]
+    for family in (
+        (Field.TYPE_INT32, Field.TYPE_INT64, Field.TYPE_UINT32, Field.TYPE_UINT64),
+        (Field.TYPE_INT32, Field.TYPE_BOOL, Field.TYPE_ENUM),
+        (Field.TYPE_SINT32, Field.TYPE_SINT64),
+        (Field.TYPE_STRING, Field.TYPE_BYTES),
+        (Field.TYPE_FIXED32, Field.TYPE_SFIXED32),
+        (Field.TYPE_FIXED64, Field.TYPE_SFIXED64),
+        (Field.TYPE_FLOAT,),
+        (Field.TYPE_DOUBLE,),
+    )
+    for member in family
+}
+
+
+@dataclass(eq=False)
+class Message:
+    """A message, or a file as the message without a name that contains the others."""
+
+    name: str  # It is without the package.
+    proto: DescriptorProto
+    file: FileDescriptorProto
+    types: dict[str, Message]  # These are all messages of the schema and its imports.
+    nested: dict[str, Message] = field(default_factory=dict)
+
+    def oneof(self, member: Field) -> str | None:
+        if member.HasField("oneof_index") and not member.proto3_optional:
+            return self.proto.oneof_decl[member.oneof_index].name
+        return None
+
+    def label(self, member: Field) -> str:
+        """The label as it is written, which may be none."""
+        is_written = self.file.syntax in ("", "proto2") and not self.oneof(member)
+        if is_written or member.proto3_optional or member.label != Field.LABEL_OPTIONAL:
+            return Field.Label.Name(member.label).removeprefix("LABEL_").lower()
+        return ""
+
+    def kind(self, member: Field) -> str:
+        if member.type in _FAMILIES:
+            return "scalar"
+        if self.types[member.type_name].proto.options.map_entry:
+            return "map"
+        return "group" if member.type == Field.TYPE_GROUP else "message"
+
+    def place(self, member: Field) -> str:
+        return f"the field {self.name}.{member.name} (number {member.number})"
+
+
+def index(file: FileDescriptorProto, imported: Iterable[FileDescriptorProto]) -> Message:
+    types: dict[str, Message] = {}
+
+    def add(parent: Message, protos: Iterable[DescriptorProto]) -> Message:
+        package = f".{parent.file.package}" if parent.file.package else ""
+        for proto in protos:
+            name = f"{parent.name}.{proto.name}".removeprefix(".")
+            message = add(Message(name, proto, parent.file, types), proto.nested_type)
+            parent.nested[proto.name] = types[f"{package}.{name}"] = message
+        return parent
+
+    roots = [Message("", DescriptorProto(), one, types) for one in (*imported, file)]
+    return [add(root, root.file.message_type) for root in roots][-1]
+
+
+@dataclass(frozen=True)
+class Rules:
+    sides: Sides
+
+    def __call__(self, reader: Message, writer: Message) -> Steps[Message]:
+        found = [*self._presence(reader, writer), *self._oneofs(reader, writer)]
+        if not reader.name and reader.file.package != writer.file.package:
+            packages = reader.file.package or "none", writer.file.package or "none"
+            found.append(self._changed("PACKAGE_CHANGED", "the package", *packages))
+        written = {one.number: one for one in writer.proto.field}
+        for one in reader.proto.field:
+            self.sides.budget.step()
+            if one.number in written:
+                found += yield from self._field(reader, one, writer, written[one.number])
+        for name, message in writer.nested.items():
+            if message.proto.options.map_entry:
+                continue  # Its field has judged it.
+            if name in reader.nested:
+                found += yield reader.nested[name], message
+            else:
+                cause = f"is missing in {self.sides.reader}"
+                found.append(Break("MESSAGE_REMOVED", f"the message {message.name}", cause))
+        return found
+
+    def _field(
+        self, reader: Message, ours: Field, writer: Message, theirs: Field
+    ) -> Steps[Message]:
+        place = "" if reader.proto.options.map_entry else reader.place(ours)
+        names = type_name(ours).removeprefix("."), type_name(theirs).removeprefix(".")
+        kind = reader.kind(ours)
+        if kind != writer.kind(theirs):
+            kinds = f"a {kind} ({names[0]})", f"a {writer.kind(theirs)} ({names[1]})"
+            return [self._changed("FIELD_KIND_CHANGED", place, *kinds)]
+        if kind != "scalar":
+            inner = reader.types[ours.type_name], writer.types[theirs.type_name]
+            if kind != "map" and inner[0].name != inner[1].name:
+                return [self._changed("FIELD_NAMED_TYPE_CHANGED", place, *names)]
+            return [one._replace(field=one.field or place) for one in (yield inner)]
+        if _FAMILIES[ours.type] != _FAMILIES[theirs.type]:
+            return [self._changed("FIELD_SCALAR_KIND_CHANGED", place, *names)]
+        label, written = reader.label(ours), writer.label(theirs)
+        # Repeated numbers are packed, and a reader that expects a single one drops them all.
+        differs = label != written and (written == "repeated" or (label and written))
+        if differs and place and _FAMILIES[ours.type] != Field.TYPE_STRING:
+            return [self._changed("FIELD_NUMERIC_LABEL_CHANGED", place, label or "single", written)]
+        return []
+
+    def _presence(self, reader: Message, writer: Message) -> Iterator[Break]:
+        ours = {one.number for one in reader.proto.field}
+        theirs = {one.number for one in writer.proto.field}
+        for one in reader.proto.field:
+            if one.number not in theirs and one.label == Field.LABEL_REQUIRED:
+                cause = f"is required, and missing in {self.sides.writer}"
+                yield Break("REQUIRED_FIELD_ADDED", reader.place(one), cause)
+        # A oneof may go as a whole. Otherwise a lost member looks like a oneof that is not set.
+        kept = {reader.oneof(one) for one in reader.proto.field}
+        kept |= {writer.oneof(one) for one in writer.proto.field if one.number in ours}
+        for one in writer.proto.field:
+            oneof = writer.oneof(one)
+            if one.number not in ours and oneof and oneof in kept:
+                cause = f"of the oneof {oneof} is missing in {self.sides.reader}"
+                yield Break("ONEOF_FIELD_REMOVED", writer.place(one), cause)
+            elif one.number not in ours and one.label == Field.LABEL_REQUIRED:
+                cause = f"is required, and missing in {self.sides.reader}"
+                yield Break("REQUIRED_FIELD_REMOVED", writer.place(one), cause)
+
+    def _oneofs(self, reader: Message, writer: Message) -> Iterator[Break]:
+        """Fields that a writer can set together must not exclude each other for the reader."""
+        origins = {one.number: writer.oneof(one) or one.number for one in writer.proto.field}
+        members: dict[str, list[Field]] = {}
+        for one in reader.proto.field:
+            if (oneof := reader.oneof(one)) and one.number in origins:
+                members.setdefault(oneof, []).append(one)
+        for oneof, fields in members.items():
+            sources = {origins[one.number] for one in fields}
+            if len(sources) > 1:
+                several = sum(isinstance(source, int) for source in sources) > 1
+                yield Break(
+                    "MULTIPLE_FIELDS_MOVED_TO_ONEOF"
+                    if several
+                    else "FIELD_MOVED_TO_EXISTING_ONEOF",
+                    f"the oneof {reader.name}.{oneof}",
+                    f"keeps only one of the fields {', '.join(one.name for one in fields[:20])}, "
+                    f"of which {self.sides.writer} can set several",
+                )
+
+    def _changed(self, kind: str, place: str, ours: str, theirs: str) -> Break:
+        cause = f"is {theirs} in {self.sides.writer}, but {ours} in {self.sides.reader}"
+        return Break(kind, place, cause)

@@ -1,0 +1,168 @@
+"""Compiles the text of one .proto file with protoc, which grpcio-tools contains.
+
+protoc runs in a child process, where the system limits its time and memory, and where a crash
+harms nobody. It never sees a name that a user chose for an import, because it would look for
+that in its own include folders: each import is replaced with a number, under which the compiled
+dependency is handed to it.
+"""
+
+from __future__ import annotations
+
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto, FileDescriptorSet
+
+from partitions.registry.formats import limits
+from partitions.registry.formats.errors import InvalidSchema, brief
+from partitions.registry.formats.json_text import STRING, without_comments
+
+META: Final = "confluent/meta.proto"
+_INPUT: Final = "schema.proto"
+_IMPORT: Final = re.compile(
+    rf"{STRING}|\bimport\s*+(?P<how>(?:public|weak|option)\s*+)?(?P<name>(?:(?:{STRING})\s*+)++)"
+)
+_PLAIN_NAME: Final = re.compile(r"""(["'])([^"'\\\n]*)\1\s*""")
+# Confluent's Java clients spell out the entries of maps, which protoc forbids. A reserved name
+# takes the option's place while protoc runs.
+_MAP_ENTRY: Final = re.compile(rf"{STRING}|(\boption\s++map_entry\s*+=\s*+true\s*+;)")
+_MAP_MARK: Final = "quorate_map_entry"
+_CONFLUENT_OPTION: Final = re.compile(r"\(\s*\.?confluent\.\w+_meta\s*\)")
+_BRACKET: Final = re.compile(rf"{STRING}|([{{<])|([}}>])")
+_MEMORY_BYTES_MAX: Final = 2 << 30
+_STALLED_SECONDS: Final = 120
+_CHILD: Final = """
+import resource, sys, time
+folder, seconds, memory, *arguments = sys.argv[1:]
+for kind, limit in (("CORE", 0), ("CPU", int(seconds)), ("AS", int(memory))):
+    try:
+        resource.setrlimit(getattr(resource, "RLIMIT_" + kind), (limit, limit))
+    except (ValueError, OSError):
+        continue
+sys.path.append(folder)
+from grpc_tools._protoc_compiler import run_main
+status = run_main([argument.encode() for argument in arguments])
+print(time.process_time())
+sys.exit(status)
+"""
+
+
+class Source:
+    """The text of a .proto file, and the names that it imports."""
+
+    def __init__(self, text: str) -> None:
+        if "\0" in text:
+            raise InvalidSchema("The schema has a NUL character.")
+        self._text = without_comments(text.removeprefix("\ufeff"))
+        depth = 0
+        for found in _BRACKET.finditer(self._text):
+            depth += bool(found[1]) - bool(found[2])
+            if depth > limits.DEPTH_MAX:
+                raise limits.too_deep()
+        self.imports = [_name(one) for one in _IMPORT.finditer(self._text) if one["name"]]
+        if META not in self.imports and _CONFLUENT_OPTION.search(self._text):
+            # Confluent's registry knows its own options without the import.
+            self.imports.append(META)
+            self._text += f'\nimport "{META}";'
+
+    def compile(
+        self, files: Mapping[str, FileDescriptorProto], budget: limits.Budget
+    ) -> FileDescriptorProto:
+        """`files` has all that it imports, directly or not."""
+        aliases = {name: f"quorate-import-{index}.proto" for index, name in enumerate(files)}
+        names = {alias: name for name, alias in aliases.items()}
+        dependencies = FileDescriptorSet(file=files.values())
+        for name, file in zip(files, dependencies.file, strict=True):
+            _rename(file, aliases[name], aliases)
+
+        def aliased(found: re.Match[str]) -> str:
+            if not found["name"]:
+                return found[0]
+            lines = "\n" * found[0].count("\n")
+            return f'import {(found["how"] or "").strip()} "{aliases[_name(found)]}"{lines}'
+
+        text = _IMPORT.sub(aliased, self._text)
+        text = _MAP_ENTRY.sub(lambda one: f'reserved "{_MAP_MARK}";' if one[1] else one[0], text)
+        file = _run(text, dependencies, names, budget)
+        _rename(file, "", names)
+        for message in _all_messages(file.message_type):
+            # Confluent's clients count only the messages that the text shows.
+            message.nested_type.sort(key=lambda one: one.options.map_entry)
+            if _MAP_MARK in message.reserved_name:
+                message.reserved_name.remove(_MAP_MARK)
+                message.options.map_entry = True
+        return file
+
+
+def _all_messages(messages: Iterable[DescriptorProto]) -> Iterator[DescriptorProto]:
+    for message in messages:
+        yield message
+        yield from _all_messages(message.nested_type)
+
+
+def _name(found: re.Match[str]) -> str:
+    plain = _PLAIN_NAME.fullmatch(found["name"])
+    if not plain:
+        raise InvalidSchema(f"The import {brief(found['name'])} is not one plain string.")
+    return plain[2]
+
+
+def _rename(file: FileDescriptorProto, name: str, names: Mapping[str, str]) -> None:
+    file.name = name
+    file.dependency[:] = [names[one] for one in file.dependency]
+    file.option_dependency[:] = [names[one] for one in file.option_dependency]
+
+
+def _run(
+    text: str, dependencies: FileDescriptorSet, names: Mapping[str, str], budget: limits.Budget
+) -> FileDescriptorProto:
+    budget.look()
+    spec = find_spec("grpc_tools")
+    assert spec and spec.origin
+    command = [sys.executable, "-I", "-S", "-c", _CHILD, str(Path(spec.origin).parent.parent)]
+    command += [str(limits.WORK_SECONDS_MAX), str(_MEMORY_BYTES_MAX), "protoc"]
+    command += ["--proto_path=source", "--descriptor_set_in=in", "--descriptor_set_out=out"]
+    command += ["--retain_options", _INPUT]
+    with tempfile.TemporaryDirectory(prefix="quorate-protoc-") as name:
+        folder = Path(name)
+        (folder / "source").mkdir()
+        (folder / "source" / _INPUT).write_bytes(text.encode())
+        (folder / "in").write_bytes(dependencies.SerializeToString())
+        with (folder / "errors").open("w+", encoding="utf-8", errors="replace") as errors:
+            try:
+                child = subprocess.run(
+                    command,
+                    cwd=folder,
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=errors,
+                    timeout=_STALLED_SECONDS,
+                    check=False,
+                )
+            except subprocess.TimeoutExpired:
+                raise budget.exceeded() from None
+            if child.returncode in (-signal.SIGXCPU, -signal.SIGKILL):
+                raise budget.exceeded()
+            if child.returncode:
+                errors.seek(0)
+                raise InvalidSchema(_complaint(errors.read(1 << 16), names))
+        limits.count_child(float(child.stdout))
+        return FileDescriptorSet.FromString((folder / "out").read_bytes()).file[0]
+
+
+def _complaint(output: str, names: Mapping[str, str]) -> str:
+    output = re.sub(r"quorate-import-\d+\.proto", lambda one: names.get(one[0], one[0]), output)
+    output = output.replace(f"source/{_INPUT}", _INPUT)
+    lines = [
+        re.sub(rf"^{_INPUT}:(\d+):(\d+):", r"Line \1, column \2:", line).removeprefix(f"{_INPUT}: ")
+        for line in output.splitlines()
+        if "warning:" not in line.lower() and not re.match(r"[WI]\d{4} ", line)
+    ]
+    return f"The schema is not valid Protobuf. {brief(' '.join(lines[:3]), 600)}".strip()
