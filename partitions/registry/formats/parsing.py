@@ -66,9 +66,8 @@ def require(*schema_types: str) -> None:
     ]
     if missing:
         raise MissingLibrary(
-            "Schemas need packages of the extra `registry`: "
-            f"pip install {' '.join(missing)} "
-            "(docs/start/install.md)"
+            f"Schemas need packages that are not installed: pip install {' '.join(missing)} "
+            "(they are in the extra `registry`; see docs/start/install.md)"
         )
 
 
