@@ -2,8 +2,9 @@
 
 Parts: start; produce, latency, consume, validation, idle, groups, connections, sessions; members,
 commits, load and assignments of groups; transactions, beside Kafka if Java is here; compaction,
-and what it costs producers (compaction-load); storm, which starves the machine for up to four
-minutes; kafka: the same client against Apache Kafka (needs Java and Maven), queues: share groups
+and what it costs producers (compaction-load); registry (SUBJECTS); storm, which starves the
+machine for up to four minutes;
+kafka: the same client against Apache Kafka (needs Java and Maven), queues: share groups
 beside those of Apache Kafka and RabbitMQ's queues, meta: the embeddable store against etcd (needs
 Go), store-memory: members of a full store (QUOTA_MIB, VALUE_BYTES),
 syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
@@ -38,6 +39,7 @@ from bench.frames import frame
 from bench.kafka import bench_kafka
 from bench.large.run import bench_large
 from bench.queues import bench_queues
+from bench.registry.run import bench_registry
 from bench.rounds import Figures, in_turn
 from bench.scale import bench_scale
 from bench.security.rights import bench_rights
@@ -234,6 +236,7 @@ PARTS: dict[str, Callable[[BenchCluster], None]] = {
     "storm": bench_storm,
     "transactions": bench_transactions,
     "compaction-load": bench_compaction_load,
+    "registry": bench_registry,
     "kafka": bench_kafka,
     "queues": bench_queues,
 }

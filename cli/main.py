@@ -44,6 +44,7 @@ COMMANDS = {
     "group": Entry(
         "cli.commands.group", "group", "Consumer groups: members, lag, moving their offsets."
     ),
+    "registry": Entry("cli.commands.registry", "registry", "Run a schema registry."),
     "txn": Entry("cli.commands.txn", "txn", "Transactions: state, and the end of those that hang."),
     "config": Entry("cli.commands.config", "config", "Show and change settings, check files."),
     "quota": Entry("cli.commands.quota", "quota", "Limit what clients may send and receive."),

@@ -76,7 +76,7 @@ def _bad_days() -> Iterator[Callable[[int], Kafka]]:
 def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     """The session's Kafka broker; topics created during a test are deleted after it.
 
-    `kafka.bootstrap` is its address.
+    `kafka.bootstrap` is its address, and `kafka.schema_registry` the URL of an empty registry.
     """
     marker = _marker(request.node)
     if marker is None:
@@ -87,7 +87,8 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
         if faults := request.config.pluginmanager.get_plugin(Faults.NAME):
             faults.watch(request.node, broker)
     before = broker.topics()
-    yield broker
+    with broker.own_schema_registry():
+        yield broker
     if marker is not None:
         broker.heal()
     broker.delete_topics(broker.topics() - before)

@@ -8,10 +8,11 @@ so they import none of our packages by name: the program may have its own `raftl
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property, partial
 from pathlib import Path
 from runpy import run_path
@@ -31,6 +32,10 @@ ONE_BROKER = (
     "--unsafe-no-fsync",
     "--stop-with-stdin",
     "--output=json",
+)
+REGISTRY = (
+    *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
+    *("--timeout=60", "--profile=none", f"--client-config={os.devnull}"),
 )
 
 
@@ -55,6 +60,26 @@ class Kafka:
         self.bootstrap = bootstrap
         """The bootstrap servers for clients: host:port, separated by commas."""
         self._process = process
+        self._registries: list[_Registry] = []
+        """The last one is in use."""
+        self._turn = Lock()
+
+    @property
+    def schema_registry(self) -> str:
+        """The URL of a schema registry on these brokers, which is started when first used."""
+        with self._turn:
+            if not self._registries:
+                raise RuntimeError("use it in a block `with kafka.own_schema_registry():`")
+            return self._registries[-1].url()
+
+    @contextmanager
+    def own_schema_registry(self) -> Iterator[None]:
+        """In this block, `schema_registry` is a new and empty one. Its topic stays."""
+        self._registries.append(_Registry(self))
+        try:
+            yield
+        finally:
+            self._registries.pop().stop()
 
     def topics(self) -> set[str]:
         """The names of all topics except internal ones."""
@@ -168,6 +193,26 @@ class Kafka:
         return self._process.do(command, *arguments)
 
 
+class _Registry:
+    """A schema registry that may not have been started yet."""
+
+    def __init__(self, kafka: Kafka) -> None:
+        self._kafka = kafka
+        self._url = ""
+        self._stack = ExitStack()
+        self.stop = self._stack.close
+
+    def url(self) -> str:
+        if not self._url:
+            used = self._kafka.topics()
+            names = ("_schemas", *(f"_schemas-{number + 2}" for number in range(len(used))))
+            topic = next(name for name in names if name not in used)
+            where = (f"--bootstrap={self._kafka.bootstrap}", f"--topic={topic}")
+            process = self._stack.enter_context(_quorate(*REGISTRY, *where))
+            self._url = process.read("schema registry")["url"]
+        return self._url
+
+
 class Process:
     """A `quorate` subprocess, which reads commands and prints results as JSON."""
 
@@ -176,14 +221,14 @@ class Process:
         self._complaints = complaints
         self._turn = Lock()
 
-    def read(self) -> Any:
+    def read(self, what: str = "broker") -> Any:
         """Read the next line. Raises RuntimeError if the process failed; it has its own
         time-out."""
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
             self._complaints.seek(0)
-            raise RuntimeError(f"no broker: {self._complaints.read().decode(errors='replace')}")
+            raise RuntimeError(f"no {what}: {self._complaints.read().decode(errors='replace')}")
         return json.loads(line)
 
     def do(self, command: str, *arguments: Any) -> Any:
@@ -228,7 +273,9 @@ def _quorate(*command: str) -> Iterator[Process]:
 def kafka_broker() -> Iterator[Kafka]:
     """A new broker on a free port of 127.0.0.1; it is removed with all data after the block."""
     with _quorate(*ONE_BROKER) as process:
-        yield Kafka(process.read()["bootstrap"])
+        kafka = Kafka(process.read()["bootstrap"])
+        with kafka.own_schema_registry():
+            yield kafka
 
 
 @contextmanager
@@ -236,4 +283,6 @@ def bad_day(brokers: int = 3) -> Iterator[Kafka]:
     """New brokers with fault injection."""
     with _quorate("jepsen", "brokers", str(brokers)) as process:
         _, bootstrap = process.read()
-        yield Kafka(bootstrap, process)
+        kafka = Kafka(bootstrap, process)
+        with kafka.own_schema_registry():
+            yield kafka

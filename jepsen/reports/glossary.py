@@ -51,7 +51,7 @@ MEANINGS: Final = {
     "duplicate-copy": "a record was copied more often than it may be",
     "lost-copy": "a record is missing in the copy",
     "repeated-copy": "a member polled a record again without a rebalance",
-    "lost-deletion": "the deletion of a key is missing in a compacted topic",
+    "lost-deletion": "the deletion of a key or a subject is missing",
     "lost-value": "the latest value of a key is missing in a compacted topic",
     "lost-change": "a broker does not know an acknowledged change of a topic",
     # groups
@@ -75,7 +75,13 @@ MEANINGS: Final = {
     "unexpected-key": "a read has an account that was never opened",
     "wrong-total": "the balances do not add up to the total",
     "counter-out-of-bounds": "no choice of the additions so far gives the value that was read",
-    "duplicate-id": "the same id was generated twice",
+    "duplicate-id": "the same id was given out twice",
+    # schemas
+    "duplicate-version": "one version of a subject has two schemas",
+    "registered-twice": "one schema got two ids, or two versions of a subject",
+    "lost-schema": "a read lacks a schema that was acknowledged or read before",
+    "unexpected-schema": "a read has a schema whose registration had failed, or had not begun",
+    "version-gap": "the versions of a subject do not count from 1",
     # locks and watches
     "duplicate-token": "two holders of a lock got the same fencing token",
     "overlapping-holds": "two processes held the lock at once",

@@ -14,6 +14,7 @@ from jepsen.systems.kafka import Kafka, KafkaAcksOne
 from jepsen.systems.postgres import Postgres
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.redis import Redis
+from jepsen.systems.registry import SchemaRegistry
 from jepsen.systems.store import Store, StoreAsEtcd
 from jepsen.systems.syncobj import PySyncObj, SyncObj
 from jepsen.systems.system import System
@@ -30,5 +31,6 @@ SYSTEMS: Final[dict[str, type[System]]] = Registry(
         "pysyncobj": PySyncObj,
         "redis": Redis,
         "postgres": Postgres,
+        "registry": SchemaRegistry,
     }
 )

@@ -1,9 +1,9 @@
 """Workloads: the operations of the clients, and the checkers for their histories.
 
 `workload` has the interface, `bases` what several share, and `judging` the checks of all. `queue`,
-`copy`, `offsets`, `share`, `table` and `admin` are for logs like Kafka's, the others for databases.
-Workloads are pure: the operations depend on the seed, and `jepsen.live` or a simulation executes
-them.
+`copy`, `offsets`, `share`, `table` and `admin` are for logs like Kafka's, `schemas` is for a schema
+registry, the others are for databases. Workloads are pure: the operations depend on the seed, and
+`jepsen.live` or a simulation executes them.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from jepsen.workloads.offsets import Offsets
 from jepsen.workloads.queue import Queue, Subscribe, Transactions
 from jepsen.workloads.register import Register
 from jepsen.workloads.registers import LongFork, RwRegister
+from jepsen.workloads.schemas import Schemas
 from jepsen.workloads.set import Set
 from jepsen.workloads.share import Share
 from jepsen.workloads.table import Table
@@ -49,6 +50,7 @@ WORKLOADS: Final[dict[str, Callable[[], Workload]]] = Registry(
         "long-fork": LongFork,
         "counter": Counter,
         "unique-ids": UniqueIds,
+        "schemas": Schemas,
     }
 )
 """Classes by name. Each run creates a new workload."""

@@ -1,5 +1,18 @@
-"""The schema registry: a client of the brokers, which keeps the schemas of keys and values.
+"""The schema registry: a client of the brokers, with its state in the compacted topic `_schemas`.
 
-`formats` knows Avro, Protobuf and JSON Schema: it parses them, decides which changes are
-compatible, and turns values into JSON and back. It knows nothing of subjects, ids or Kafka.
+Any number of instances serve at once, and none of them is a leader. Each has all schemas in memory.
+The logic is coroutines over `partitions.client`, so it also runs against simulated brokers; HTTP is
+in `cli.registry`.
+
+Rules:
+
+- An id has one schema, for ever. A change is only committed if no other record lies between the
+  state that it was decided on and its own records (`writer`). The log remembers the highest id even
+  if that schema is deleted (`records`), or its record is unreadable (`state`).
+- What one instance has acknowledged, every instance answers: a read first asks where the log ends
+  (`reader`). Only a known id is answered from memory, so a deletion is acknowledged a little later.
+- Schemas are parsed only for the request that needs it, never on the event loop and never while the
+  writer is held (`checks`). `formats` knows Avro, Protobuf and JSON Schema, but no subjects or ids.
+
+Start reading at `registry`, then `writer` and `changes`.
 """

@@ -85,3 +85,15 @@ def test_usual_spellings():
     assert '"[::]:9192"' in found
     assert '- {"name":"a"}' in found and '- {"name":"b"}' in found
     assert set(re.findall("namespace: (.*)", found)) == {'"123"'}
+
+
+def test_the_registry_is_as_protected_as_the_brokers_and_none_of_their_pods():
+    assert "quorate-registry" not in template()
+    found = template("registry: {enabled: true}", "--show-only=templates/registry.yaml")
+    assert set(re.findall("app.kubernetes.io/name: (.*)", found)) == {"quorate-registry"}
+    assert "--unsafe-no-tls" in found and "--unsafe-no-login" in found
+    secure = "logins: {enabled: true}, tls: {enabled: true, issuerRef: {name: ca}}"
+    found = template(f"{{registry: {{enabled: true}}, networkPolicy: {{enabled: true}}, {secure}}}")
+    assert "--unsafe" not in found and "--tls-cert=/etc/quorate/tls/tls-combined.pem" in found
+    assert "    - quorate-registry.default.svc\n" in found
+    assert found.count("kind: NetworkPolicy") == 2

@@ -23,7 +23,15 @@ from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
-from tests.interop import administration, broker_batches, franz, installation, moving, pythons
+from tests.interop import (
+    administration,
+    broker_batches,
+    franz,
+    installation,
+    moving,
+    pythons,
+    registry,
+)
 from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import apiserver
 from tests.interop.etcd import parts as etcd_parts
@@ -171,6 +179,16 @@ def main() -> int:
     parser.add_argument("--only", default="", help="quorate alone, and what has this in its name")
     parser.add_argument("--verbose", action="store_true", help="what is printed by what fails")
     given = parser.parse_args()
+    schemas = [r for r in registry.ROWS if given.only in r.name and is_installed(r.name, r.install)]
+    if given.only.startswith(registry.PREFIX):  # these need neither Java nor a shared cluster
+        for called, results in table([Quorate], registry.run(schemas)):
+            show(called, results, given.verbose)
+        return 0
+    return compare(given, schemas)
+
+
+def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
+    """Run what is wanted; the exit code."""
     java = is_installed("Kafka's tools and brokers", jars.install)
     go = is_installed("the tests of franz-go", franz.install)
     wanted = [each for each in PROGRAMS if given.only in each.name]
@@ -192,6 +210,7 @@ def main() -> int:
         administration.run(RULES) if java and given.only in administration.NAME else (),
         old_rows.run(given.only, clients, systems),
         broker_batches.run(given.only, clients),
+        registry.run(schemas),
         installation.run(installs),
         pythons.run(versions),
         table(stores, etcd_parts.run(for_etcd, stores)),
@@ -204,6 +223,7 @@ def main() -> int:
         return 0
     not_run = {each.name for each in PROGRAMS if each not in programs}
     not_run.update(installation.ROWS.keys() - installs, pythons.VERSIONS.keys() - versions)
+    not_run.update(each.name for each in registry.ROWS if each not in schemas)
     if not moves:
         not_run.add(moving.NAME)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])

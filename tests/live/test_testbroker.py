@@ -41,6 +41,30 @@ def test_fresh(kafka, number):
     consumer.close()
     assert (message.offset(), message.value()) == (0, number.encode())
 """,
+    "test_schemas.py": """
+import json
+from urllib.request import Request, urlopen
+import pytest
+
+def register(url, schema):
+    body = json.dumps({"schema": json.dumps(schema)}).encode()
+    request = Request(f"{url}/subjects/s/versions", body, {"Content-Type": "application/json"})
+    with urlopen(request) as response:
+        return json.load(response)["id"]
+
+@pytest.fixture(scope="session")
+def shared(kafka_broker):
+    assert register(kafka_broker.schema_registry, "boolean") == 1
+    return kafka_broker.schema_registry
+
+@pytest.mark.parametrize("schema", ["int", "string"])
+def test_empty(kafka, schema):
+    assert not kafka.topics()
+    assert register(kafka.schema_registry, schema) == 1
+
+def test_beside_that_of_the_session(shared, kafka):
+    assert register(kafka.schema_registry, "int") == register(shared, "boolean") == 1
+""",
     "test_killed.py": """
 import os, signal
 
@@ -113,3 +137,9 @@ def test_nothing_is_left_when_the_tests_are_killed(project: Path) -> None:
 def test_projects_that_do_not_use_it_import_nothing_of_it(project: Path) -> None:
     done = run(project, "test_without.py")
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.soak
+def test_each_test_has_an_empty_schema_registry(project: Path) -> None:
+    done = run(project, "test_schemas.py", "-p", "no:randomly")
+    assert "3 passed" in done.stdout, done.stdout + done.stderr

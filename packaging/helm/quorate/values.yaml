@@ -56,6 +56,23 @@ external:
   annotations: {}
   loadBalancerSourceRanges: []
 
+# A schema registry at NAME-registry:8081 (docs/reference/registry.md). It has the same TLS and logins
+# as the brokers: without them, whoever reaches it may change every subject.
+registry:
+  enabled: false
+  replicas: 2
+  # With logins: a Secret with the key client.properties, for a user of its own. Empty: the admin.
+  existingSecret: ""
+  # With TLS: a Secret like tls.existingSecret, whose certificate names the registry. Empty: the
+  # brokers' one, which must name it too; that of tls.issuerRef does.
+  tlsSecret: ""
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+    limits:
+      memory: 1Gi
+
 persistence:
   # Empty: the default class. Its disks must really write on fsync. Neither value can be changed by
   # an upgrade.

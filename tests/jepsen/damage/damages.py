@@ -65,6 +65,17 @@ SHAPES = {
             "letter's offset": "letters * 1",
         },
     ),
+    "schemas": Shape(
+        "register delete",
+        "read look",
+        {
+            "id": "register 2",
+            "version": "register 3",
+            "row": "read 1",
+            "number": "read 1 * *",
+            "schema": "look 1",
+        },
+    ),
     "register": Shape("write cas", "read", {"value": "read 1"}),
     "append": Shape("txn", "", {"element": "txn =r 2", "value": "txn =r 2 *"}),
     **dict.fromkeys(("rw-register", "long-fork"), Shape("txn", "", {"value": "txn =r 2"})),

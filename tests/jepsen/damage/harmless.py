@@ -183,6 +183,45 @@ def _last_looks_fit(damage: Damage) -> bool:
     )
 
 
+def _schemas_fit(damage: Damage) -> bool:
+    """No two answers contradict each other, and each read fits the changes before it."""
+    ops = _timed(damage)
+    ends = [(op.time, op._replace(time=ended)) for op, outcome, ended in ops if outcome == OK]
+    rows = [(*op.value, op.time) for _, op in ends if op.f == "register"]
+    reads = [(begun, op) for begun, op in ends if op.f == "read"]
+    rows += [(op.value[0], s, i, v, op.time) for _, op in reads for v, i, s in op.value[1]]
+    looks = [(begun, op) for begun, op in ends if op.f == "look"]
+    ids = {row[1:3] for row in rows}
+    found = ids | {(op.value[1], op.value[0]) for _, op in looks if op.value[1] is not None}
+    places = {(subject, s, v) for subject, s, _, v, _ in rows}
+
+    def may_be_gone(subject: str, by: int) -> bool:
+        return any(op.f == "delete" and op.value == subject and op.time <= by for op, _, _ in ops)
+
+    def is_gone(subject: str, by: int) -> bool:
+        return any(op.f == "delete" and op.value == subject and op.time < by for _, op in ends)
+
+    def fits(begun: int, op: Op) -> bool:
+        key, result = op.value
+        known = [row for row in rows if row[0 if op.f == "read" else 2] == key]
+        needed = {s for name, s, _, _, at in known if at < begun and not may_be_gone(name, op.time)}
+        seen = [s for _, _, s in result] if op.f == "read" else [result] * (result is not None)
+        if not needed <= set(seen) or (seen and any(is_gone(row[0], begun) for row in known)):
+            return False
+        tried = [each.value for each, _, _ in ops if each.f == "register" and each.time <= op.time]
+        return op.f == "look" or all(
+            v == number and [key, s] in [each[:2] for each in tried]
+            for number, (v, _, s) in enumerate(result, 1)
+        )
+
+    return (
+        len(ids) == len(dict(ids))
+        and len(found) == len({i for _, i in found})
+        and len(places) == len({p[:2] for p in places}) == len({p[::2] for p in places})
+        and all(fits(*each) for each in reads + looks)
+    )
+
+
 def _is_concurrent(damage: Damage) -> bool:
     """The element's write was not acknowledged before the read began."""
     before = _ops(damage.history[: damage.begun], "add|txn")
@@ -274,6 +313,7 @@ HARMLESS = (
     Harmless("long-fork", ".*", "only the order of the writes is promised", _reads_agree),
     Harmless("counter", ".*", "additions that are concurrent or unknown explain it", _sums_fit),
     Harmless("unique-ids", ".*", "ids only have to differ", _ids_differ),
+    Harmless("schemas", ".*", "no other answer contradicts it", _schemas_fit),
     Harmless("admin", ".*", "brokers only have to agree at the end", _last_looks_fit),
     Harmless("share", "change count of poll", "a response may have been lost"),
     Harmless("share", "drop record of poll", "it is delivered again", _is_unused),

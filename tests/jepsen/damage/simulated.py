@@ -8,7 +8,9 @@ from functools import cache
 from jepsen import runs
 from jepsen.histories.operation import Op
 from jepsen.simulated import run_seed
+from partitions.testing.logs import quiet_logs
 from tests.jepsen.damage import store_runs
+from tests.partitions.registry import runs as registry_runs
 
 SEED = 1
 SCENARIOS = {
@@ -26,6 +28,9 @@ def history_of(workload: str) -> list[Op]:
     """As it is read from a file."""
     if workload in SCENARIOS:
         history = run_seed(workload, SCENARIOS[workload], SEED).history
+    elif workload == "schemas":
+        with quiet_logs():
+            history = registry_runs.history_of(SEED)
     else:
         history = store_runs.history_of(workload, SEED)
     history = [Op(*each) for each in json.loads(json.dumps(history))]

@@ -352,3 +352,57 @@ class JobsClient:
 
     def close(self) -> None:
         """Nothing to close."""
+
+
+class Subjects:
+    """A schema registry. It is its only client, too."""
+
+    def __init__(self) -> None:
+        self.subjects: defaultdict[str, list[int]] = defaultdict(list)
+        self.ids: dict[int, int] = {}
+        """By schema."""
+        self._given = count(1)
+
+    def client(self) -> Client:
+        return self
+
+    def new_id(self) -> int:
+        return next(self._given)
+
+    def versions(self, subject: str) -> list[int]:
+        return self.subjects[subject]
+
+    def invoke(self, f: str, value: Any) -> Any:
+        if f == "delete":
+            del self.ids[self.subjects.pop(value)[0]]
+            return value
+        key, schema = value
+        if f == "look":
+            return [key, next((each for each in self.ids if self.ids[each] == key), None)]
+        if f == "read":
+            return [
+                key,
+                [[n, self.ids[each], each] for n, each in enumerate(self.versions(key), 1)],
+            ]
+        if schema not in self.ids:
+            self.ids[schema] = self.new_id()
+        if schema not in self.subjects[key]:
+            self.subjects[key].append(schema)
+        return [key, schema, self.ids[schema], self.subjects[key].index(schema) + 1]
+
+    def close(self) -> None:
+        """Nothing to close."""
+
+
+class Reusing(Subjects):
+    """Forgets the ids of deleted schemas."""
+
+    def new_id(self) -> int:
+        return max(self.ids.values(), default=0) + 1
+
+
+class Behind(Subjects):
+    """Reads lack the latest version."""
+
+    def versions(self, subject: str) -> list[int]:
+        return self.subjects[subject][:-1]

@@ -28,6 +28,7 @@ from tests.jepsen.memory import (
 )
 from tests.jepsen.reports.links import assert_linked
 from tests.jepsen.workloads.services import (
+    Behind,
     Careless,
     Changes,
     Deaf,
@@ -40,13 +41,15 @@ from tests.jepsen.workloads.services import (
     Losing,
     Partial,
     Repeating,
+    Reusing,
+    Subjects,
     Table,
     Topics,
     Unfenced,
     Unlocked,
 )
 
-State = Memory | Logs | Group | Changes | Topics | Table | Jobs
+State = Memory | Logs | Group | Changes | Topics | Table | Jobs | Subjects
 
 STATES: dict[str, Callable[[], State]] = {
     "queue": Logs,
@@ -57,6 +60,7 @@ STATES: dict[str, Callable[[], State]] = {
     "admin": Topics,
     "table": Table,
     "share": Jobs,
+    "schemas": Subjects,
 }
 """By kind of client."""
 CLIENTS = 4
@@ -156,6 +160,8 @@ def test_a_system_that_keeps_its_promises(name: str) -> None:
         ("share", Losing, "lost-write"),
         ("share", Discarding, "lost-write"),
         ("share", Unlocked, "two-holders"),
+        ("schemas", Reusing, "duplicate-id"),
+        ("schemas", Behind, "lost-schema"),
         ("watch", Deaf, "missing-event"),
         ("watch", Partial, "torn-transaction"),
         ("offsets", Unfenced, "zombie-commit"),

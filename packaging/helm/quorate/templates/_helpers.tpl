@@ -9,6 +9,12 @@ app.kubernetes.io/name: quorate
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* Another name, so that the brokers' services and budget do not select these pods. */}}
+{{- define "quorate.registrySelector" -}}
+app.kubernetes.io/name: quorate-registry
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
 {{- define "quorate.labels" -}}
 {{ include "quorate.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}

@@ -18,6 +18,12 @@ spec:
     - {{ $name }}.{{ .Release.Namespace }}.svc
     - {{ $name }}.{{ .Release.Namespace }}
     - {{ $name }}
+    {{- if .Values.registry.enabled }}
+    - {{ $name }}-registry.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+    - {{ $name }}-registry.{{ .Release.Namespace }}.svc
+    - {{ $name }}-registry.{{ .Release.Namespace }}
+    - {{ $name }}-registry
+    {{- end }}
     {{- if .Values.external.enabled }}
     - "*.{{ .Values.external.domain }}"
     {{- end }}

@@ -17,6 +17,12 @@ spec:
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if .Values.registry.enabled }}
+    - ports: [{port: 9092}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "quorate.registrySelector" . | nindent 14 }}
+    {{- end }}
     - ports: [{port: 9644}]
       {{- with .Values.networkPolicy.metricsFrom }}
       from: {{- toYaml . | nindent 8 }}

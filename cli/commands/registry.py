@@ -1,0 +1,71 @@
+"""`quorate registry`: the schema registry."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.shared_options import Target, output_option, target_options
+from cli.terminal.output import echo, emit_json, flush_stdout
+from cli.web.options import Listener, listener_options
+
+if TYPE_CHECKING:
+    from partitions.registry.state import State
+
+
+@click.group()
+def registry() -> None:
+    """Run a schema registry. `quorate schema` uses one."""
+
+
+@registry.command(epilog="Example: quorate registry serve --bootstrap 127.0.0.1:9092")
+@click.option(
+    "--topic",
+    default="_schemas",
+    show_default=True,
+    help="The topic that has the schemas. It is created if it does not exist.",
+)
+@click.option(
+    "--replication-factor",
+    type=click.IntRange(1, 7),
+    help="Of that topic, if it is created.  [default: 3, or as many as there are brokers]",
+)
+@listener_options(8081)
+@output_option
+@target_options
+def serve(
+    topic: str, replication_factor: int | None, listener: Listener, output: str, target: Target
+) -> None:
+    """Serve Confluent's REST API for Avro, Protobuf and JSON Schema, until Ctrl-C.
+
+    The schemas are in a topic, so any number of instances can serve at once. It prints its URL when
+    it has read them; its log goes to stderr.
+
+    If its client settings have a login, that is the registry's own. Its users then log in with
+    their Kafka names and passwords, and the access rules of a subject's topic apply to them.
+    """
+    from cli.registry.extra import require
+
+    require()
+    from cli import logs
+    from cli.registry import serving
+    from cli.web import running
+    from cli.web.logins import Logins
+
+    logs.configure("json" if output == "json" else "text", "stderr")
+    logins = Logins(target)
+    with running.listening(listener, has_login=logins.required) as port:
+        on_ready = partial(_tell, output, port.url)
+        running.run(partial(serving.serve, logins, port, topic, replication_factor, on_ready))
+
+
+def _tell(output: str, url: str, state: State) -> None:
+    counts = {"subjects": len(state.subjects), "schemas": len(state.schemas)}
+    if output == "json":
+        emit_json({"url": url, **counts, "skipped_records": state.skipped})
+    else:
+        told = ", ".join(f"{name}: {count}" for name, count in counts.items())
+        echo(f"The schema registry serves at {url} ({told}).")
+    flush_stdout()

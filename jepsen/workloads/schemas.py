@@ -1,0 +1,77 @@
+"""Clients register schemas in the same few subjects at once, and read them at other instances.
+
+Now and then a process registers a schema in a subject of its own, and deletes it for good: its id
+must not be given out again.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from random import Random
+from typing import ClassVar, Final
+
+from jepsen.checkers import schemas
+from jepsen.checkers.schemas import SHORT_LIVED
+from jepsen.checkers.verdict import Verdict
+from jepsen.histories.operation import OK, Op
+from jepsen.workloads.workload import Invocation
+
+SUBJECTS: Final = 3
+"""In use at the same time."""
+SCHEMAS: Final = 20
+"""After so many new ones, other subjects are used."""
+REPEATED: Final = 3
+"""A registration may repeat one of so many recent schemas."""
+
+
+class Schemas:
+    """See `Workload`. A schema is a number, and all are compatible."""
+
+    client: ClassVar[str] = "schemas"
+    checks: ClassVar[str] = "an id has one schema, and every instance has what was acknowledged"
+    reads_last: ClassVar[bool] = True
+
+    def __init__(self) -> None:
+        self._schemas = self._short_lived = 0
+        self._subjects: dict[str, None] = {}
+        self._latest: tuple[str, int] | None = None
+        """The subject and the id of the last acknowledged change."""
+        self._to_delete: dict[int | str, str] = {}
+        self._read = Counter[int | str]()
+        """How many subjects each process has read at the end."""
+
+    def next(self, process: int, random: Random) -> Invocation:
+        if process in self._to_delete:
+            return "delete", self._to_delete.pop(process)
+        drawn = random.random()
+        if self._latest is not None and drawn < 0.5:
+            subject, schema_id = self._latest
+            return ("read", [subject, None]) if drawn < 0.3 else ("look", [schema_id, None])
+        if drawn > 0.9:
+            self._short_lived += 1
+            subject, schema = f"{SHORT_LIVED}{self._short_lived}", -self._short_lived
+        else:
+            self._schemas += drawn < 0.75 or not self._schemas
+            schema = max(1, self._schemas - (drawn >= 0.75) * random.randrange(REPEATED))
+            subject = f"s{self._schemas // SCHEMAS}.{random.randrange(SUBJECTS)}"
+        self._subjects[subject] = None
+        return "register", [subject, schema]
+
+    def last(self, process: int) -> Invocation | None:
+        left = list(self._subjects)[self._read.setdefault(process, 0) :]
+        return ("read", [left[0], None]) if left else None
+
+    def ended(self, op: Op) -> None:
+        if op.type != OK:
+            return
+        if op.f == "register":
+            subject, _, schema_id, _ = op.value
+            self._latest = subject, schema_id
+            if subject.startswith(SHORT_LIVED):
+                self._to_delete[op.process] = subject
+        elif op.process in self._read:
+            self._read[op.process] += 1
+
+    def judge(self, history: Iterable[Op]) -> Verdict:
+        return schemas.judge(history)

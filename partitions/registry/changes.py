@@ -1,0 +1,183 @@
+"""The rules of changes: functions of the state that return records, or raise Refusal.
+
+Their codes and, where clients look at them, their sentences are those of Confluent's registry.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from partitions.records import Record
+from partitions.registry import records
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.records import NUMBER_MAX, Config, SchemaValue
+from partitions.registry.state import DEFAULT_CONFIG, DEFAULT_MODE, State, Version
+from partitions.registry.writer import Change
+
+LATEST: Final = -1
+MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
+
+
+def versions_of(state: State, subject: str, *, deleted: bool = False) -> list[Version]:
+    """At least one."""
+    versions = state.versions(subject, deleted=deleted)
+    if not versions:
+        raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+    return versions
+
+
+def version_of(state: State, subject: str, number: int, *, deleted: bool = False) -> Version:
+    """The one with this number, or LATEST."""
+    found = state.version(subject, number)
+    if found is not None and (deleted or not found.is_deleted):
+        return found
+    versions = versions_of(state, subject, deleted=deleted)
+    if number != LATEST:
+        raise Refusal(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
+    return versions[-1]
+
+
+def check_writable(state: State, subject: str | None) -> None:
+    """Refuse changes in a read-only mode."""
+    if state.mode(subject) not in ("READWRITE", "IMPORT"):
+        what = "The registry" if subject is None else f"Subject {subject}"
+        raise Refusal(Code.NOT_PERMITTED, f"{what} is in read-only mode")
+
+
+def register(state: State, subject: str, number: int, value: SchemaValue) -> Change[int]:
+    """A new version, whose schema has been checked. The result is its id: that of `value` if it is
+    not negative, else that of an equal schema, else a new one."""
+    if number > NUMBER_MAX or state.version(subject, number) is not None:
+        text = f"Subject {subject} cannot get a version {number}: that number is in use"
+        raise Refusal(Code.NOT_PERMITTED, text)
+    kind = value.schema_type or "AVRO"
+    equal = [each.id for each in state.guids.get(value.guid(), ()) if each.type == kind]
+    chosen = value.id if value.id >= 0 else min(equal, default=state.max_id + 1)
+    if chosen in state.schemas and chosen not in equal:
+        text = f"Overwrite new schema with id {chosen} is not permitted."
+        raise Refusal(Code.NOT_PERMITTED, text)
+    if chosen > NUMBER_MAX:
+        raise Refusal(Code.NOT_PERMITTED, f"All ids up to {NUMBER_MAX} are used.")
+    stored = state.schemas[chosen].value if chosen in state.schemas else value
+    replaced = [
+        each
+        for each in state.versions(subject, deleted=True)
+        if each.is_deleted and each.schema.id == chosen and each.number < number
+        if not state.referring(each, deleted=True)
+    ]
+    record = records.schema(subject, number, replace(stored, id=chosen, deleted=False))
+    return Change(chosen, [record, *_tombstones(replaced)])
+
+
+def delete_version(state: State, subject: str, number: int, permanent: bool) -> Change[int]:
+    """Soft, or hard after that. The result is the version's number."""
+    is_latest_alive = number == LATEST and not permanent and bool(state.versions(subject))
+    found = version_of(state, subject, number, deleted=not is_latest_alive)
+    name = f"Subject '{subject}' Version {found.number}"
+    if found.is_deleted and not permanent:
+        text = f"{name} was soft deleted. Set permanent=true to delete permanently"
+        raise Refusal(Code.VERSION_SOFT_DELETED, text)
+    check_writable(state, subject)
+    _check_unreferenced(state, [found], permanent)
+    if not permanent:
+        value = replace(found.schema.value, deleted=True)
+        return Change(found.number, [records.schema(subject, found.number, value)], deletes=True)
+    if not found.is_deleted:
+        text = f"{name} was not deleted first before being permanently deleted"
+        raise Refusal(Code.VERSION_NOT_SOFT_DELETED, text)
+    settings = _without_settings(state, subject) if len(state.subjects[subject]) == 1 else []
+    return Change(found.number, [*_tombstones([found]), *settings], deletes=True)
+
+
+def delete_subject(state: State, subject: str, permanent: bool) -> Change[list[int]]:
+    """Soft, or hard after that. The result is the numbers of the versions."""
+    everything, alive = versions_of(state, subject, deleted=True), state.versions(subject)
+    if not alive and not permanent:
+        text = f"Subject '{subject}' was soft deleted. Set permanent=true to delete permanently"
+        raise Refusal(Code.SUBJECT_SOFT_DELETED, text)
+    check_writable(state, subject)
+    going = everything if permanent else alive
+    _check_unreferenced(state, going, permanent)
+    if alive and permanent:
+        text = f"Subject '{subject}' was not deleted first before being permanently deleted"
+        raise Refusal(Code.SUBJECT_NOT_SOFT_DELETED, text)
+    if permanent:
+        written = [*_tombstones(going), *_without_settings(state, subject)]
+    else:  # up to the very last: compaction removes the record of an earlier deletion
+        written = [records.delete_subject(subject, everything[-1].number)]
+    return Change([each.number for each in going], written, deletes=True)
+
+
+def _check_unreferenced(state: State, going: list[Version], permanent: bool) -> None:
+    together = {(each.subject, each.number) for each in going}
+    for each in going:
+        for user in state.referring(each, deleted=permanent):
+            if (user.subject, user.number) not in together:
+                text = (
+                    "One or more references exist to the schema "
+                    f"{{subject={each.subject},version={each.number}}}, "
+                    f"such as in the schema with id {user.schema.id}."
+                )
+                raise Refusal(Code.REFERENCE_EXISTS, text)
+
+
+def _tombstones(versions: Iterable[Version]) -> list[Record]:
+    return [records.schema(each.subject, each.number, None) for each in versions]
+
+
+def _without_settings(state: State, subject: str) -> list[Record]:
+    config = [records.config(subject, None)] if subject in state.configs else []
+    return config + ([records.mode(subject, None)] if subject in state.modes else [])
+
+
+def own_config(state: State, subject: str | None) -> Config | None:
+    """The settings of this very subject, with a level even if it has none of its own."""
+    if subject is not None and subject not in state.configs:
+        return None
+    level = {key: state.config(subject)[key] for key in DEFAULT_CONFIG}
+    return level | state.configs.get(subject, {})
+
+
+def own_mode(state: State, subject: str | None) -> str | None:
+    """The mode of this very subject."""
+    return state.modes.get(subject, DEFAULT_MODE if subject is None else None)
+
+
+def update_config(state: State, subject: str | None, given: Config) -> Change[Config]:
+    """Change some settings; None removes one. The result is all that are set."""
+    check_writable(state, subject)
+    merged = state.configs.get(subject, {}) | given
+    settings = {key: value for key, value in merged.items() if value is not None}
+    return Change(settings, [records.config(subject, settings)])
+
+
+def delete_config(state: State, subject: str | None) -> Change[Config]:
+    """The result is the settings before."""
+    before = own_config(state, subject)
+    if before is None:
+        raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+    check_writable(state, subject)
+    return Change(before, [records.config(subject, None)])
+
+
+def set_mode(state: State, subject: str | None, mode: str, force: bool) -> Change[str]:
+    """Without `force`, an import needs that there are no versions, and removes deleted ones."""
+    going = []
+    if mode == "IMPORT" and state.mode(subject) != mode and not force:
+        for name in state.subjects if subject is None else [subject]:
+            if state.versions(name):
+                raise Refusal(Code.NOT_PERMITTED, "Cannot import since found existing subjects")
+            going += state.versions(name, deleted=True)
+        _check_unreferenced(state, going, permanent=True)
+    return Change(mode, [*_tombstones(going), records.mode(subject, mode)], deletes=bool(going))
+
+
+def delete_mode(state: State, subject: str | None) -> Change[str]:
+    """The result is the mode before."""
+    before = own_mode(state, subject)
+    if before is None:
+        raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+    return Change(before, [records.mode(subject, None)])

@@ -1,0 +1,252 @@
+"""All that needs schemas parsed: look-ups, compatibility, other spellings.
+
+These functions block, and run in threads. They get a `Basis`, which does not change, and of the
+state they only look up the versions that schemas refer to, which cannot be deleted meanwhile.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from partitions.registry import formats
+from partitions.registry.changes import LATEST
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.formats.limits import (
+    REFERENCES_MAX,
+    SCHEMA_BYTES_MAX,
+    WORK_SECONDS_MAX,
+)
+from partitions.registry.records import Config, Metadata, Reference, SchemaValue
+from partitions.registry.state import Schema, State, Version
+
+VERSION_PROPERTY: Final = "confluent:version"
+
+
+class Draft(NamedTuple):
+    """A schema as a client sends it."""
+
+    text: str
+    type: str = "AVRO"
+    references: tuple[Reference, ...] = ()
+    metadata: Metadata | None = None
+    id: int = -1
+    """For an import."""
+    version: int = 0
+    """The number that it must get; LATEST: the next, unless the latest version is equal."""
+    normalize: bool = False
+
+
+class Basis(NamedTuple):
+    """All that a verdict on a draft depends on. If it is equal later, the verdict still holds."""
+
+    versions: list[Version]
+    """The subject's, also the soft-deleted ones."""
+    next_version: int
+    config: Config
+    mode: str
+    referenced: list[tuple[str, Version]]
+    """What the draft imports, by name."""
+
+    @classmethod
+    def of(cls, state: State, subject: str, draft: Draft) -> Basis:
+        """Raises Refusal if a reference does not exist."""
+        return cls(
+            state.versions(subject, deleted=True),
+            state.next_version(subject),
+            state.config(subject),
+            state.mode(subject),
+            [(each.name, _target(state, each)) for each in draft.references],
+        )
+
+    @property
+    def alive(self) -> list[Version]:
+        """The versions that are not deleted."""
+        return [each for each in self.versions if not each.is_deleted]
+
+
+class Candidate(NamedTuple):
+    """A draft that has been parsed."""
+
+    parsed: formats.Schema
+    value: SchemaValue
+    """As it would be stored, apart from its id and what it inherits."""
+    is_normalized: bool
+
+
+def _target(state: State, reference: Reference) -> Version:
+    found = state.version(reference.subject, reference.version)
+    if reference.version == LATEST and (alive := state.versions(reference.subject)):
+        found = alive[-1]
+    if found is None:
+        raise no_reference(reference.subject, reference.version)
+    return found
+
+
+def no_reference(subject: str, number: int) -> Refusal:
+    """The error for a reference to a version that does not exist."""
+    text = f'No schema reference found for subject "{subject}" and version {number}'
+    return Refusal(Code.INVALID_SCHEMA, f"Invalid schema: {text}")
+
+
+def too_many_references() -> Refusal:
+    """The error for a schema beyond that limit."""
+    text = f"Invalid schema: it has more than {REFERENCES_MAX} references, with the indirect ones"
+    return Refusal(Code.INVALID_SCHEMA, text)
+
+
+@contextmanager
+def _refusing(what: str = "Invalid schema") -> Iterator[None]:
+    try:
+        yield
+    except formats.InvalidSchema as error:
+        raise Refusal(Code.INVALID_SCHEMA, f"{what}: {error}") from error
+
+
+def _imports(state: State, references: Sequence[Reference]) -> dict[str, str]:
+    """The texts of all direct and indirect references by name, each after those that it needs."""
+    texts: dict[str, str] = {}
+    seen: set[str] = set()
+
+    def visit(some: Sequence[Reference]) -> None:
+        for each in some:
+            if each.name not in seen:
+                seen.add(each.name)
+                if len(seen) > REFERENCES_MAX:
+                    raise too_many_references()
+                found = state.version(each.subject, each.version)
+                if found is None:
+                    raise no_reference(each.subject, each.version)
+                visit(found.schema.value.references or ())
+                texts[each.name] = found.schema.value.schema
+
+    visit(references)
+    return texts
+
+
+def _stored(state: State, schema: Schema) -> formats.Schema:
+    imports = _imports(state, schema.value.references or ())
+    with _refusing(f"The registered schema with id {schema.id} cannot be parsed"):
+        return formats.parse(schema.type, schema.value.schema, imports, stored=True)
+
+
+def formatted(state: State, schema: Schema, name: str) -> str:
+    """A registered schema in another format, such as `serialized`."""
+    with _refusing():
+        return _stored(state, schema).formatted(name)
+
+
+def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidate:
+    """`is_new`: it also has to pass the checks that registered schemas are spared."""
+    if len(draft.text.encode()) > SCHEMA_BYTES_MAX:
+        text = f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes."
+        raise Refusal(Code.SCHEMA_TOO_LARGE, text)
+    references = [Reference(name, each.subject, each.number) for name, each in basis.referenced]
+    normalize = draft.normalize or basis.config.get("normalize") is True
+    if normalize:
+        references = sorted(set(references), key=lambda each: (each.name, each.subject))
+    with _refusing():
+        imports = _imports(state, references)
+        parsed = formats.parse(draft.type, draft.text, imports, stored=not is_new)
+        text = parsed.normalized if normalize else parsed.canonical
+    is_descriptor = draft.type == "PROTOBUF" and ";" not in draft.text
+    if draft.id >= 0 and not normalize and not is_descriptor:
+        text = draft.text  # an imported schema keeps its guid
+    value = SchemaValue(
+        id=draft.id,
+        schema_type=None if draft.type == "AVRO" else draft.type,
+        references=tuple(references) or None,
+        metadata=draft.metadata,
+        schema=text,
+    )
+    return Candidate(parsed, value, normalize)
+
+
+def find(
+    state: State, new: Candidate, among: Sequence[Version], now_s: Callable[[], float]
+) -> Version | None:
+    """The latest of these versions that has the same schema, in whatever spelling."""
+    similar = [each for each in reversed(among) if _has_same_context(new.value, each.schema)]
+    for each in similar:
+        if each.schema.value.schema == new.value.schema:
+            return each
+    with _refusing():
+        wanted = _digest(new.parsed.normalized if new.is_normalized else new.parsed.canonical)
+    deadline_s = now_s() + WORK_SECONDS_MAX
+    for each in similar:
+        if now_s() > deadline_s:
+            text = "The subject's versions take long to parse. Another attempt goes on from here."
+            raise Refusal(Code.TIMEOUT, text)
+        if _spellings(state, each.schema)[new.is_normalized] == wanted:
+            return each
+    return None
+
+
+def _has_same_context(value: SchemaValue, schema: Schema) -> bool:
+    """Are type, references and metadata equal? A draft without metadata would inherit it."""
+    return (
+        (value.schema_type or "AVRO") == schema.type
+        and set(value.references or ()) == set(schema.value.references or ())
+        and (value.metadata is None or _plain(value.metadata) == _plain(schema.value.metadata))
+    )
+
+
+def _plain(metadata: Metadata | None) -> tuple[object, ...]:
+    metadata = metadata or Metadata()
+    properties = {k: v for k, v in (metadata.properties or {}).items() if k != VERSION_PROPERTY}
+    tags = {path: set(some) for path, some in (metadata.tags or {}).items()}
+    return tags, properties, set(metadata.sensitive or ())
+
+
+def _spellings(state: State, schema: Schema) -> tuple[bytes, ...]:
+    """Another registry, or another release, may have spelled a schema otherwise."""
+    if not schema.spellings:
+        try:
+            parsed = _stored(state, schema)
+            schema.spellings = (_digest(parsed.canonical), _digest(parsed.normalized))
+        except (Refusal, formats.InvalidSchema):
+            return b"", b""  # it cannot be equal to one that has been parsed
+    return schema.spellings
+
+
+def _digest(text: str) -> bytes:
+    return hashlib.blake2b(text.encode(), digest_size=16).digest()
+
+
+def completed(basis: Basis, draft: Draft, new: Candidate) -> SchemaValue:
+    """The value of a new version, which inherits metadata and rules from the latest one."""
+    if draft.id >= 0:
+        return new.value
+    latest = basis.alive[-1].schema.value if basis.alive else new.value
+    metadata = latest.metadata if draft.metadata is None else draft.metadata
+    properties = (metadata and metadata.properties) or {}
+    if draft.version or VERSION_PROPERTY in properties:
+        properties = properties | {VERSION_PROPERTY: str(basis.next_version)}
+        metadata = replace(metadata or Metadata(), properties=properties)
+    return replace(new.value, metadata=metadata, rule_set=latest.rule_set)
+
+
+def incompatibilities(
+    state: State, basis: Basis, draft: Draft, new: Candidate, earlier: Sequence[Version]
+) -> list[str]:
+    """Why a schema may not follow these versions; empty if it may."""
+    level = basis.config["compatibilityLevel"]
+    if level not in formats.LEVELS:
+        text = f"The stored compatibility level {level!r} is unknown. Set another one."
+        raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
+    if isinstance(group := basis.config.get("compatibilityGroup"), str):
+        own = _property(completed(basis, draft, new), group)
+        earlier = [each for each in earlier if _property(each.schema.value, group) == own]
+    parsed = ((each.number, _stored(state, each.schema)) for each in reversed(earlier))
+    lenient = basis.config.get("compatibilityPolicy") == "LENIENT"
+    with _refusing():
+        found = formats.messages(formats.check(level, new.parsed, parsed, lenient=lenient))
+    return found and [*found, f"{{validateFields: 'false', compatibility: '{level}'}}"]
+
+
+def _property(value: SchemaValue, name: str) -> str | None:
+    return ((value.metadata and value.metadata.properties) or {}).get(name)

@@ -1,0 +1,208 @@
+"""Reads the committed records of `_schemas` into a `State`, and knows how recent that is.
+
+Nothing is read in the background. Whoever needs the present state calls `catch_up`, which asks the
+partition's leader where the committed records end, and reads up to there. Callers that arrive while
+the question is under way share the next one.
+"""
+
+from __future__ import annotations
+
+from contextlib import AbstractAsyncContextManager, suppress
+from math import inf
+from typing import Any, Final
+
+from partitions import wire
+from partitions.client import Client, ClientError, Leader, TopicPartition, offsets, records, results
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import (
+    BatchHeader,
+    ControlType,
+    iter_records,
+    parse_end_txn_marker,
+    split_batches,
+)
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.state import State
+
+Lock = AbstractAsyncContextManager[Any]
+"""It admits its waiters in order."""
+
+RECENT_S: Final = 0.1
+"""For this long after it was up to date, the state is good for reads by id. A deletion is
+acknowledged so much later."""
+SILENCE_S: Final = 1.0
+"""Reads by id do not wait for brokers that have not answered for this long."""
+PATIENCE_S: Final = 10.0
+"""Other reads fail after this time."""
+_BACKOFF_S: Final = 0.05
+_FETCH_BYTES: Final = 1024 * 1024
+
+
+class Reader:
+    """The state of one instance. A caller may be cancelled at any time."""
+
+    def __init__(self, client: Client, topic: str, lock: Lock, tombstones_s: float) -> None:
+        """`client` does not retry. `tombstones_s`: the topic's `delete.retention.ms`."""
+        self.partition = TopicPartition(topic, 0)
+        self.state = State()
+        self.position = -1
+        """The offset of the next record; -1 before the first fetch."""
+        self.changes = 0
+        """Counts the batches that were applied."""
+        self.awaited: int | None = None
+        """The offset of a batch. It becomes None if that batch is applied."""
+        self._client = client
+        self._now_s = client.network.now_s
+        self._lock = lock
+        self._tombstones_s = tombstones_s
+        self._filling = self.state
+        """Another state than `state` while the log is read again."""
+        self._topic_id: bytes | None = None
+        self._begun = self._ended = 0
+        self._failure: ClientError | None = None
+        self._current_s = -inf
+        """The state has all that was committed before this time."""
+        self._read_s = self._now_s()
+        """When it was last at the end of the log, or began at its start."""
+        self._unanswered_s = inf
+        """The time of the first question since the last answer."""
+
+    @property
+    def may_answer_by_id(self) -> bool:
+        """Is the state recent, or can no better one be had?"""
+        now_s = self._now_s()
+        return now_s < self._current_s + RECENT_S or now_s > self._unanswered_s + SILENCE_S
+
+    async def current(self, patience_s: float = PATIENCE_S) -> State:
+        """The state with all that any instance has acknowledged. Raises Refusal."""
+        deadline_s = self._now_s() + patience_s
+        while True:
+            try:
+                await self.catch_up()
+            except ClientError as error:
+                if not error.retriable or self._now_s() > deadline_s:
+                    text = f"The registry cannot read the topic {self.partition.topic}"
+                    raise Refusal(Code.STORE_ERROR, f"{text}: {explained(error)}") from error
+                await self._client.network.sleep(_BACKOFF_S)
+            else:
+                return self.state
+
+    async def recent(self) -> State:
+        """The state for a read by id: it has all acknowledged deletions, unless brokers fail."""
+        while not self.may_answer_by_id:
+            with suppress(ClientError):
+                await self.catch_up()
+                break
+            await self._client.network.sleep(_BACKOFF_S)
+        return self.state
+
+    async def catch_up(self) -> None:
+        """One attempt to read all that was committed before this call. Raises ClientError."""
+        too_early = self._begun
+        async with self._lock:
+            if self._ended <= too_early:
+                self._begun += 1
+                began_s = self._now_s()
+                self._unanswered_s = min(self._unanswered_s, began_s)
+                try:
+                    await self._read()
+                except ClientError as error:
+                    self._failure = error
+                else:
+                    self._failure, self._current_s, self._unanswered_s = None, began_s, inf
+                self._ended = self._begun
+            if self._failure is not None:
+                raise self._failure.with_traceback(None)
+
+    async def _read(self) -> None:
+        end = await self._offset(offsets.LATEST)
+        if end < self.position:
+            self._client.forget(Leader(*self.partition))
+            await self._client.look_up(Leader(*self.partition))
+        await self._check_identity()
+        if end < self.position:
+            text = f"it ends at offset {end}, but {self.position} records have been read"
+            raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, text)
+        if self.position < 0 or self._may_have_missed_tombstones():
+            await self._begin_again()
+        while self.position < end:
+            part = await self._fetch()
+            await self._check_identity()
+            self._apply(part)
+            # A record before `end` may have been compacted away in favour of one after it.
+            end = max(end, part.last_stable_offset)
+        self._read_s = self._now_s()
+        if self._filling is not self.state:
+            self._filling.max_id = max(self._filling.max_id, self.state.max_id)
+            self.state = self._filling
+
+    def _may_have_missed_tombstones(self) -> bool:
+        is_loading = self._filling is not self.state
+        return not is_loading and self._now_s() - self._read_s > max(self._tombstones_s / 2, 2)
+
+    async def _begin_again(self) -> None:
+        self.position = await self._offset(offsets.EARLIEST)
+        self._filling = State()
+        self.changes += 1
+
+    async def _check_identity(self) -> None:
+        topic_id = await self._client.topic_id(self.partition.topic)
+        self._topic_id = self._topic_id or topic_id
+        if topic_id != self._topic_id:
+            text = "it has been deleted and created again. Restart the registry to use the new one"
+            raise ClientError.of(ErrorCode.INVALID_TOPIC_EXCEPTION, text)
+
+    async def _offset(self, which: int) -> int:
+        found = await offsets.list_offsets(self._client, {self.partition: which}, committed=True)
+        return results(found)[self.partition].offset
+
+    async def _fetch(self) -> wire.fetch.PartitionData:
+        try:
+            return await records.fetch(
+                self._client, self.partition, self.position, max_bytes=_FETCH_BYTES, committed=True
+            )
+        except ClientError as error:
+            if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+                raise
+        await self._begin_again()
+        raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, "its first records were deleted")
+
+    def _apply(self, part: wire.fetch.PartitionData) -> None:
+        aborted = sorted(
+            ((each.first_offset, each.producer_id) for each in part.aborted_transactions or ()),
+            reverse=True,
+        )
+        aborting: set[int] = set()
+        start = self.position
+        for header, batch in split_batches(part.records or b""):
+            while aborted and aborted[-1][0] <= header.last_offset:
+                aborting.add(aborted.pop()[1])
+            is_aborted = header.producer_id in aborting and header.transactional
+            if not header.control:
+                if not is_aborted:
+                    self._apply_batch(header, batch)
+            elif is_aborted and (marker := parse_end_txn_marker(batch)):
+                if marker.type is ControlType.ABORT:
+                    aborting.remove(header.producer_id)
+            self.position = max(self.position, header.next_offset)
+        if self.position == start:
+            raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, "the leader has sent no records")
+
+    def _apply_batch(self, header: BatchHeader, batch: memoryview) -> None:
+        self.changes += 1
+        if header.base_offset == self.awaited:
+            self.awaited = None
+        state = self._filling
+        try:
+            for record in iter_records(batch, errors="replace"):
+                if record.offset >= self.position:
+                    state.apply(record)
+        except KafkaError as error:
+            state.skip(header.base_offset, str(error), ids=header.records_count)
+
+
+def explained(error: ClientError) -> str:
+    """The end of a sentence about a failure of brokers."""
+    if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        return "it does not exist any more."
+    return f"{error}." + (" Is a majority of the brokers running?" if error.retriable else "")

@@ -1,0 +1,204 @@
+"""One instance of the registry: the operations that need both the log and parsed schemas.
+
+Other changes are `await registry.writer.write(decide)` with a function of `changes`, and reads are
+questions to `await registry.reader.current()`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple, Protocol, TypeVar
+from weakref import WeakValueDictionary
+
+from partitions.client import NO_RETRY, Client
+from partitions.registry import changes, checks, writer
+from partitions.registry.changes import LATEST
+from partitions.registry.checks import Basis, Draft
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.reader import Lock, Reader
+from partitions.registry.records import SchemaValue
+from partitions.registry.state import Schema, State, Version
+
+T = TypeVar("T")
+
+TIMEOUT_S: Final = 5.0
+"""Of each request to a broker."""
+UNSUPPORTED_SETTINGS: Final = (
+    "alias",
+    "aliasForDeks",
+    "defaultMetadata",
+    "overrideMetadata",
+    "defaultRuleSet",
+    "overrideRuleSet",
+    "validateFields",
+)
+"""A mirrored topic may have them. New versions would not be what their owners expect."""
+
+
+class Host(Protocol):
+    """What an instance needs besides its clients."""
+
+    def lock(self) -> Lock:
+        """A new lock."""
+
+    async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
+        """Run a function while other requests go on. Checks do not hold up the others."""
+
+
+class Registered(NamedTuple):
+    """The answer to a registration."""
+
+    version: int
+    schema: Schema
+
+
+class _Outdated(Exception):
+    """The subject has changed since the schema was checked."""
+
+
+class Registry:
+    """Its methods raise Refusal."""
+
+    def __init__(
+        self, connect: Callable[[], Client], host: Host, topic: str, tombstones_s: float
+    ) -> None:
+        """`connect` makes a new client. The topic exists (see `topic.prepare`)."""
+        reading, writing = self._clients = connect(), connect()
+        reading.retry, writing.retry = NO_RETRY, writer.RETRY
+        reading.timeout_s = writing.timeout_s = TIMEOUT_S
+        self.reader = Reader(reading, topic, host.lock(), tombstones_s)
+        self.writer = writer.Writer(writing, self.reader, host.lock())
+        self._host = host
+        self._now_s = reading.network.now_s
+        self._turns: WeakValueDictionary[str, Lock] = WeakValueDictionary()
+        """By subject. Registrations that were checked at once would outdate each other."""
+
+    def close(self) -> None:
+        """Close the connections."""
+        for client in self._clients:
+            client.close()
+
+    async def look_up(self, subject: str, draft: Draft, *, deleted: bool = False) -> Version:
+        """The version of a subject that has this schema."""
+        state = await self.reader.current()
+        among = changes.versions_of(state, subject, deleted=deleted)
+        found = await self._find(state, Basis.of(state, subject, draft), draft, among)
+        if found is None:
+            raise Refusal(Code.SCHEMA_NOT_FOUND, "Schema not found")
+        return found
+
+    async def check(self, subject: str, draft: Draft, number: int | None = None) -> list[str]:
+        """Why a schema is incompatible with one version, or with those that the level names."""
+        state = await self.reader.current()
+        basis = Basis.of(state, subject, draft)
+        earlier = basis.alive[-1:] if number == LATEST else basis.alive
+        if number is not None and number != LATEST:
+            earlier = [each for each in earlier if each.number == number]
+            if not earlier:
+                raise Refusal(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
+
+        def work() -> list[str]:
+            new = checks.parse(state, basis, draft, is_new=True)
+            return checks.incompatibilities(state, basis, draft, new, earlier)
+
+        return await self._host.blocking(work, is_check=True)
+
+    async def formatted(self, schema: Schema, name: str) -> str:
+        """A schema's text in the format of this name."""
+        return await self._host.blocking(partial(checks.formatted, self.reader.state, schema, name))
+
+    async def register(self, subject: str, draft: Draft) -> Registered:
+        """The version that has this schema, which is a new one if there is none."""
+        deadline_s = self._now_s() + writer.PATIENCE_S
+        while self._now_s() < deadline_s:
+            try:
+                state = await self.reader.current()
+            except Refusal as error:
+                raise Refusal(error.code, f"Nothing is changed. {error}") from error
+            basis = Basis.of(state, subject, draft)
+            if found := await self._find(state, basis, draft, _may_be_repeated(basis, draft)):
+                return Registered(found.number, found.schema)
+            _check_permitted(state, subject, basis, draft)
+            turn = self._turns.setdefault(subject, self._host.lock())
+            async with turn:
+                if done := await self._register(subject, draft, basis, deadline_s):
+                    return done
+        text = f"Nothing is changed. Others keep changing the subject {subject}; try again."
+        raise Refusal(Code.TIMEOUT, text)
+
+    async def _find(
+        self, state: State, basis: Basis, draft: Draft, among: list[Version]
+    ) -> Version | None:
+        def work() -> Version | None:
+            new = checks.parse(state, basis, draft, is_new=False)
+            return checks.find(state, new, among, self._now_s)
+
+        return await self._host.blocking(work) if among else None
+
+    async def _register(
+        self, subject: str, draft: Draft, searched: Basis, deadline_s: float
+    ) -> Registered | None:
+        """One attempt. None if the subject changes during it."""
+        if self._now_s() > deadline_s:
+            return None
+        state = self.reader.state
+        basis = Basis.of(state, subject, draft)
+        if basis != searched:
+            if found := await self._find(state, basis, draft, _may_be_repeated(basis, draft)):
+                return Registered(found.number, found.schema)
+            _check_permitted(state, subject, basis, draft)
+        work = partial(_checked, state, subject, basis, draft)
+        value = await self._host.blocking(work, is_check=True)
+        number = draft.version if draft.version > 0 else basis.next_version
+
+        def decide(state: State) -> writer.Change[int]:
+            if Basis.of(state, subject, draft) != basis:
+                raise _Outdated
+            return changes.register(state, subject, number, value)
+
+        try:
+            value.id = await self.writer.write(decide)
+        except _Outdated:
+            return None
+        return Registered(number, Schema(value, value.guid(), []))
+
+
+def _may_be_repeated(basis: Basis, draft: Draft) -> list[Version]:
+    """The versions that answer a registration if they have its schema."""
+    return [
+        each
+        for each in (basis.alive[-1:] if draft.version == LATEST else basis.alive)
+        if draft.id in (-1, each.schema.id) and draft.version in (0, LATEST, each.number)
+    ]
+
+
+def _check_permitted(state: State, subject: str, basis: Basis, draft: Draft) -> None:
+    changes.check_writable(state, subject)
+    if (draft.id >= 0) != (basis.mode == "IMPORT"):
+        needed = "import" if draft.id >= 0 else "read-write"
+        raise Refusal(Code.NOT_PERMITTED, f"Subject {subject} is not in {needed} mode")
+    if draft.id >= 0:
+        return
+    if draft.version > 0 and draft.version != basis.next_version:
+        raise Refusal(Code.INVALID_SCHEMA, "Version is not one more than previous version")
+    for name in UNSUPPORTED_SETTINGS:
+        if basis.config.get(name):
+            text = f"Subject {subject} has the setting {name}, which is not supported. Remove it."
+            raise Refusal(Code.NOT_PERMITTED, text)
+    for _, each in basis.referenced:
+        if each.is_deleted:
+            raise checks.no_reference(each.subject, each.number)
+
+
+def _checked(state: State, subject: str, basis: Basis, draft: Draft) -> SchemaValue:
+    """The value of a new version, if it is valid and compatible. An import is not checked."""
+    is_import = draft.id >= 0
+    new = checks.parse(state, basis, draft, is_new=not is_import)
+    if not is_import and (why := checks.incompatibilities(state, basis, draft, new, basis.alive)):
+        text = (
+            "Schema being registered is incompatible with an earlier schema for subject "
+            f'"{subject}", details: [{", ".join(why)}]'
+        )
+        raise Refusal(Code.INCOMPATIBLE_SCHEMA, text)
+    return checks.completed(basis, draft, new)

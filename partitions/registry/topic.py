@@ -1,0 +1,45 @@
+"""Creates the registry's topic, or checks that an existing one keeps its records."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from metadata.input.text import hint
+from partitions import wire
+from partitions.client import ANY, Client, ClientError, configs, topics
+from partitions.errors import ErrorCode
+from partitions.registry.codes import Code, Refusal
+
+DEFAULT: Final = "_schemas"
+REPLICAS: Final = 3
+CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 * 1024 * 1024)}
+"""The largest schema has 1 MiB, and grows when it is quoted."""
+
+
+async def prepare(client: Client, topic: str, replicas: int | None = None) -> float:
+    """Returns for how many seconds the topic keeps tombstones. Raises Refusal and ClientError.
+
+    A new topic has `replicas`; by default three, or one on each broker of a smaller cluster.
+    """
+    (found,) = (await client.metadata([topic])).topics
+    if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        replicas = replicas or min(REPLICAS, await _brokers(client))
+        await topics.create(client, topic, 1, replicas, CONFIGS, exist_ok=True)
+    elif found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        raise ClientError.of(found.error_code, f"this user may not use the topic {topic}")
+    elif len(found.partitions) > 1:
+        text = f"the topic {topic} has {len(found.partitions)} partitions, but must have one"
+        raise Refusal(Code.STORE_ERROR, text)
+    keys = ["cleanup.policy", "delete.retention.ms"]
+    settings = (await configs.describe(client, configs.ResourceType.TOPIC, [topic], keys))[topic]
+    if (policy := settings["cleanup.policy"].value) != "compact":
+        command = hint("quorate topic alter", topic, options="--config cleanup.policy=compact")
+        text = f"the topic {topic} has cleanup.policy={policy}, so it would lose schemas"
+        raise Refusal(Code.STORE_ERROR, f"{text}. Change that: {command}")
+    return int(settings["delete.retention.ms"].value or 0) / 1000
+
+
+async def _brokers(client: Client) -> int:
+    """Also those that are down: the topic stays as it is created."""
+    request = wire.describe_cluster.DescribeClusterRequest(include_fenced_brokers=True)
+    return len((await client.request(ANY, request)).brokers)
