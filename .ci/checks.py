@@ -29,6 +29,8 @@ BIN = Path(sys.executable).parent
 PYTEST = [sys.executable, "-m", "pytest", "-q", "--randomly-seed=1"]
 """Always the same order within a module, so that a failure can be repeated. `make soak` draws."""
 NOTHING_COLLECTED = 5
+TOTALS = re.compile(r"\d+ (passed|failed|skipped|errors?)\b.* in [\d.]+s")
+"""pytest's last line. Clients that tests have left may still log after it."""
 
 STEPS: dict[str, list[str]] = {
     "format": [str(BIN / "ruff"), "format", "--check", "."],
@@ -96,13 +98,13 @@ class Run:
         """Run one step; an empty line ends what it printed."""
         command = STEPS[name]
         started = time.monotonic()
-        last_line = ""
+        totals = ""
         try:
             with self._start(command) as process:
                 assert process.stdout is not None
                 for line in process.stdout:
                     lines.put(line)
-                    last_line = line.strip() or last_line
+                    totals = line.strip() if TOTALS.search(line) else totals
         finally:
             lines.put("")
         seconds = time.monotonic() - started
@@ -110,7 +112,7 @@ class Run:
             return Outcome(name, process.returncode == 0, seconds, "")
         if process.returncode == NOTHING_COLLECTED:
             return Outcome(name, True, seconds, "no such tests: skipped")
-        return Outcome(name, process.returncode == 0, seconds, last_line.strip("= "))
+        return Outcome(name, process.returncode == 0, seconds, totals.strip("= "))
 
     def _start(self, command: list[str]) -> subprocess.Popen[str]:
         with self._lock:
