@@ -38,6 +38,7 @@ COMMANDS = {
     ),
     "produce": Entry("cli.commands.produce", "produce", "Send lines to a topic."),
     "consume": Entry("cli.commands.consume", "consume", "Print a topic's records."),
+    "schema": Entry("cli.commands.schema", "schema", "List, register and check schemas."),
     "queue": Entry(
         "cli.commands.queue", "queue", "Run a shell command for each message of a queue."
     ),

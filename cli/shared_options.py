@@ -10,12 +10,14 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from cli.input import destination, profiles
+from cli.input import destination, profiles, registries
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
 from cli.input.encoding import not_text
 from cli.input.paths import UserPath
+from cli.input.registries import RegistrySettings
 from cli.input.values import Seconds
 from cli.meta_credentials import Credentials, credential_options
+from cli.terminal.output import note
 from metadata.input.text import is_utf8
 from raftlog.addresses import Address
 
@@ -95,6 +97,7 @@ class Target:
     bootstrap: tuple[Address, ...]
     timeout_s: float
     client_settings: tuple[tuple[str, str], ...] = ()
+    registry: RegistrySettings = RegistrySettings()
 
     @property
     def servers(self) -> str:
@@ -192,12 +195,40 @@ def target_options(command: Command) -> Command:
         ctx = click.get_current_context()
         for name in ("bootstrap", "profile", "client_config", "client_settings"):
             del given[name]
+        given.pop("schema_registry", None)
         found = destination.cluster_of(ctx)
         settings = tuple(found.settings.items())
         ctx.with_resource(destination.announced(ctx, found, "cluster"))
-        return Target(found.addresses, given.pop("timeout_s"), settings)
+        return Target(found.addresses, given.pop("timeout_s"), settings, found.registry)
 
     return passed_as("target", target, _target_options(), command)
+
+
+def registry_option(command: Command) -> Command:
+    """Add `--schema-registry` to a command with `target_options`; it becomes part of the Target."""
+    return click.option(
+        "--schema-registry",
+        "--registry",
+        "schema_registry",
+        metavar="URL,...",
+        envvar=registries.VARIABLE,
+        help=f"The schema registry. [env: {registries.VARIABLE}; default: {registries.URL} of the "
+        f"profile or client file, or {registries.DEFAULT_URL} for the default cluster]",
+    )(command)
+
+
+def registry_target_options(command: Command) -> Command:
+    """As `target_options`, for a command that only asks a schema registry."""
+
+    def target(given: dict[str, Any]) -> Target:
+        for name in ("schema_registry", "profile", "client_config", "client_settings"):
+            del given[name]
+        found = destination.registry_of(click.get_current_context())
+        for warning in found.warnings:
+            note(f"quorate: warning: {warning}")
+        return Target((), given.pop("timeout_s"), tuple(found.settings.items()), found.registry)
+
+    return passed_as("target", target, [registry_option, *_target_options()[1:]], command)
 
 
 def members_options(command: Command) -> Command:

@@ -38,6 +38,7 @@ from cli.shared_options import (
     output_option,
     partitions_option,
     passed_as,
+    registry_option,
     target_options,
 )
 from cli.terminal.interrupts import Interrupts
@@ -191,8 +192,17 @@ def _selection(given: dict[str, Any]) -> Selection:
 @click.option(
     "--value-encoding", type=click.Choice(ENCODINGS), default="text", help="How values are printed."
 )
-@kafkas_property_option("for print.key and the like use --format '%k\\t%s\\n' or --output json")
+@click.option(
+    "--decode",
+    is_flag=True,
+    help="Print keys and values that name a schema of the registry as JSON; others as usual.",
+)
+@kafkas_property_option(
+    "for print.key and the like use --format '%k\\t%s\\n' or --output json, and for "
+    "schema.registry.url --decode with --schema-registry"
+)
 @output_option
+@registry_option
 @target_options
 def consume(
     wanted: Selection,
@@ -203,6 +213,7 @@ def consume(
     template: str,
     key_encoding: str,
     value_encoding: str,
+    decode: bool,
     output: str,
     target: Target,
 ) -> None:
@@ -218,11 +229,18 @@ def consume(
     limited with --until-end, --until, --last and --timeout-ms.
     """
     encodings = (key_encoding, value_encoding)
-    terminal, headers = sys.stdout.isatty(), exact_headers(target)
+    headers, decoding = exact_headers(target), None
+    if decode:
+        from cli.records.decoding import Decoding
+
+        decoding = Decoding(target, headers)
+    elif is_given("schema_registry"):
+        raise CommandFailed("--schema-registry is only used with --decode", ExitCode.USAGE)
+    how: dict[str, Any] = {"terminal": sys.stdout.isatty(), "headers": headers, "decode": decoding}
     if output == "json":
-        printer = json_lines(*encodings, terminal=terminal, headers=headers)
+        printer = json_lines(*encodings, **how)
     else:
-        printer = formatter(as_given(template), *encodings, terminal=terminal, headers=headers)
+        printer = formatter(as_given(template), *encodings, **how)
     if group is not None:
         refuse_partitions(wanted)
         if is_given("offset") or is_given("from_beginning"):
@@ -234,6 +252,8 @@ def consume(
         shown = consume_partitions(wanted, count, printer, target, idle_ms)
     if wanted.ends or count is not None or idle_ms is not None:
         note(f"{shown} records")
+    if decoding is not None:
+        decoding.finish()
 
 
 def refuse_partitions(wanted: Selection) -> None:

@@ -18,14 +18,25 @@ from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
 from cli.kafka.completion import complete_topics
 from cli.kafka.topic_partitions import no_partition
-from cli.records.parsing import Headers, Outgoing, Text, json_records, text_records
+from cli.records.parsing import (
+    Headers,
+    Outgoing,
+    Schemas,
+    Text,
+    json_records,
+    schema_records,
+    text_records,
+)
 from cli.records.rendering import ENCODINGS
 from cli.shared_options import (
+    Command,
     Header,
     Target,
     is_given,
     kafkas_property_option,
     output_option,
+    passed_as,
+    registry_option,
     target_options,
 )
 from cli.terminal.interrupts import Interrupts, Terminated
@@ -80,6 +91,43 @@ class Tally:
             self.reasons[reason] = self.reasons.get(reason, 0) + 1
 
 
+def schema_options(command: Command) -> Command:
+    """Add the options that choose schemas, passed on as `chosen`: by field, schema and message."""
+
+    def chosen(given: dict[str, Any]) -> dict[str, tuple[str, str | None]]:
+        found = {}
+        for part in ("key", "value"):
+            schema, message = given.pop(f"{part}_schema"), given.pop(f"{part}_message")
+            if schema is not None and (not schema or is_given(f"{part}_encoding")):
+                cause = f"excludes --{part}-encoding" if schema else "is empty"
+                raise CommandFailed(f"--{part}-schema {cause}", ExitCode.USAGE)
+            if schema is not None:
+                found[part] = schema, message
+            elif message is not None:
+                raise CommandFailed(f"--{part}-message needs --{part}-schema", ExitCode.USAGE)
+        if is_given("schema_registry") and not found:
+            cause = "is only used with --value-schema or --key-schema"
+            raise CommandFailed(f"--schema-registry {cause}", ExitCode.USAGE)
+        return found
+
+    options = []
+    for part in ("value", "key"):
+        options += [
+            click.option(
+                f"--{part}-schema",
+                metavar="SCHEMA",
+                help=f"The {part}s are JSON, and are encoded with this schema of the registry: "
+                f"latest (of TOPIC-{part}), SUBJECT, SUBJECT:VERSION or id:NUMBER.",
+            ),
+            click.option(
+                f"--{part}-message",
+                metavar="NAME",
+                help="The message of that Protobuf schema. [default: its first]",
+            ),
+        ]
+    return passed_as("chosen", chosen, options, command)
+
+
 @click.command(
     epilog="Example: quorate topic create numbers; seq 1000 | quorate produce numbers    or: "
     "quorate produce users --key-separator : --file users.txt    or, a copy of a topic: "
@@ -130,6 +178,7 @@ class Tally:
     default="text",
     help="Encoding of values in the input.",
 )
+@schema_options
 @click.option(
     "--null",
     type=click.UNPROCESSED,
@@ -180,6 +229,7 @@ class Tally:
 )
 @kafkas_property_option("for parse.key and key.separator use --key-separator '\\t'")
 @output_option
+@registry_option
 @target_options
 def produce(
     topic: str,
@@ -189,6 +239,7 @@ def produce(
     headers: tuple[tuple[str, str], ...],
     key_encoding: str,
     value_encoding: str,
+    chosen: dict[str, tuple[str, str | None]],
     null: str | None,
     partition: int,
     acks: str,
@@ -208,8 +259,10 @@ def produce(
     acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":
         raise CommandFailed("--idempotent needs --acks all", ExitCode.USAGE)
+    if "key" in chosen and form == "text" and not key_separator:
+        raise CommandFailed("--key-schema needs --key-separator or --input json", ExitCode.USAGE)
     how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null))
-    lines = reader(source, form, how)
+    lines = reader(source, form, how, _encoders(topic, chosen, target))
     for option, names in _SETTINGS_OF_OPTIONS.items():
         target = target.without(*names) if is_given(option) else target
     if acks != "all":
@@ -247,15 +300,28 @@ def _can_be_idempotent(target: Target) -> bool:
     return True
 
 
-def reader(source: Path, form: str, how: Text) -> Iterator[Outgoing]:
+def _encoders(topic: str, chosen: dict[str, tuple[str, str | None]], target: Target) -> Schemas:
+    if not chosen:
+        return {}
+    from cli.schemas.client import RegistryClient
+    from cli.schemas.connecting import registry_of
+    from cli.schemas.serdes import encoder
+
+    client = RegistryClient(registry_of(target))
+    return {part: encoder(client, topic, part, *choice) for part, choice in chosen.items()}
+
+
+def reader(
+    source: Path, form: str, how: Text, schemas: Schemas | None = None
+) -> Iterator[Outgoing]:
     """An iterator of records over the input."""
     if form == "text":
-        return text_records(source, how)
+        return schema_records(source, how, schemas) if schemas else text_records(source, how)
     if how != Text():
         raise CommandFailed(
             "with --input json the lines determine keys, encodings and nulls", ExitCode.USAGE
         )
-    return json_records(source)
+    return json_records(source, schemas or {})
 
 
 def send_all(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +29,15 @@ from metadata.input.text import printable
 from raftlog.addresses import InvalidAddress
 
 HIDDEN = "(hidden)"
-_SECRETS = ("password", "passphrase", "secret", "key.pem", "oauthbearer.config")
+_SECRETS = (
+    "password",
+    "passphrase",
+    "secret",
+    "key.pem",
+    "oauthbearer.config",
+    "user.info",
+    "auth.token",
+)
 _META_FILES = ("cacert", "cert", "key")
 COLUMNS = {
     "name": "PROFILE",
@@ -162,7 +171,7 @@ def show(name: str | None, output: str) -> None:
         raise CommandFailed("no profile is in use: `quorate profile list` lists them")
     found = profiles.load(name)
     shown = {
-        setting: HIDDEN if any(word in setting.lower() for word in _SECRETS) else value
+        setting: HIDDEN if any(word in setting.lower() for word in _SECRETS) else _shown(value)
         for setting, value in (found.settings | found.meta).items()
     }
     about = {"name": name, "file": str(profiles.path_of(name))}
@@ -181,6 +190,11 @@ def delete(name: str, output: str) -> None:
     """Delete a profile with its secrets. The cluster is not changed."""
     profiles.delete(name)
     emit_record(output, {"name": name, "outcome": "deleted"})
+
+
+def _shown(value: str) -> str:
+    """Without the login that a URL may have."""
+    return re.sub(r"(?<=://)[^/]*@", f"{HIDDEN}@", value)
 
 
 def _changed(former: Profile, given: dict[str, Any]) -> Profile:

@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cli.input import java_clients
+from cli.input import java_clients, registries
 from cli.input.providers import resolved
 from metadata.input import files
 from metadata.input.files import InvalidFile
@@ -102,9 +102,12 @@ def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -
     names = {each.name for each in given}
     for written, value, line in given:
         name = java_clients.RENAMED.get(written, written)
-        if name in java_clients.NEEDLESS or (name == java_clients.JAAS and not value):
+        is_needless = name.removeprefix(registries.PREFIX) in java_clients.NEEDLESS
+        if is_needless or (name == java_clients.JAAS and not value):
             continue
-        if name == java_clients.JAAS:
+        if own := registries.name_of(name, java_clients.RENAMED):
+            found[own] = java_clients.value_of(own.removeprefix(registries.PREFIX), value)
+        elif name == java_clients.JAAS:
             found = _with_login(found, value, origin, line)
         elif java_clients.is_without_effect(name, value) or (name in _OF_COMMANDS and not typed):
             ignored.append(name)
@@ -144,7 +147,7 @@ def _known() -> frozenset[str]:
 
 def _near(name: str, value: str, beside: set[str]) -> str | None:
     """The guarded setting that was probably meant. `beside`: all names from the same place."""
-    if name.startswith("schema.registry."):
+    if name.startswith(registries.PREFIX):
         return None
     guarded = {_letters(each): each for each in GUARDED}
     letters = _letters(name)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -17,8 +17,9 @@ import click
 from click.core import ParameterSource
 
 from cli.exits import CommandFailed, ExitCode
-from cli.input import profiles
+from cli.input import profiles, registries
 from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses, protocols_in
+from cli.input.registries import RegistrySettings
 from cli.terminal.output import note
 from metadata.input.text import printable
 from raftlog.addresses import Address, InvalidAddress, normal_host
@@ -55,6 +56,7 @@ class Destination(NamedTuple):
     settings: dict[str, str]
     """A Kafka client's settings, without addresses; for a store, the variables of its profile."""
     warnings: tuple[str, ...] = ()
+    registry: RegistrySettings = RegistrySettings()
 
     def __str__(self) -> str:
         origin = f" ({self.origin})" if self.origin else ""
@@ -70,6 +72,46 @@ class _Named(NamedTuple):
 
 def cluster_of(ctx: click.Context) -> Destination:
     """The cluster of a command with `target_options`. Raises CommandFailed and InvalidFile."""
+    named, layers, profile, is_chosen = _places(ctx)
+    if not named and is_chosen:
+        raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
+    found = _cluster(named, layers, profile, "--bootstrap")
+    return found._replace(registry=_registry(ctx, named, layers))
+
+
+def registry_of(ctx: click.Context) -> Destination:
+    """For a command that only asks a schema registry: it has settings, but no addresses."""
+    named, layers, profile, _ = _places(ctx)
+    found = _cluster([], layers, profile, "")
+    return found._replace(addresses=(), registry=_registry(ctx, named, layers))
+
+
+def _registry(
+    ctx: click.Context, clusters: list[_Named], layers: list[ClientSettings]
+) -> RegistrySettings:
+    """The default is only that of a cluster at the default address: ids mean other schemas in
+    another cluster's registry."""
+    settings = registries.taken_from(merged([each.settings for each in layers]))
+    named = [(each.origin, each.settings.get(registries.URL, "")) for each in layers[::-1]]
+    named.append((registries.VARIABLE, os.environ.get(registries.VARIABLE, "")))
+    named = [(origin, text) for origin, text in named if text.strip()]
+    if (typed := _given(ctx, "schema_registry")) is not None:
+        named = [("", typed)]
+    elif named and named[0][0] == "-X":
+        named = named[:1]
+    is_local = True
+    for _, text in clusters:
+        with suppress(InvalidAddress):
+            is_local &= ("127.0.0.1", KAFKA_PORT) in map(
+                _compared, parse_addresses(text, KAFKA_PORT)
+            )
+    return RegistrySettings(tuple(named), tuple(settings.items()), is_local and not named)
+
+
+def _places(
+    ctx: click.Context,
+) -> tuple[list[_Named], list[ClientSettings], profiles.Profile | None, bool]:
+    """Who names the cluster, the layers of settings, the profile, and whether that was named."""
     typed, file = typed_settings(ctx), _given(ctx, "client_config", CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []
     # A file with an address describes a cluster of its own, to which the current profile's login
@@ -85,9 +127,7 @@ def cluster_of(ctx: click.Context) -> Destination:
     if first is None and typed is not None:
         first = typed.settings.get(_ADDRESSES)
     named = [each for each in named if each.text.strip()] if first is None else [_Named("", first)]
-    if not named and is_chosen:
-        raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
-    return _cluster(named, layers, profile, "--bootstrap")
+    return named, layers, profile, is_chosen
 
 
 def other_cluster(
@@ -112,6 +152,7 @@ def _cluster(
 
     settings = merged([each.settings for each in layers])
     settings.pop(_ADDRESSES, None)
+    registries.taken_from(settings)
     addresses, origin = _agreed(named, KAFKA_PORT, option)
     _check_protocol(named, settings)
     warnings = [text for each in layers for text in each.warnings()]

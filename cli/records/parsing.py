@@ -7,7 +7,8 @@ import binascii
 import json
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from metadata.input.dates import moment_ms
@@ -17,7 +18,8 @@ NOW = 0
 """librdkafka's value for a missing timestamp."""
 _KNOWN = frozenset(("key", "value", "headers", "timestamp_ms", "partition"))
 _OF_KCAT = {"payload": "value", "ts": "timestamp_ms"}
-_ACCEPTED = frozenset((*_KNOWN, *_OF_KCAT, "topic", "offset", "tstype", "broker"))
+_OF_SCHEMAS = ("key_schema", "value_schema")
+_ACCEPTED = frozenset((*_KNOWN, *_OF_KCAT, "topic", "offset", "tstype", "broker", *_OF_SCHEMAS))
 """With the fields of `quorate consume --output json` and `kcat -J` that are ignored."""
 _BETWEEN = re.compile(r"[\s{:,]*")
 _DECODER = json.JSONDecoder()
@@ -27,6 +29,9 @@ _INDENTED = (
 )
 
 Headers = list[tuple[str, bytes | None]]
+Schemas = Mapping[str, Callable[[bytes], bytes]]
+"""For "key" and "value", what encodes their JSON; it raises ValueError with a sentence."""
+_NO_SCHEMAS: Schemas = MappingProxyType({})
 
 
 class Outgoing(NamedTuple):
@@ -70,7 +75,22 @@ def text_records(source: Source, how: Text) -> Iterator[Outgoing]:
             raise InvalidFile(source, cause, number) from error
 
 
-def json_records(source: Source) -> Iterator[Outgoing]:
+def schema_records(source: Source, how: Text, schemas: Schemas) -> Iterator[Outgoing]:
+    """As `text_records`, with JSON for what has a schema. Blank lines are no values of one."""
+    for number, (key, value, *_) in enumerate(text_records(source, how), 1):
+        if key is None and value is not None and not value.strip() and "value" in schemas:
+            continue
+        try:
+            yield Outgoing(
+                None if key is None else schemas.get("key", bytes)(key),
+                None if value is None else schemas.get("value", bytes)(value),
+            )
+        except ValueError as error:
+            is_indented = value is not None and value.strip() in (b"[", b"{")
+            raise InvalidFile(source, _INDENTED if is_indented else str(error), number) from error
+
+
+def json_records(source: Source, schemas: Schemas = _NO_SCHEMAS) -> Iterator[Outgoing]:
     """A record per line, each a JSON object; InvalidFile for a line that is not one."""
     for number, line in enumerate(lines(source, RECORDS), 1):
         try:
@@ -88,7 +108,7 @@ def json_records(source: Source) -> Iterator[Outgoing]:
         if errors != "strict" and not (isinstance(found, dict) and "payload" in found):
             decoded(line, source, number)  # only kcat writes any bytes into its strings
         try:
-            yield _record(found, text, errors)
+            yield _record(found, text, errors, schemas)
         except UnicodeEncodeError:
             cause = "a string has half of a surrogate pair, or a header's name is not UTF-8"
             raise InvalidFile(source, cause, number) from None
@@ -96,7 +116,7 @@ def json_records(source: Source) -> Iterator[Outgoing]:
             raise InvalidFile(source, str(error), number) from error
 
 
-def _record(found: Any, text: str, errors: str) -> Outgoing:
+def _record(found: Any, text: str, errors: str, schemas: Schemas) -> Outgoing:
     """A record from its JSON description, whose source is `text`; ValueError if it is invalid."""
     if not isinstance(found, dict):
         raise ValueError("a JSON object is expected")
@@ -111,17 +131,23 @@ def _record(found: Any, text: str, errors: str) -> Outgoing:
         if _OF_KCAT.get(name) in found:
             raise ValueError(f"only one of {name} and {_OF_KCAT[name]} is possible")
     return Outgoing(
-        _field(found, "key", text, errors),
-        _field(found, value, text, errors),
+        _field(found, "key", text, errors, schemas),
+        _field(found, value, text, errors, schemas),
         _headers(found.get("headers"), errors),
         _timestamp(found, timestamp),
         _number(found, "partition", -1, 2**31 - 1),
     )
 
 
-def _field(found: dict[str, Any], name: str, text: str, errors: str) -> bytes | None:
+def _field(
+    found: dict[str, Any], name: str, text: str, errors: str, schemas: Schemas
+) -> bytes | None:
     """An object, a list or a number is sent as it was written: parsing loses digits."""
-    value = found.get(name)
+    value, field = found.get(name), _OF_KCAT.get(name, name)
+    if value is not None and field in schemas:
+        return schemas[field](_sources(text)[name].encode("utf-8", errors))
+    if f"{field}_schema" in found and field not in schemas:
+        raise ValueError(f"its {field} was decoded with a schema: give --{field}-schema")
     if isinstance(value, str):
         return value.encode("utf-8", errors)
     if value is None or _is_encoded(value):

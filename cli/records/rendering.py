@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 Printer = Callable[["Message"], bytes]
 Encoder = Callable[[bytes], bytes]
 HeaderReader = Callable[["Message"], Any]
+Decode = Callable[["Message", str], tuple[object, dict[str, Any]] | None]
+"""The "key" or "value" as JSON's types, and a description of its schema; None without one."""
 
 DEFAULT_FORMAT = r"%s\n"
 ENCODINGS = ("text", "hex", "base64")
@@ -83,12 +85,16 @@ def formatter(
     *,
     terminal: bool = False,
     headers: HeaderReader = headers_of,
+    decode: Decode | None = None,
 ) -> Printer:
     """Compile a --format template (kcat's letters) into a function of a record.
 
     `terminal`: escape what it would obey. CommandFailed for unknown letters.
     """
     fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
+    if decode is not None:
+        fields["%k"] = _decoding(decode, "key", fields["%k"])
+        fields["%s"] = _decoding(decode, "value", fields["%s"])
     if terminal:
         fields = {
             name: _escaping(field, LAYOUT if name == "%s" else "") for name, field in fields.items()
@@ -111,6 +117,16 @@ def formatter(
 
     def render(message: Message) -> bytes:
         return b"".join([part if isinstance(part, bytes) else part(message) for part in parts])
+
+    return render
+
+
+def _decoding(decode: Decode, field: str, otherwise: Printer) -> Printer:
+    def render(message: Message) -> bytes:
+        found = decode(message, field)
+        if found is None:
+            return otherwise(message)
+        return json.dumps(found[0], ensure_ascii=False).encode(errors="backslashreplace")
 
     return render
 
@@ -149,15 +165,17 @@ def json_lines(
     *,
     terminal: bool = False,
     headers: HeaderReader = headers_of,
+    decode: Decode | None = None,
 ) -> Printer:
     """Records as lines of JSON, which `quorate produce --input json` accepts.
 
     With the encoding `text`, bytes that are not UTF-8 become {"base64": ...}; with another, all
-    bytes become {"hex": ...} or {"base64": ...}.
+    bytes become {"hex": ...} or {"base64": ...}. What is decoded has `key_schema` or
+    `value_schema` beside it.
     """
 
     def render(message: Message) -> bytes:
-        record = {
+        record: dict[str, Any] = {
             "topic": message.topic(),
             "partition": message.partition(),
             "offset": message.offset(),
@@ -166,8 +184,13 @@ def json_lines(
             "value": json_value(message.value(), value),
             "headers": [[json_value(name), json_value(data)] for name, data in headers(message)],
         }
+        for field in ("key", "value"):
+            if decode is not None and (found := decode(message, field)):
+                record[field], record[f"{field}_schema"] = found
         line = json.dumps(record, ensure_ascii=False)
-        return (printable_json(line) if terminal else line).encode() + b"\n"
+        return (printable_json(line) if terminal else line).encode(
+            errors="backslashreplace"
+        ) + b"\n"
 
     return render
 

@@ -53,9 +53,16 @@ def test_what_is_not_http_is_a_connection_error(sent: bytes) -> None:
         get(sent)
 
 
-def test_a_chunk_of_negative_length_does_not_lift_the_limit() -> None:
+def test_a_chunk_of_negative_length_does_not_lift_the_limit(monkeypatch) -> None:
+    monkeypatch.setattr(admin_port, "_MORE_MAX", 100)
     sent = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n" + b"x" * 1000
-    assert len(get(sent).body) <= 101
+    with pytest.raises(ConnectionError, match="too long"):
+        get(sent)
+
+
+def test_chunks_are_joined() -> None:
+    sent = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nal\r\n3\r\nive\r\n0\r\n\r\n"
+    assert get(sent)[1:] == (b"alive", True)
 
 
 @pytest.mark.parametrize("secure", [False, True])

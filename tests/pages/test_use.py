@@ -25,3 +25,10 @@ def test_topics(desk):
 def test_queues(desk):
     with reading("use/queues.md", desk):
         pass
+
+
+def test_schemas(site):
+    machine = site.machine(DESK)
+    with reading("use/schemas.md", machine) as page:
+        page.start("quorate dev --registry")
+        machine.run("until quorate schema list; do sleep 0.5; done")

@@ -95,12 +95,12 @@ class Bearer:
     refusal = "it does not accept the token: its log says why; check sasl.oauthbearer.*"
 
     def __init__(self, token: Callable[[], str], extensions: Mapping[str, str]) -> None:
-        self._token = token
+        self.token = token
         self._extensions = extensions
 
     def exchange(self, host: str) -> Exchange:
         """See `Login`. Apache Kafka refuses a token with a message instead of an error code."""
-        pairs = {"auth": f"Bearer {self._token()}", **self._extensions}
+        pairs = {"auth": f"Bearer {self.token()}", **self._extensions}
         fields = "".join(f"{name}={value}\1" for name, value in pairs.items())
         if (yield f"n,,\1{fields}\1".encode()):
             raise refused(self.refusal)

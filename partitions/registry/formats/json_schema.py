@@ -10,7 +10,7 @@ from urllib.parse import urldefrag, urljoin
 
 import jsonschema
 import jsonschema_specifications
-from jsonschema.exceptions import ValidationError, best_match
+from jsonschema.exceptions import UnknownType, ValidationError, best_match
 from jsonschema.protocols import Validator
 from referencing import Registry, Resource, Specification
 from referencing import jsonschema as drafts
@@ -37,6 +37,8 @@ _DRAFTS: Final = {
     "2019-09": _Draft(jsonschema.Draft201909Validator, drafts.DRAFT201909, True),
     "2020-12": _Draft(jsonschema.Draft202012Validator, drafts.DRAFT202012, True),
 }
+# The libraries take for granted that all is valid, also what no meta-schema has covered.
+_MALFORMED: Final = (AttributeError, TypeError, ValueError)
 
 
 class JsonSchema(Schema):
@@ -59,8 +61,7 @@ class JsonSchema(Schema):
             registry = _registry(base, root, references, draft)
             builder = Builder(draft.specification, draft.is_modern, budget)
             self._root = builder.build(document, registry.resolver(base))
-        except (AttributeError, TypeError, ValueError) as error:
-            # The library takes for granted that all is valid, also what no meta-schema covers.
+        except _MALFORMED as error:
             raise InvalidSchema(f"The schema has a malformed part: {brief(error)}.") from None
         self._validator = draft.validator(document, registry=registry)
 
@@ -74,7 +75,7 @@ class JsonSchema(Schema):
         value = json_text.load_value(text, json_text.finite)
         try:
             error = best_match(self._validator.iter_errors(value))
-        except (Unresolvable, re.error) as failure:
+        except (Unresolvable, UnknownType, re.error, ArithmeticError, *_MALFORMED) as failure:
             raise InvalidData(f"The schema cannot be applied: {brief(failure)}.") from None
         if error:
             path = error.json_path.removeprefix("$").removeprefix(".")

@@ -76,12 +76,12 @@ def test_a_name_near_a_guarded_one_is_refused(line, meant):
 def test_other_unknown_names_are_named():
     found = read(
         "linger.ms=5\nkey.serializer=a.B\nlogger=x\nenable.auto.commit=true\n"
-        "schema.registry.ssl.truststore.location=x\nssl.protocol=TLSv1.3"
+        "schema.registry.ssl.provider=x\nssl.protocol=TLSv1.3"
     )
     assert found.settings == {"linger.ms": "5"}
     assert found.warnings() == [
         "c: ignored: key.serializer, logger, enable.auto.commit, "
-        "schema.registry.ssl.truststore.location, ssl.protocol"
+        "schema.registry.ssl.provider, ssl.protocol"
     ]
 
 

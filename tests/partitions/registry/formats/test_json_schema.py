@@ -219,3 +219,8 @@ def test_a_ref_reads_no_file_and_opens_no_connection(tmp_path: Path) -> None:
 def test_invalid_schemas_are_refused_with_the_cause(text: str, cause: str) -> None:
     with pytest.raises(formats.InvalidSchema, match=cause):
         formats.parse("JSON", text)
+
+
+def test_a_malformed_stored_schema_refuses_values_with_a_sentence() -> None:
+    with pytest.raises(formats.InvalidData, match="cannot be applied"):
+        formats.parse("JSON", '{"multipleOf": 0}', stored=True).encode(b"1.5")

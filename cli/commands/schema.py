@@ -1,0 +1,321 @@
+"""`quorate schema`: the subjects and schemas of a schema registry."""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import suppress
+from http import HTTPStatus
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import click
+import msgspec
+
+from cli.exits import CommandFailed, ExitCode
+from cli.input.paths import InputFile
+from cli.schemas.client import NO_SUBJECT, NO_VERSION, Entry, Reference, Refused, RegistryClient
+from cli.schemas.connecting import registry_of
+from cli.schemas.files import read_schema
+from cli.schemas.serdes import subject_and_version
+from cli.shared_options import (
+    Command,
+    Setting,
+    Target,
+    output_option,
+    passed_as,
+    registry_target_options,
+)
+from cli.terminal.output import echo, emit_bytes, emit_json, emit_record, emit_rows, note
+from cli.terminal.progress import Progress
+from metadata.input.text import hint
+from partitions.registry.formats import LEVELS, TYPES
+
+COLUMNS: Final = {"subject": "SUBJECT", "version": "VERSION", "id": "ID", "type": "TYPE"}
+_ALREADY_DELETED: Final = (40404, 40406)
+_DESCRIPTION: Final = re.compile(
+    r"""\{errorType:\s*['"]?\w*['"]?, description:\s*['"](.*?)['"]?(?:, additionalInfo:.*)?\}""",
+    re.DOTALL,
+)
+_NO_REASON: Final = ("{oldSchema", "{validateFields", "{compatibility")
+_NUMBER: Final = click.IntRange(1, 2**31 - 1)
+
+
+class Subject(click.ParamType[str]):
+    """A subject's name."""
+
+    name = "subject"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        """An empty one would make the request one about all subjects."""
+        if not str(value).strip():
+            self.fail("it is empty: is a variable not set?", param, ctx)
+        return str(value)
+
+
+class Version(click.ParamType[int | None]):
+    """A version's number, or `latest`, which becomes 0."""
+
+    name = "N|latest"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        """Refuse anything else."""
+        return 0 if value == "latest" else int(_NUMBER.convert(value, param, ctx))
+
+
+class Draft(NamedTuple):
+    """A schema in a user's file, for a subject."""
+
+    subject: str
+    file: Path
+    type: str | None
+    references: tuple[tuple[str, str], ...]
+    normalize: bool
+
+    def entry(self, client: RegistryClient) -> Entry:
+        """A reference without a version gets the latest one."""
+        kind, text = read_schema(self.file, self.type)
+        references = []
+        for name, chosen in self.references:
+            if not chosen:
+                raise CommandFailed(f"--reference {name}= names no subject", ExitCode.USAGE)
+            subject, version = subject_and_version(chosen)
+            version = version or client.version(subject).version or 1
+            references.append(Reference(name, subject, version))
+        return Entry(text, kind, references)
+
+
+@click.group()
+def schema() -> None:
+    """Schemas in a schema registry: quorate's, or any other with Confluent's API.
+
+    The schemas of the topic `orders` are usually in the subjects `orders-value` and `orders-key`.
+    """
+
+
+def draft_options(command: Command) -> Command:
+    """Add the subject, the file and the options that describe it, passed on as `draft`."""
+    options = [
+        click.argument("subject", type=Subject()),
+        click.argument("file", type=InputFile(stdin=True)),
+        click.option(
+            "--type",
+            type=click.Choice(TYPES, case_sensitive=False),
+            help="The file's format. [default: by its name and content]",
+        ),
+        click.option(
+            "--reference",
+            "-r",
+            "references",
+            type=Setting(),
+            multiple=True,
+            metavar="NAME=SUBJECT[:VERSION]",
+            help="A registered schema that the file uses. NAME is Avro's full name of the type, "
+            "Protobuf's import, or the $ref. May be repeated.",
+        ),
+        click.option(
+            "--normalize", is_flag=True, help="Ignore differences in order that have no meaning."
+        ),
+    ]
+    return passed_as(
+        "draft", lambda given: Draft(*[given.pop(name) for name in Draft._fields]), options, command
+    )
+
+
+def _client(target: Target) -> RegistryClient:
+    return RegistryClient(registry_of(target))
+
+
+def _row(entry: Entry) -> dict[str, Any]:
+    return {"subject": entry.subject, "version": entry.version, "id": entry.id, "type": entry.type}
+
+
+@schema.command(
+    "list", epilog="Example: quorate schema list    or: quorate schema list orders-value"
+)
+@click.argument("subject", type=Subject(), required=False)
+@click.option("--prefix", default="", help="Only subjects that start with this.")
+@click.option("--deleted", is_flag=True, help="Also what is deleted, but not permanently.")
+@output_option
+@registry_target_options
+def list_(subject: str | None, prefix: str, deleted: bool, output: str, target: Target) -> None:
+    """List the subjects with their latest versions, or all versions of one subject."""
+    client, progress, rows = _client(target), Progress("schemas"), []
+    wanted: list[tuple[str, int | None]]
+    live: set[tuple[str, int | None]]
+    if subject is None:
+        wanted = [(name, None) for name in client.subjects(prefix, deleted=deleted)]
+        known = {(each.subject, None): _row(each) for each in client.latest_versions(prefix)}
+        live = {(name, None) for name in client.subjects(prefix)} if deleted else set(wanted)
+    else:
+        wanted = [(subject, number) for number in client.versions(subject, deleted=deleted)]
+        known, live = {}, {(subject, number) for number in _live_versions(client, subject)}
+    for name, version in wanted:
+        is_deleted = (name, version) not in live
+        number = version or (max(client.versions(name, deleted=True)) if is_deleted else None)
+        row = known.get((name, None)) or _row(client.version(name, number, deleted=is_deleted))
+        rows.append(row | {"deleted": is_deleted})
+        progress.look(len(rows))
+    emit_rows(output, rows, COLUMNS | ({"deleted": "DELETED"} if deleted else {}))
+
+
+def _live_versions(client: RegistryClient, subject: str) -> list[int]:
+    try:
+        return client.versions(subject)
+    except Refused as error:
+        if error.code != NO_SUBJECT:
+            raise
+        return []
+
+
+@schema.command(
+    epilog="Example: quorate schema get orders-value > order.avsc    or: quorate schema get --id 7"
+)
+@click.argument("subject", type=Subject(), required=False)
+@click.option("--version", type=Version(), help="[default: latest]")
+@click.option("--id", "number", type=_NUMBER, help="The schema with this id, instead of a subject.")
+@output_option
+@registry_target_options
+def get(
+    subject: str | None, version: int | None, number: int | None, output: str, target: Target
+) -> None:
+    """Print a schema. Its id and its references go to stderr."""
+    client = _client(target)
+    if subject is not None and number is None:
+        entry = client.version(subject, version, deleted=bool(version))
+    elif number is not None and subject is None and version is None:
+        entry = client.by_id(number)
+    else:
+        raise CommandFailed("give a subject, perhaps with --version, or --id", ExitCode.USAGE)
+    references = entry.references or []
+    if output == "json":
+        more = {"references": msgspec.to_builtins(references), "schema": entry.schema}
+        emit_json(_row(entry) | more)
+        return
+    place = f"{entry.subject}, version {entry.version}, " if subject else ""
+    note(f"{place}id {entry.id}, {entry.type}")
+    for each in references:
+        note(f"--reference {each.name}={each.subject}:{each.version}")
+    text = entry.schema
+    if entry.type != "PROTOBUF":
+        with suppress(ValueError, RecursionError):
+            text = json.dumps(json.loads(text), indent=2, ensure_ascii=False)
+    emit_bytes(text.removesuffix("\n").encode(errors="backslashreplace") + b"\n")
+
+
+@schema.command(
+    epilog="Example: quorate schema register orders-value order.avsc    or: quorate schema "
+    "register orders-value order.proto -r shop/address.proto=address"
+)
+@draft_options
+@output_option
+@registry_target_options
+def register(draft: Draft, output: str, target: Target) -> None:
+    """Add the schema in FILE as a subject's next version, unless the subject has it already.
+
+    Exits with 1, and prints the reasons, if it is not compatible.
+    """
+    client = _client(target)
+    entry = draft.entry(client)
+    try:
+        number, version = client.register(draft.subject, entry, normalize=draft.normalize)
+    except Refused as error:
+        if error.status == HTTPStatus.CONFLICT:
+            verdict = client.check(draft.subject, entry, None, normalize=draft.normalize)
+            if not verdict.is_compatible:
+                _report(client, draft, verdict.messages or [], output)
+        raise
+    row = {"subject": draft.subject, "version": version, "id": number, "type": entry.type}
+    emit_record(output, row)
+
+
+@schema.command(epilog="Example: quorate schema check orders-value order.avsc")
+@draft_options
+@click.option(
+    "--version",
+    type=Version(),
+    help="Compare only with this version. [default: with those that the subject's level asks for]",
+)
+@output_option
+@registry_target_options
+def check(draft: Draft, version: int | None, output: str, target: Target) -> None:
+    """Tell whether the schema in FILE could be registered. Nothing is changed.
+
+    Exits with 1 if not, and names each field that breaks, and for whom.
+    """
+    client = _client(target)
+    entry, versions = draft.entry(client), _live_versions(client, draft.subject)
+    version = max(versions, default=None) if version == 0 else version
+    try:
+        verdict = client.check(draft.subject, entry, version, normalize=draft.normalize)
+        if not verdict.is_compatible:
+            _report(client, draft, verdict.messages or [], output)
+    except Refused as error:
+        if versions or version or error.code not in (NO_SUBJECT, NO_VERSION):
+            raise
+    level = client.level(draft.subject)
+    if output == "json":
+        row = {"subject": draft.subject, "level": level, "compatible": True, "reasons": []}
+        emit_json(row)
+    else:
+        echo(f"compatible with {draft.subject} ({level})")
+    if not versions:
+        note(f"quorate: warning: {draft.subject} has no versions, so nothing was compared")
+
+
+def _report(client: RegistryClient, draft: Draft, messages: list[str], output: str) -> None:
+    """Print why a schema is refused, and fail."""
+    reasons = [
+        found[1] if (found := _DESCRIPTION.fullmatch(each[:5000])) else each
+        for each in messages
+        if not each.startswith(_NO_REASON)
+    ]
+    level = client.level(draft.subject)
+    if output == "json":
+        row = {"subject": draft.subject, "level": level, "compatible": False, "reasons": reasons}
+        emit_json(row)
+    elif reasons:
+        echo(*reasons)
+    raise CommandFailed(f"{draft.file} cannot be registered in {draft.subject} ({level})")
+
+
+@schema.command(epilog="Example: quorate schema compatibility orders-value --set FULL_TRANSITIVE")
+@click.argument("subject", type=Subject(), required=False)
+@click.option("--set", "level", type=click.Choice(LEVELS, case_sensitive=False), help="Change it.")
+@output_option
+@registry_target_options
+def compatibility(subject: str | None, level: str | None, output: str, target: Target) -> None:
+    """Show or change a subject's level of compatibility; without one, the default of all."""
+    client = _client(target)
+    if level is not None:
+        client.set_level(subject, level)
+    emit_record(output, {"subject": subject, "level": client.level(subject)})
+
+
+@schema.command(epilog="Example: quorate schema delete orders-value --version 3")
+@click.argument("subject", type=Subject())
+@click.option("--version", type=Version(), help="Only this version. [default: all]")
+@click.option(
+    "--permanent",
+    is_flag=True,
+    help="Also forget the schemas: records that were written with them cannot be decoded any more.",
+)
+@output_option
+@registry_target_options
+def delete(subject: str, version: int | None, permanent: bool, output: str, target: Target) -> None:
+    """Delete a subject, or one version. Without --permanent, its schemas are still found by id."""
+    client = _client(target)
+    note(f"registry: {client.registry}")
+    version = client.version(subject).version if version == 0 else version
+    try:
+        versions = client.delete(subject, version, permanent=False)
+    except Refused as error:
+        if error.code not in _ALREADY_DELETED:
+            raise
+        if not permanent:
+            again = hint("quorate schema list --deleted", subject)
+            raise CommandFailed(f"it is deleted already; see {again}") from None
+    if permanent:
+        versions = client.delete(subject, version, permanent=True)
+    outcome = "deleted permanently" if permanent else "deleted"
+    emit_record(output, {"subject": subject, "versions": versions, "outcome": outcome})

@@ -1,0 +1,61 @@
+"""`quorate consume --decode`: keys and values by their schema, and what could not be decoded."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from cli.exits import CommandFailed
+from cli.records.rendering import HeaderReader
+from cli.schemas.client import RegistryClient
+from cli.schemas.connecting import registry_of
+from cli.schemas.serdes import HEADERS, Decoder, UnknownSchema, frame_of
+from cli.shared_options import Target
+from cli.terminal.output import note
+from partitions.registry.formats import InvalidData
+
+if TYPE_CHECKING:
+    from confluent_kafka import Message
+
+WARNINGS_MAX: Final = 10
+
+
+class Decoding:
+    """What names no schema is left as it is. So is what does not fit its own, with a warning."""
+
+    def __init__(self, target: Target, headers: HeaderReader) -> None:
+        self._decoder = Decoder(RegistryClient(registry_of(target)))
+        self._headers = headers
+        self._warned: set[tuple[str, str, object]] = set()
+        self._failed = 0
+
+    def __call__(self, message: Message, field: str) -> tuple[object, dict[str, Any]] | None:
+        """The key or value as JSON's types, and a description of its schema."""
+        data = message.key() if field == "key" else message.value()
+        if not isinstance(data, bytes):
+            return None
+        frame = frame_of(data, dict(self._headers(message)).get(HEADERS[field]))
+        if frame is None:
+            return None
+        topic = message.topic() or ""
+        try:
+            found = self._decoder.decode(topic, field, frame)
+        except InvalidData as error:
+            is_number = field == "key" and isinstance(error, UnknownSchema)  # Those start with 0.
+            self._failed += not is_number
+            kind = (topic, field, is_number or frame.schema)
+            if kind not in self._warned and len(self._warned) < WARNINGS_MAX:
+                self._warned.add(kind)
+                note(
+                    f"quorate: warning: the {field} at offset {message.offset()} of {topic} "
+                    f"partition {message.partition()} is printed as it is. {error}"
+                )
+            return None
+        named = (
+            {"id": found.schema} if isinstance(found.schema, int) else {"guid": str(found.schema)}
+        )
+        return found.value, {**named, "type": found.type, "name": found.name}
+
+    def finish(self) -> None:
+        """CommandFailed if something could not be decoded."""
+        if self._failed:
+            raise CommandFailed(f"{self._failed} keys or values could not be decoded")

@@ -1,0 +1,54 @@
+"""Reads a user's schema, and tells its format."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+from metadata.input import files
+from metadata.input.files import InvalidFile
+from partitions.registry.formats.json_text import without_comments
+from partitions.registry.formats.limits import SCHEMA_BYTES_MAX
+
+SCHEMAS: Final = files.Kind("a schema", 4 * SCHEMA_BYTES_MAX)
+"""UTF-32 takes four bytes for a character."""
+_EXTENSIONS: Final = {".avsc": "AVRO", ".proto": "PROTOBUF"}
+_PROTO: Final = re.compile(r"\s*(syntax|edition|package|import|option|message|enum)\b")
+_ONLY_AVRO: Final = ("record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes")
+_ONLY_JSON: Final = ("object", "integer", "number")
+_KEYWORDS: Final = {"$schema", "$id", "$ref", "properties", "oneOf", "anyOf", "allOf"}
+
+
+def read_schema(path: Path, given_type: str | None) -> tuple[str, str]:
+    """The type and the text. Raises InvalidFile, also if the type is not clear."""
+    text = files.read_text(path, SCHEMAS)
+    if not text.strip():
+        raise InvalidFile(path, "it is empty")
+    bare = without_comments(text)
+    kind = given_type or _EXTENSIONS.get(files.extension(path))
+    if kind == "PROTOBUF" or (kind is None and _PROTO.match(bare)):
+        return "PROTOBUF", text
+    if kind is None and re.match(r"\s*(@namespace|protocol|namespace)\b", bare):
+        raise InvalidFile(path, "it is Avro IDL: `avro-tools idl2schemata` converts it to .avsc")
+    document = files.parse_json(bare, path)
+    if isinstance(document, dict) and "type" not in document and _is_schema(document.get("schema")):
+        raise InvalidFile(path, "it has a schema inside a request: `jq -r .schema` takes it out")
+    kind = kind or _type_of(document)
+    if kind is None:
+        raise InvalidFile(path, "it may be Avro or JSON Schema: give --type")
+    return kind, bare
+
+
+def _is_schema(text: object) -> bool:
+    return isinstance(text, str) and (text.lstrip()[:1] in '{["' or bool(_PROTO.match(text)))
+
+
+def _type_of(document: object) -> str | None:
+    if isinstance(document, list | str):
+        return "AVRO"
+    if not isinstance(document, dict):
+        return "JSON"
+    if document.get("type") in _ONLY_AVRO:
+        return "AVRO"
+    return "JSON" if document.get("type") in _ONLY_JSON or document.keys() & _KEYWORDS else None

@@ -1,0 +1,118 @@
+"""`quorate schema` with a registry of another make. The manual's page uses ours."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.schemas.files import read_schema
+from metadata.input.files import InvalidFile
+from tests.cli.schemas.kit import ORDER, PLACE
+
+CHECK = "POST /compatibility/subjects/place/versions"
+
+
+@pytest.fixture
+def avsc(tmp_path):
+    (tmp_path / "place.avsc").write_text(json.dumps(PLACE))
+    return str(tmp_path / "place.avsc")
+
+
+def test_list_asks_for_each_subject_only_if_it_must(quorate, registry):
+    registry.add("a%2Fb", 1, "{}", schemaType="JSON")
+    registry.add("c", 2, '"int"')
+    registry.responses["GET /subjects"] = ["c", "a/b"]
+    rows = json.loads(quorate("schema", "list", "-o", "json").out)
+    assert [(row["id"], row["type"]) for row in rows] == [(1, "JSON"), (2, "AVRO")]
+    registry.responses["GET /schemas"] = [registry.responses["GET /subjects/c/versions/1"]]
+    registry.requests.clear()
+    assert json.loads(quorate("schema", "list", "-o", "json").out) == rows
+    assert not any("/subjects/c" in line for line, _, _ in registry.requests)
+
+
+def test_get_prints_a_file_that_can_be_registered(quorate, registry):
+    registry.add_order("orders-value")
+    for which in (["orders-value"], ["--id", "7"]):
+        result = quorate("schema", "get", *which)
+        assert json.loads(result.out) == ORDER
+        assert result.err.endswith("id 7, AVRO\n--reference Place=place:1\n")
+    assert quorate("schema", "get", "orders-value", "--id", "7").code == 2
+
+
+def test_register_resolves_references_and_finds_the_version(quorate, registry):
+    registry.add("place", 6, PLACE)
+    registry.responses["POST /subjects/s/versions"] = {"id": 7}
+    registry.responses["POST /subjects/s"] = {"schema": "", "version": 3}
+    result = quorate("schema", "register", "s", "-", "-r", "p.proto=place", stdin=b"message M {}")
+    assert " ".join(result.out.split()) == "subject: s version: 3 id: 7 type: PROTOBUF"
+    assert registry.requests[1][2] == {
+        "schema": "message M {}",
+        "schemaType": "PROTOBUF",
+        "references": [{"name": "p.proto", "subject": "place", "version": 1}],
+    }
+
+
+@pytest.mark.parametrize("command", ["check", "register"])
+@pytest.mark.parametrize("path", [CHECK, f"{CHECK}/latest"])
+def test_a_refusal_prints_the_reasons(quorate, registry, avsc, command, path):
+    registry.add("place", 6, PLACE)
+    messages = [
+        "{errorType:'A', description:'The field 'zip' breaks', additionalInfo:'zip'}",
+        '{errorType:"B", description:"It is open\'}',
+        "in other words",
+        "{oldSchemaVersion: 1}",
+    ]
+    registry.responses[path] = {"is_compatible": False, "messages": messages}
+    registry.responses["POST /subjects/place/versions"] = 409
+    registry.responses["GET /config"] = {"compatibilityLevel": "FULL"}
+    result = quorate("schema", command, "place", avsc)
+    assert (result.code, result.out) == (1, "The field 'zip' breaks\nIt is open\nin other words\n")
+    assert "(FULL)" in result.err
+    assert json.loads(quorate("schema", command, "place", avsc, "-o", "json").out)["reasons"]
+
+
+def test_a_check_of_a_new_subject_says_that_nothing_was_compared(quorate, registry, avsc):
+    registry.responses |= {CHECK: 40401, "GET /config": {"compatibilityLevel": "FULL"}}
+    result = quorate("schema", "check", "place", avsc)
+    assert result.code == 0 and "nothing was compared" in result.err
+    assert quorate("schema", "check", "place", avsc, "--version", "2").code == 1
+
+
+def test_a_permanent_deletion_follows_a_soft_one(quorate, registry):
+    registry.responses |= {"DELETE /subjects/s": 40404, "DELETE /subjects/s?permanent=true": [1]}
+    assert "deleted already" in quorate("schema", "delete", "s").err
+    assert quorate("schema", "delete", "").code == 2
+    assert len(registry.requests) == 1
+    assert "deleted permanently" in quorate("schema", "delete", "s", "--permanent").out
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    "text, kind",
+    [
+        ('// é\nsyntax = "proto3";\n', "PROTOBUF"),
+        ('{"type": "record",\n"doc": "é"}\n', "AVRO"),
+        ('["null", "a.B"]\n', "AVRO"),
+        ('{"type": "object"}\n', "JSON"),
+    ],
+)
+def test_files_are_read_as_windows_saves_them(tmp_path, encoding, text, kind):
+    (tmp_path / "s.txt").write_text(text, encoding, newline="\r\n")
+    assert read_schema(tmp_path / "s.txt", None) == (kind, text)
+
+
+@pytest.mark.parametrize(
+    "text, cause",
+    [
+        ('{"type": "string"}', "give --type"),
+        ('{"schema": "{}"}', "inside a request"),
+        ('/* a\ncomment */ {"type":\n}', "line 3: this is not JSON"),
+        ("protocol P {}", "Avro IDL"),
+        ("\n", "empty"),
+    ],
+)
+def test_unclear_files_are_refused(tmp_path, text, cause):
+    (tmp_path / "s.json").write_text(text)
+    with pytest.raises(InvalidFile, match=cause):
+        read_schema(tmp_path / "s.json", None)
