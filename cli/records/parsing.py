@@ -116,7 +116,7 @@ def json_records(source: Source, schemas: Schemas = _NO_SCHEMAS) -> Iterator[Out
             raise InvalidFile(source, str(error), number) from error
 
 
-def _record(found: Any, text: str, errors: str, schemas: Schemas) -> Outgoing:
+def _record(found: Any, text: str, errors: str, schemas: Schemas = _NO_SCHEMAS) -> Outgoing:
     """A record from its JSON description, whose source is `text`; ValueError if it is invalid."""
     if not isinstance(found, dict):
         raise ValueError("a JSON object is expected")
