@@ -33,6 +33,7 @@ class Entry(NamedTuple):
 
 COMMANDS = {
     "dev": Entry("cli.commands.dev", "dev", "Run a whole cluster on this machine."),
+    "console": Entry("cli.commands.console", "console", "Look at a cluster in a browser."),
     "topic": Entry(
         "cli.commands.topic", "topic", "Create, list, describe, change and delete topics."
     ),

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import shutil
 import signal
+import socket
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,11 +20,13 @@ from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.shared_options import DEFAULT_BOOTSTRAP, output_option
 from cli.terminal.output import echo, emit_json, note
+from cli.web import extras
 from metadata.input.text import is_utf8, shell_word
 
 if TYPE_CHECKING:
     from cli.dev.options import Options
     from cli.dev.plan import BrokerPlan, Plan
+    from cli.dev.services import Service
     from cli.dev.supervisor import Supervisor
 
 NODES_MAX = 9
@@ -62,9 +65,10 @@ NODES_MAX = 9
     "--ready-file",
     type=UserPath(dir_okay=False),
     help="A JSON file that is written (atomically) once the cluster is ready and whenever a pid "
-    "changes, and removed at the end: bootstrap, cluster_id, brokers with id, pid, kafka, peer, "
-    "admin, config, log, down, and client_configs, the files of the users of --secure. pid is null "
-    "while a broker is not running; down is the reason why it is not started (again), or null.",
+    "changes, and removed at the end: bootstrap, cluster_id, console, brokers with id, pid, kafka, "
+    "peer, admin, config, log, down, and client_configs, the files of the users of --secure. pid "
+    "is null while a broker is not running; down is the reason why it is not started (again), or "
+    "null.",
 )
 @click.option(
     "--restart/--no-restart",
@@ -101,6 +105,9 @@ def dev(
     output: str,
 ) -> None:
     """Run a cluster on loopback until Ctrl-C. Every broker is a separate process.
+
+    The console is on port 8080; on a free one if that is taken, or with another --port. Its process
+    starts when it is first opened.
 
     With --output json, the content of the ready file is printed when the cluster is ready.
     """
@@ -165,7 +172,6 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
 
     `refused`: brokers that must not be started, and why.
     """
-    from cli.dev import ready
     from cli.dev.options import broker_command
     from cli.supervision import processes
 
@@ -179,16 +185,43 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
 
     from cli.dev.supervisor import Supervisor
 
-    supervisor = Supervisor(plan, options, _tell, refused=refused, started=started)
-
     def announce() -> None:
         if output == "json":
-            emit_json(ready.document(plan, supervisor.pids, supervisor.down))
+            emit_json(supervisor.document())
         else:
             echo(*welcome(plan, supervisor).split("\n"))
 
-    trio.run(_until_signal, supervisor, announce, options.stop_with_stdin)
+    with _services(plan) as (services, commands):
+        supervisor = Supervisor(plan, options, _tell, None, refused, started, services, commands)
+        trio.run(_until_signal, supervisor, announce, options.stop_with_stdin)
     note("stopped")
+
+
+@contextmanager
+def _services(plan: Plan) -> Iterator[tuple[list[Service], socket.socket]]:
+    """What is served beside the brokers, and the socket for the console's commands."""
+    from cli.dev import services
+
+    ours, theirs = socket.socketpair(type=socket.SOCK_DGRAM)
+    with ours, theirs, ExitStack() as stack:
+        found = []
+        if _why_no_console() is None:
+            found.append(stack.enter_context(closing(services.console(plan, theirs.fileno()))))
+        yield found, ours
+
+
+def _why_no_console() -> str | None:
+    return extras.missing("The console", "console", extras.CONSOLE)
+
+
+def _console_line(plan: Plan, supervisor: Supervisor) -> str:
+    from cli.dev.security import ADMIN, client_config
+
+    url = supervisor.document()["console"]
+    if url is None:
+        return _why_no_console() or "There is no console."
+    login = f"    (log in as {ADMIN}, with the password in {client_config(plan, ADMIN)})"
+    return f"Console: {url}{login if plan.secure else ''}"
 
 
 async def _until_signal(
@@ -242,6 +275,7 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
             f"{count_of(len(up), len(plan.brokers))} {'serves' if len(up) == 1 else 'serve'}. "
             f"Bootstrap address: {bootstrap}",
             *(f"Broker {each} is down: {why}" for each, why in sorted(supervisor.down.items())),
+            _console_line(plan, supervisor),
             *(examples(plan, bootstrap) if plan.secure else ()),
             "Try, in another terminal:",
             *([login] if plan.secure else ()),

@@ -87,6 +87,10 @@ class Plan:
         """The number of voters that the cluster needs."""
         return len(self.voters) // 2 + 1
 
+    def log_of(self, service: str) -> Path:
+        """The log file of a process beside the brokers."""
+        return self.brokers[0].root / f"{service}.log"
+
     def with_formatted(self, brokers: Collection[int]) -> Plan:
         """A copy of the plan that records the data directories of `brokers` as created."""
         marked = [replace(b, formatted=b.formatted or b.id in brokers) for b in self.brokers]

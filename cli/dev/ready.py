@@ -12,16 +12,24 @@ from cli.dev.plan import Plan
 from cli.dev.security import USERS, client_config
 
 
-def document(plan: Plan, pids: Mapping[int, int], down: Mapping[int, str]) -> dict[str, Any]:
+def document(
+    plan: Plan,
+    pids: Mapping[int, int],
+    down: Mapping[int, str],
+    urls: Mapping[str, str] | None = None,
+) -> dict[str, Any]:
     """The file's content.
 
     `pid` is null for a broker that is not running; `down` is the reason why one is not started
     (again), null for the others. `bootstrap` has all brokers: a client tries one after another.
-    `client_configs` has the files of a secure cluster's users.
+    `client_configs` has the files of a secure cluster's users. `urls` are those of the services;
+    `console` is null without its extra.
     """
     return {
         "bootstrap": plan.bootstrap,
         "cluster_id": plan.cluster_id,
+        "console": None,
+        **(urls or {}),
         "client_configs": {
             user: str(client_config(plan, user)) for user in (USERS if plan.secure else ())
         },

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import json
+import signal
+import socket
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from subprocess import Popen
+from typing import Any
 
 import trio
 
-from cli.dev import ready, security
+from cli.dev import controls, ready, security
 from cli.dev.options import Options, broker_command
 from cli.dev.plan import BrokerPlan, Plan
+from cli.dev.services import Service
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka import connecting
 from cli.shared_options import Address, Target
@@ -43,8 +48,18 @@ class Supervisor:
         command: CommandOf | None = None,
         refused: Mapping[int, str] | None = None,
         started: Mapping[int, Popen[bytes]] | None = None,
+        services: Sequence[Service] = (),
+        commands: socket.socket | None = None,
     ) -> None:
-        """`refused`: brokers that must not be started, and why; `started`: running processes."""
+        """`refused`: brokers that must not be started, and why; `started`: running processes;
+        `commands`: the socket of `controls`."""
+        self.services = services
+        self._commands = commands
+        self._running: dict[int, trio.CancelScope] = {}
+        self._wanted: dict[int, trio.Event] = {}
+        """Set to start a broker again that has been stopped."""
+        self._paused: set[int | None] = set()
+        """Pids."""
         self._plan = plan
         self._options = options
         self._tell = say
@@ -68,6 +83,11 @@ class Supervisor:
     def down(self) -> dict[int, str]:
         """Reasons of brokers that are not started (again), by broker id."""
         return dict(self._down)
+
+    def document(self) -> dict[str, Any]:
+        """The content of the ready file."""
+        urls = {service.name: service.url for service in self.services}
+        return ready.document(self._plan, self.pids, self._down, urls)
 
     def _say(self, text: str) -> None:
         with suppress(OSError):  # stderr may be a file on a full disk
@@ -97,6 +117,10 @@ class Supervisor:
                     await self._wait_ready()
                     self._serving = True
                     self._publish()
+                    for service in self.services:
+                        nursery.start_soon(self._offer, service)
+                    if self._commands is not None:
+                        nursery.start_soon(self._obey, self._commands)
                     on_ready()
         finally:
             if self._options.ready_file is not None:
@@ -143,7 +167,15 @@ class Supervisor:
         self._scope.cancel()
 
     async def _keep(self, broker: BrokerPlan) -> None:
-        """Run one broker, with restarts."""
+        """Run one broker, with restarts. When it has stopped, it waits for `controls.START`."""
+        while True:
+            wanted = self._wanted[broker.id] = trio.Event()
+            self._down.pop(broker.id, None)
+            with trio.CancelScope() as self._running[broker.id]:
+                await self._run_broker(broker)
+            await wanted.wait()
+
+    async def _run_broker(self, broker: BrokerPlan) -> None:
         kept = self._kept[broker.id] = KeptProcess(
             f"broker {broker.id}",
             partial(self._start, broker),
@@ -160,6 +192,64 @@ class Supervisor:
         process = self._started.pop(broker.id, None)
         command = (self._command or broker_command)(broker)
         return process or processes.start(broker.log, command)
+
+    async def _offer(self, service: Service) -> None:
+        """Start the service's process whenever a client connects and there is none."""
+        log = self._plan.log_of(service.name)
+        while True:
+            await trio.lowlevel.wait_readable(service.listener)
+            start = partial(service.start, self._plan)
+            kept = KeptProcess(service.name, start, self._say, policy=None, hurry=self._hurry)
+            try:
+                _, status = await kept.run()
+                reason = last_words(log) if status > 0 else ""
+            except OSError as error:
+                reason = str(error)
+            if reason:
+                self._say(f"{service.name} has failed: {reason}")
+                service.refuse(f"quorate's {service.name} has failed: {reason}")
+
+    async def _obey(self, commands: socket.socket) -> None:
+        """Do what the console's buttons say."""
+        commands.setblocking(False)
+        while True:
+            await trio.lowlevel.wait_readable(commands)
+            with suppress(OSError):  # the console has ended
+                command, _, number = (
+                    commands.recv(controls.DATAGRAM_BYTES_MAX).decode().partition(" ")
+                )
+                if command in controls.COMMANDS and int(number) in self._kept:
+                    self.control(command, int(number))
+                commands.send(json.dumps(self.states()).encode())
+
+    def control(self, command: str, broker: int) -> None:
+        """One of `controls.COMMANDS`. A broker that is killed here stays down until `START`."""
+        kept = self._kept[broker]
+        self._say(f"console: {command} broker {broker}")
+        if command == controls.PAUSE:
+            kept.send_signal(signal.SIGSTOP)
+            self._paused.add(kept.pid)
+        elif command == controls.RESUME:
+            kept.send_signal(signal.SIGCONT)
+            self._paused.discard(kept.pid)
+        elif command == controls.KILL:
+            kept.kill()
+            self._running[broker].cancel()
+        elif command == controls.RESTART or self.states()[broker] == controls.STOPPED:
+            self._running[broker].cancel()
+            self._wanted[broker].set()
+
+    def states(self) -> dict[int, str]:
+        """Of the processes that `control` can change."""
+        self._paused &= set(self.pids.values())
+
+        def state(broker: int, pid: int | None) -> str:
+            is_killed = self._running[broker].cancel_called and not self._wanted[broker].is_set()
+            if pid is None or is_killed:
+                return controls.STOPPED
+            return controls.PAUSED if pid in self._paused else controls.RUNNING
+
+        return {broker: state(broker, kept.pid) for broker, kept in self._kept.items()}
 
     def _give_up(self, broker: BrokerPlan, reason: str, status: int) -> None:
         self._down[broker.id] = f"{reason}; {how(status)}: {last_words(broker.log)}"
@@ -181,7 +271,7 @@ class Supervisor:
         if file is None or not self._serving:
             return
         try:
-            ready.write(file, ready.document(self._plan, self.pids, self._down))
+            ready.write(file, self.document())
         except OSError as error:
             self._say(f"cannot write {file}: {error.strerror}")
 

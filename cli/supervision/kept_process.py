@@ -64,6 +64,11 @@ class KeptProcess:
         if self._process is not None:
             self._process.kill()
 
+    def send_signal(self, number: signal.Signals) -> None:
+        """Signal the process, if it runs."""
+        if self._process is not None:
+            self._process.send_signal(number)
+
     async def run(self) -> GivenUp:
         """Keep it running until cancelled, or until restarts do not help."""
         while True:
@@ -98,6 +103,7 @@ class KeptProcess:
         with trio.CancelScope(shield=True):
             if process.poll() is None:
                 process.terminate()
+                process.send_signal(signal.SIGCONT)  # it may be paused
                 await self._wait_gracefully(process)
             if process.returncode is None:
                 self._say(f"{self._name} (pid {process.pid}) did not stop: killed")

@@ -19,22 +19,29 @@ def start_command(options: Sequence[str]) -> list[str]:
 
 
 def start(
-    log: Path | None, command: list[str], environment: Mapping[str, str] | None = None
+    log: Path | None,
+    command: list[str],
+    environment: Mapping[str, str] | None = None,
+    inherited: Sequence[int] = (),
 ) -> subprocess.Popen[bytes]:
     """Start a broker, which stops when its standard input is closed. `log`: its output is added to
-    this file, instead of going where this process's does."""
+    this file, instead of going where this process's does. `inherited`: descriptors."""
     if log is None:
-        return _start(command, environment, None)
+        return _start(command, environment, None, inherited)
     with log.open("ab") as output:
-        return _start(command, environment, output.fileno())
+        return _start(command, environment, output.fileno(), inherited)
 
 
 def _start(
-    command: list[str], environment: Mapping[str, str] | None, output: int | None
+    command: list[str],
+    environment: Mapping[str, str] | None,
+    output: int | None,
+    inherited: Sequence[int],
 ) -> subprocess.Popen[bytes]:
     return subprocess.Popen(
         command,
         stdin=subprocess.PIPE,
+        pass_fds=inherited,
         stdout=output,
         stderr=None if output is None else subprocess.STDOUT,
         env={**os.environ, "PYTHONUNBUFFERED": "1", **(environment or {})},

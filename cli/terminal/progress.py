@@ -22,6 +22,8 @@ CONNECT_S = 0.5
 CHECK_S = 0.1
 
 Value = TypeVar("Value")
+is_silent = False
+"""Set by a process that serves others: nobody at its terminal waits."""
 
 
 @contextmanager
@@ -29,7 +31,8 @@ def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
     """Print `text` on stderr if the block takes longer than `after_s`."""
     timer = threading.Timer(after_s, note, (f"quorate: {text}",))
     timer.daemon = True
-    timer.start()
+    if not is_silent:
+        timer.start()
     try:
         yield timer
     finally:

@@ -108,6 +108,11 @@ class Logins:
         for user in (self.anonymous, *self._known.values()):
             user.client.close()
 
+    def forget(self, user: User) -> None:
+        """Drop the user's credentials and connections."""
+        user.client.close()
+        self._known = {key: each for key, each in self._known.items() if each is not user}
+
     async def of_header(self, authorization: str | None) -> User:
         """The user of an Authorization header, Basic or Bearer. Raises as `log_in`."""
         if not self.required:

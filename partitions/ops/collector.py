@@ -163,6 +163,7 @@ def _traffic(seen: Survey) -> Iterator[Rows]:
 
 def _counts(sources: Sources, seen: Survey) -> Iterator[Rows]:
     yield one("quorate_partitions", seen.held + len(sources.manager.offline))
+    yield one("quorate_partitions_size_bytes", seen.size)
     yield one("quorate_partitions_led", seen.led)
     yield one("quorate_partitions_under_replicated", seen.under_replicated)
     yield one("quorate_partitions_under_min_isr", seen.under_min_isr)

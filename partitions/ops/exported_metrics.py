@@ -258,6 +258,7 @@ PARTITIONS = Section(
     "Partitions",
     (
         _COPIES,
+        Metric("quorate_partitions_size_bytes", _G, (), "Bytes of batches in all replicas here."),
         _LEADERS,
         _UNDER_REPLICATED,
         _UNDER_MIN_ISR,

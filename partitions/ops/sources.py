@@ -121,6 +121,7 @@ class Survey:
     """At most TOPICS_MAX."""
     total: Traffic = field(default_factory=Traffic)
     held: int = 0
+    size: int = 0
     led: int = 0
     under_replicated: int = 0
     under_min_isr: int = 0
@@ -138,6 +139,7 @@ def survey(sources: Sources, into: Survey) -> Iterator[None]:
             yield
         copy = _read_state(sources, replica)
         into.held += 1
+        into.size += copy.size
         into.led += copy.leads
         into.under_replicated += copy.leads and copy.in_sync < copy.assigned
         into.under_min_isr += copy.leads and copy.in_sync < replica.config.min_insync_replicas

@@ -7,7 +7,7 @@ every scrape, on its event loop, and prometheus_client's parser takes many times
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from typing import NamedTuple
 
 _HEAD = re.compile(r"^(# HELP (\w+) .*\n# TYPE .*\n)", re.MULTILINE)
@@ -40,11 +40,12 @@ class Family(NamedTuple):
             yield Sample(name, pairs, float(value))
 
 
-def families(page: bytes) -> Iterator[Family]:
-    """The metrics of a page, in its order."""
+def families(page: bytes, wanted: Container[str] | None = None) -> Iterator[Family]:
+    """The metrics of a page, or those with these names, in its order."""
     _, *parts = _HEAD.split(page.decode(errors="replace"))
     for head, name, body in zip(parts[::3], parts[1::3], parts[2::3], strict=True):
-        yield Family(name, head, _LINE.findall(body))
+        if wanted is None or name in wanted:
+            yield Family(name, head, _LINE.findall(body))
 
 
 def _unescaped(found: re.Match[str]) -> str:

@@ -100,8 +100,9 @@ def test_under_nohup_it_outlives_its_terminal(tmp_path: Path) -> None:
 def test_people_are_told_the_address_and_what_to_try(tmp_path: Path) -> None:
     with dev(tmp_path, "--port", "0") as process:
         assert process.stdout is not None
-        lines = [process.stdout.readline() for _ in range(6)]
+        lines = [process.stdout.readline() for _ in range(7)]
         finish(process, signal.SIGINT)
+    assert lines.pop(1).startswith("Console: http://127.0.0.1:")
     assert "Bootstrap address: 127.0.0.1:" in lines[0]
     assert " topic create " in lines[2]
     assert " produce " in lines[3]

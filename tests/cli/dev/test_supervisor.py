@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,7 @@ from cli.dev import plan as plans
 from cli.dev import ready
 from cli.dev.options import Options
 from cli.dev.plan import BrokerPlan, Plan
+from cli.dev.services import Service
 from cli.dev.supervisor import Supervisor
 from cli.exits import CommandFailed, ExitCode
 from cli.supervision import processes
@@ -278,3 +279,34 @@ async def test_stopping_twice_does_not_wait_for_the_grace(tmp_path: Path) -> Non
         pids = bench.published()
         bench.supervisor.stop()
     assert not any(map(alive, pids.values()))
+
+
+async def test_a_broker_that_the_console_kills_stays_down_until_it_is_started(
+    tmp_path: Path,
+) -> None:
+    bench = Bench(tmp_path, {}, nodes=1)
+    supervisor = bench.supervisor
+    async with bench.running():
+        first = supervisor.pids[1]
+        supervisor.control("start", 1)
+        supervisor.control("pause", 1)
+        assert (supervisor.states(), supervisor.pids) == ({1: "paused"}, {1: first})
+        supervisor.control("kill", 1)
+        await until(lambda: bench.published() == {1: None})
+        assert supervisor.states() == {1: "stopped"}
+        assert not any("restarts in" in line for line in bench.said)
+        supervisor.control("start", 1)
+        await until(lambda: bench.published()[1] is not None)
+        assert supervisor.states() == {1: "running"}
+
+
+async def test_a_service_starts_with_its_first_client_and_tells_its_failure(tmp_path: Path) -> None:
+    bench = Bench(tmp_path, {}, nodes=1)
+    with closing(Service("thing", 0, ["no-such-command"])) as service:
+        bench.supervisor.services = [service]
+        async with bench.running():
+            assert bench.supervisor.document()["thing"] == service.url
+            assert not bench.plan.log_of("thing").exists()
+            async with await trio.open_tcp_stream("127.0.0.1", service.port) as stream:
+                answer = await stream.receive_some()
+    assert answer.startswith(b"HTTP/1.1 503") and b"no-such-command" in answer

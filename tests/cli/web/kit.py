@@ -34,7 +34,9 @@ SECURE = {
 
 def started(settings: Mapping[str, str] | None = None, nodes: int = 3) -> SimCluster:
     """A cluster that serves. Use it with the fixture `quiet`."""
-    cluster = SimCluster(seed=1, nodes=nodes, settings=dict(settings or {}), whole_trace=False)
+    internal = ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
+    copies = {f"{name}.replication.factor": str(min(nodes, 3)) for name in internal}
+    cluster = SimCluster(1, nodes, settings={**copies, **(settings or {})}, whole_trace=False)
     cluster.start()
     cluster.run(cluster.all_alive())
     return cluster

@@ -1,13 +1,8 @@
-"""Reports in a real browser: Chromium, driven by ChromeDriver (Debian's chromium-driver)."""
+"""Reports in a real browser."""
 
 from __future__ import annotations
 
-import json
-import os
 import re
-import shutil
-import subprocess
-from http.client import HTTPConnection
 from random import Random
 
 import pytest
@@ -17,52 +12,19 @@ from jepsen.histories.foreign import completed
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.reports.glossary import MEANINGS
 from jepsen.workloads import WORKLOADS
+from tests.browser import chromium
 from tests.jepsen import memory
 from tests.jepsen.checkers.transactions.store import Store
 from tests.jepsen.workloads import services
 from tests.jepsen.workloads.test_workloads import Loop
 
-pytestmark = [
-    pytest.mark.soak,
-    pytest.mark.skipif(
-        not (shutil.which("chromium") and shutil.which("chromedriver")),
-        reason="chromium and chromedriver are not installed",
-    ),
-]
-FLAGS = [
-    *("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"),
-    *("--disable-background-networking", "--disable-component-update", "--window-size=1200,900"),
-]
+pytestmark = pytest.mark.soak
 
 
 @pytest.fixture
 def browser(tmp_path):
-    """A function that sends a command of WebDriver."""
-    words = ["chromedriver", "--port=0"]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as driver:
-
-        def send(path, body=None, method="POST"):
-            connection = HTTPConnection("127.0.0.1", port, timeout=120)
-            connection.request(method, f"/session{path}", json.dumps(body or {}))
-            with connection.getresponse() as response:
-                status, value = response.status, json.load(response)["value"]
-            connection.close()
-            assert status == 200, value
-            return value
-
-        try:
-            said = (re.search(r"successfully on port (\d+)", line) for line in driver.stdout)
-            port = int(next(filter(None, said))[1])
-            flags = [*FLAGS, f"--user-data-dir={tmp_path / 'profile'}"]
-            flags += ["--no-sandbox"] if os.geteuid() == 0 else []
-            options = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags}}
-            session = send("", {"capabilities": {"alwaysMatch": options}})["sessionId"]
-            try:
-                yield lambda path, **body: send(f"/{session}/{path}", body)
-            finally:
-                send(f"/{session}", method="DELETE")
-        finally:
-            driver.terminate()
+    with chromium(tmp_path / "profile") as running:
+        yield running
 
 
 def late_anomalies():

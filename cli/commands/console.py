@@ -1,0 +1,89 @@
+"""`quorate console`: pages about a cluster, for a browser."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.input.addresses import AddressText
+from cli.shared_options import Address, Target, output_option, target_options
+from cli.terminal.output import echo, emit_json, flush_stdout, note
+from cli.web import extras
+from cli.web.options import Listener, listener_options
+
+if TYPE_CHECKING:
+    from cli.web.logins import Logins
+
+PORT = 8080
+ADMIN_PORT = 9644
+
+
+@click.command(epilog="Example: quorate console -b kafka1:9092 --read-only")
+@click.option("--read-only", is_flag=True, help="Refuse every change, whatever a user's rights.")
+@click.option(
+    "--metrics",
+    "admin_ports",
+    type=AddressText(ADMIN_PORT),
+    multiple=True,
+    help="A broker's admin port, for the plots. May be repeated. [default: those that the brokers "
+    "name]",
+)
+@click.option("--dev-fd", type=click.IntRange(min=0), hidden=True)
+@listener_options(PORT)
+@output_option
+@target_options
+def console(
+    read_only: bool,
+    admin_ports: tuple[Address, ...],
+    dev_fd: int | None,
+    listener: Listener,
+    output: str,
+    target: Target,
+) -> None:
+    """Serve the console for a cluster of quorate or Apache Kafka, until Ctrl-C.
+
+    If security.protocol is SASL_SSL or SASL_PLAINTEXT, users log in with their own names and
+    passwords; those among the client's settings are not used. It needs the extra `console`.
+    """
+    extras.require("The console", "console", extras.CONSOLE)
+    import trio
+
+    from cli import logs
+    from cli.console import app, guards, metrics
+    from cli.console.site import Site
+    from cli.dev.remote_control import RemoteControl
+    from cli.terminal import progress
+    from cli.web import running, server
+    from cli.web.logins import Logins
+
+    logs.configure("text", "stderr")
+    progress.is_silent = True
+    logins = Logins(target)
+    read = metrics.reader(logins.tls.tls)
+    plotted = metrics.Metrics(logins.anonymous.network, read, admin_ports)
+
+    async def serve() -> None:
+        async with trio.open_nursery() as nursery:
+            dev = None if dev_fd is None else RemoteControl(dev_fd)
+            site = Site(logins, nursery, plotted, read_only, dev)
+            nursery.start_soon(site.keep)
+            _announce(port.url, logins, read_only, output)
+            await server.serve(app.Console(site), port, body_bytes_max=guards.BODY_BYTES_MAX)
+
+    with running.listening(listener, has_login=logins.required) as port:
+        running.run(serve)
+
+
+def _announce(url: str, logins: Logins, read_only: bool, output: str) -> None:
+    target = logins.target
+    settings = dict(target.client_settings)
+    if not logins.required and any(name.startswith("ssl.certificate.") for name in settings):
+        note("quorate: warning: whoever reaches the console acts with your certificate")
+    if output == "json":
+        about = {"bootstrap": target.servers, "login": logins.required, "read_only": read_only}
+        emit_json({"console": url, **about})
+    else:
+        how = f" Users log in with {logins.mechanism}." if logins.required else ""
+        echo(f"Console for {target.servers}: {url}", f"Ctrl-C stops it.{how}")
+    flush_stdout()

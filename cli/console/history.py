@@ -1,0 +1,137 @@
+"""The last hour of some metrics: rates of counters, quantiles of a histogram, and gauges; pure."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
+
+from raftlog.metrics.parsing import Sample
+
+Key = tuple[str, str, str]
+"""What a series measures, whose it is (a group or a broker), and its topic. Both may be empty."""
+Samples = Mapping[int, Sequence[Sample]]
+"""By broker."""
+
+KEPT_MS: Final = 3_600_000
+SERIES_MAX: Final = 10_000
+IN, OUT, RECORDS, LAG, DISK, MEDIAN, SLOWEST = "in", "out", "records", "lag", "disk", "p50", "p99"
+_RATES: Final = {
+    f"quorate_{of}{name}_total": kind
+    for of in ("", "topic_")
+    for name, kind in (("batch_bytes_in", IN), ("batch_bytes_out", OUT), ("messages_in", RECORDS))
+}
+_BUCKET: Final = "quorate_request_duration_seconds_bucket"
+_SIZE: Final = "quorate_partitions_size_bytes"
+_LAGS: Final = ("quorate_group_lag", "quorate_share_group_lag")
+_COMMITTED: Final = "quorate_group_committed_offset"
+_END: Final = "kafka_topic_partition_current_offset"
+METRICS: Final = frozenset(
+    [*_RATES, _BUCKET.removesuffix("_bucket"), _SIZE, *_LAGS, _COMMITTED, _END]
+)
+
+
+class History:
+    """All series have a value for each time. One that is 0 throughout is not kept."""
+
+    def __init__(self) -> None:
+        self.times_ms: list[int] = []
+        self._is_known: list[bool] = []
+        self._series: dict[Key, array[float]] = {}
+        self._counters: dict[int, dict[tuple[str, str], float]] = {}
+
+    def add(self, now_ms: int, samples: Samples) -> None:
+        """The samples of the brokers that have responded."""
+        if self.times_ms and now_ms <= self.times_ms[-1]:  # the clock was set back
+            self.times_ms, self._is_known, self._series = [], [], {}
+        values = dict(_gauges(samples))
+        counters = {broker: dict(_counters(own)) for broker, own in samples.items()}
+        if self.times_ms:
+            values |= self._rates(counters, (now_ms - self.times_ms[-1]) / 1000)
+        self._counters = counters
+        for key in sorted(values.keys() - self._series.keys(), key=lambda key: bool(key[2])):
+            if values[key] and (len(self._series) < SERIES_MAX or not key[2]):
+                self._series[key] = array("d", bytes(8 * len(self.times_ms)))
+        self.times_ms.append(now_ms)
+        self._is_known.append(bool(samples))
+        old = bisect_left(self.times_ms, now_ms - KEPT_MS)
+        del self.times_ms[:old], self._is_known[:old]
+        for key, series in list(self._series.items()):
+            series.append(values.get(key, 0.0))
+            del series[:old]
+            if old and not any(series):
+                del self._series[key]
+
+    def keys(self, kind: str) -> list[Key]:
+        """The series of one kind."""
+        return [key for key in self._series if key[0] == kind]
+
+    def total(self, kind: str, wanted: Callable[[str, str], bool]) -> list[float | None]:
+        """The sum of the series whose owner and topic are wanted; None where it is unknown."""
+        chosen = [self._series[key] for key in self.keys(kind) if wanted(*key[1:])]
+        sums = map(sum, zip(*chosen, strict=True)) if chosen else [0.0] * len(self.times_ms)
+        known = self._is_known
+        if kind in _RATES.values():  # it takes two samples
+            known = [a and b for a, b in zip([False, *known], known, strict=False)]
+        return [value if is_known else None for value, is_known in zip(sums, known, strict=True)]
+
+    def _rates(
+        self, counters: Mapping[int, Mapping[tuple[str, str], float]], seconds: float
+    ) -> dict[Key, float]:
+        """A counter that has fallen has begun again, with its process or its replica."""
+        rates: dict[Key, float] = {}
+        buckets = Counter[float]()
+        for broker in counters.keys() & self._counters.keys():
+            for (kind, label), value in counters[broker].items():
+                grown = max(0.0, value - self._counters[broker].get((kind, label), 0.0))
+                if kind == _BUCKET:
+                    buckets[float(label)] += round(grown)
+                else:
+                    rates[kind, "", label] = rates.get((kind, "", label), 0.0) + grown / seconds
+        quantiles = {MEDIAN: 0.5, SLOWEST: 0.99}
+        return rates | {(kind, "", ""): _quantile(buckets, q) for kind, q in quantiles.items()}
+
+
+def _counters(samples: Sequence[Sample]) -> Iterator[tuple[tuple[str, str], float]]:
+    for metric, labels, value in samples:
+        if metric in _RATES:
+            yield (_RATES[metric], labels.get("topic", "")), value
+        elif metric == _BUCKET and labels.get("api") == "Produce":
+            yield (_BUCKET, labels["le"]), value
+
+
+def _gauges(samples: Samples) -> Iterator[tuple[Key, float]]:
+    """A coordinator without a replica of a partition does not know the lag, but its leader knows
+    the end."""
+    places: dict[str, dict[tuple[str, str, str], float]] = {
+        m: {} for m in (*_LAGS, _COMMITTED, _END)
+    }
+    for broker, own in samples.items():
+        for metric, labels, value in own:
+            if metric == _SIZE:
+                yield (DISK, str(broker), ""), value
+            elif metric in places:
+                places[metric][labels.get("group", ""), labels["topic"], labels["partition"]] = (
+                    value
+                )
+    ends = places[_END]
+    lags = {
+        place: max(0.0, ends.get(("", place[1], place[2]), 0.0) - committed)
+        for place, committed in places[_COMMITTED].items()
+    }
+    sums: dict[Key, float] = {}
+    for (group, topic, _), lag in (lags | places[_LAGS[0]] | places[_LAGS[1]]).items():
+        sums[LAG, group, topic] = sums.get((LAG, group, topic), 0.0) + lag
+    yield from sums.items()
+
+
+def _quantile(buckets: Mapping[float, int], share: float) -> float:
+    """Of cumulative buckets, interpolated as Prometheus does; 0 without any request."""
+    rank, low, below = share * max(buckets.values(), default=0), 0.0, 0
+    for high, count in sorted(buckets.items()):
+        if count >= rank > 0 and high != float("inf"):
+            return low + (high - low) * (rank - below) / (count - below)
+        low, below = (high if high != float("inf") else low), count
+    return low if rank else 0.0

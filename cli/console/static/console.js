@@ -1,0 +1,191 @@
+// What all pages share: they update themselves, and their forms show refusals in place.
+// Users' text only ever gets into a page as the server has escaped it, or as `textContent`.
+"use strict";
+
+(() => {
+  const one = (selector, within = document) => within.querySelector(selector);
+  const NO_CONSOLE = "The console does not respond. This page shows what it last knew.";
+  const LIMIT_MS = 30000;
+
+  // --- updates
+
+  const keyOf = (node) => (node.nodeType === Node.ELEMENT_NODE && (node.id || node.dataset.key)) || "";
+
+  // Changes only what differs, so that the focus, selections and transitions stay.
+  function patch(old, fresh) {
+    if (old.nodeType !== Node.ELEMENT_NODE) {
+      if (old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
+      return;
+    }
+    if (old.isEqualNode(fresh)) return;
+    for (const { name } of [...old.attributes]) {
+      if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
+    }
+    for (const { name, value } of fresh.attributes) {
+      if (name !== "open" && old.getAttribute(name) !== value) old.setAttribute(name, value);
+    }
+    let next = old.firstChild;
+    for (const child of [...fresh.childNodes]) {
+      if (next && next.nodeName === child.nodeName && keyOf(next) === keyOf(child)) {
+        patch(next, child);
+        next = next.nextSibling;
+      } else if (next) {
+        const replaced = next;
+        next = next.nextSibling;
+        replaced.replaceWith(child);
+      } else {
+        old.append(child);
+      }
+    }
+    while (next) {
+      const removed = next;
+      next = next.nextSibling;
+      removed.remove();
+    }
+  }
+
+  function trouble(text) {
+    const banner = one("#trouble");
+    if (banner.textContent !== text) banner.textContent = text;
+    banner.hidden = !text;
+    document.body.classList.toggle("stale", Boolean(text));
+  }
+
+  function show(page, selector) {
+    for (const old of document.querySelectorAll(selector)) {
+      const fresh = page.getElementById(old.id);
+      if (fresh && !one("dialog[open]", old)) patch(old, fresh);
+    }
+  }
+
+  const everyMs = Number(document.body.dataset.every);
+  let timer = 0;
+  let asked = 0;
+
+  async function update() {
+    clearTimeout(timer);
+    if (!everyMs || document.hidden) return;
+    const turn = ++asked;
+    const status = one("main").dataset.status;
+    const isWhole = status === "503" || one("[data-live]");
+    try {
+      const response = await fetch(isWhole ? location.href : "/status", {
+        headers: { "X-Live": "1" },
+        signal: AbortSignal.timeout(LIMIT_MS),
+      });
+      const page = new DOMParser().parseFromString(await response.text(), "text/html");
+      if (turn !== asked) return;
+      if (response.status === 401 || (status === "503" && response.status !== 503)) {
+        return location.reload();
+      }
+      const failed = !response.ok && status === "200";
+      trouble(failed ? `${one("#error", page)?.textContent ?? "This page has failed."} What is below is out of date.` : "");
+      const frame = isWhole || status === "200" ? "[data-frame]" : "#pulse";
+      show(page, response.ok ? `${frame}, [data-live]` : `${frame}, #error`);
+    } catch {
+      if (turn !== asked) return;
+      trouble(NO_CONSOLE);
+    }
+    timer = setTimeout(update, everyMs);
+  }
+
+  timer = setTimeout(update, everyMs);
+  document.addEventListener("visibilitychange", update);
+
+  // --- forms
+
+  let toastTimer = 0;
+
+  function toast(text) {
+    one("#toast").textContent = text;
+    clearTimeout(toastTimer);
+    toastTimer = setTimeout(() => (one("#toast").textContent = ""), 6000);
+  }
+
+  async function act(form, submitter) {
+    // A field called "action" would hide the form's property.
+    const address = submitter?.getAttribute("formaction") ?? form.getAttribute("action");
+    try {
+      const response = await fetch(address, {
+        method: "POST",
+        headers: { Accept: "application/json" },
+        body: new URLSearchParams(new FormData(form, submitter)),
+      });
+      const isJson = response.headers.get("Content-Type") === "application/json";
+      if (response.status === 401) return { error: "Your session has ended. Log in again in another tab, and reload this one." };
+      return isJson ? await response.json() : { error: await response.text() };
+    } catch {
+      return { error: "The console does not respond. It may still have done this." };
+    }
+  }
+
+  document.addEventListener("submit", async (event) => {
+    const form = event.target;
+    if (event.defaultPrevented || form.getAttribute("method") !== "post") return;
+    event.preventDefault();
+    if (form.ariaBusy) return;
+    form.ariaBusy = "true";
+    const result = await act(form, event.submitter);
+    form.ariaBusy = null;
+    const refusal = one(".refusal", form);
+    if (result.error && refusal) {
+      refusal.textContent = result.error;
+      refusal.hidden = false;
+    } else if (result.error || event.submitter?.hasAttribute("data-stays")) {
+      toast(result.error ?? result.message);
+      update();
+    } else {
+      sessionStorage.setItem("toast", result.message);
+      location.assign(result.location);
+    }
+  });
+
+  if (sessionStorage.getItem("toast")) toast(sessionStorage.getItem("toast"));
+  sessionStorage.removeItem("toast");
+
+  document.addEventListener("click", ({ target }) => {
+    target.closest("[data-opens]")?.nextElementSibling.showModal();
+    target.closest("[data-closes]")?.closest("dialog").close();
+  });
+
+  // --- search: the results follow the typing, if they are a part that updates itself
+
+  let typing = 0;
+
+  document.addEventListener("input", ({ target }) => {
+    const form = target.closest("form[data-instant]");
+    if (!form || !one("[data-live]")) return;
+    clearTimeout(typing);
+    typing = setTimeout(() => {
+      const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value));
+      history.replaceState(null, "", location.pathname + (query.size ? `?${query}` : ""));
+      update();
+    }, 200);
+  });
+
+  document.addEventListener("keydown", (event) => {
+    const search = one("input[type=search]");
+    if (event.key === "/" && search && !event.target.closest("input, textarea, select, dialog")) {
+      event.preventDefault();
+      search.select();
+    }
+  });
+
+  // --- the values of a plot under the pointer
+
+  const tip = Object.assign(document.createElement("div"), { className: "tip", hidden: true });
+  document.body.append(tip);
+
+  document.addEventListener("pointermove", ({ target, clientX }) => {
+    const plot = target.closest?.("svg[data-tips]");
+    tip.hidden = !plot;
+    if (!plot) return;
+    const box = plot.getBoundingClientRect();
+    const distance = ([share]) => Math.abs(box.left + share * box.width - clientX);
+    const [share, ms, text] = JSON.parse(plot.dataset.tips).reduce((a, b) => (distance(b) < distance(a) ? b : a));
+    tip.textContent = `${new Date(ms).toISOString().slice(11, 19)} UTC: ${text}`;
+    const left = box.left + share * box.width - tip.offsetWidth / 2;
+    tip.style.left = `${Math.max(4, Math.min(left, innerWidth - tip.offsetWidth - 20))}px`;
+    tip.style.top = `${box.top - tip.offsetHeight}px`;
+  });
+})();

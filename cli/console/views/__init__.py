@@ -1,0 +1,17 @@
+"""The pages and actions of the console, one module for each subject.
+
+A view asks the brokers through the visit's client, and returns data: the same for its template and
+for JSON. Whatever several tabs would ask for goes through `visit.shared`. A list is paged before
+the brokers are asked about its rows.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cli.console.views import consensus, overview
+
+ALL: Final = (
+    overview.routes,
+    consensus.routes,
+)

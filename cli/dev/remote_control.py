@@ -1,0 +1,40 @@
+"""The console's end of `controls`."""
+
+from __future__ import annotations
+
+import json
+import socket
+from contextlib import suppress
+from typing import Final
+
+import trio
+
+from cli.dev.controls import DATAGRAM_BYTES_MAX, TELL
+
+LIMIT_S: Final = 10.0
+
+
+class RemoteControl:
+    """Stops and starts the brokers of the parent process."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._socket = socket.socket(fileno=descriptor)
+        self._socket.setblocking(False)
+        self._turn = trio.Lock()
+
+    async def states(self) -> dict[int, str]:
+        """Of each broker's process; none if `quorate dev` does not respond."""
+        return await self.send(TELL, 0)
+
+    async def send(self, command: str, broker: int) -> dict[int, str]:
+        """Returns the states, without waiting for the command's effect."""
+        with trio.move_on_after(LIMIT_S), suppress(OSError):
+            async with self._turn:
+                with suppress(BlockingIOError):
+                    while self._socket.recv(DATAGRAM_BYTES_MAX):
+                        pass  # an answer for somebody who has given up
+                self._socket.send(f"{command} {broker}".encode())
+                await trio.lowlevel.wait_readable(self._socket)
+                states = json.loads(self._socket.recv(DATAGRAM_BYTES_MAX))
+                return {int(number): state for number, state in states.items()}
+        return {}

@@ -1,0 +1,104 @@
+"""The processes beside the brokers that serve HTTP, such as the console.
+
+They cost nothing until they are used: their port is open from the start, but the process only
+starts at the first connection, and gets the socket.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from subprocess import Popen
+from typing import Final
+
+from cli.dev import security
+from cli.dev.plan import DEFAULT_PORT, HOST, Plan
+from cli.input import destination
+from cli.supervision import processes
+from raftlog import launcher
+
+BACKLOG: Final = 1024
+CONSOLE: Final = "console"
+CONSOLE_PORT: Final = 8080
+_UNSET: Final = (destination.CLIENT_CONFIG_VARIABLE, destination.BOOTSTRAP_VARIABLE)
+"""The user's variables may be those of another cluster."""
+
+
+@dataclass
+class Service:
+    """A command with the options of `cli.web.options`. Its port is open until `close`."""
+
+    name: str
+    """The field of its address in the ready file, and the name of its log."""
+    port: int
+    """If that is taken, or 0, it gets any free one."""
+    words: Sequence[str]
+    """The command, after `quorate`."""
+    descriptors: Sequence[int] = ()
+    """Further ones that it inherits."""
+    listener: socket.socket = field(init=False)
+
+    def __post_init__(self) -> None:
+        try:
+            self.listener = socket.create_server((HOST, self.port), backlog=BACKLOG)
+        except OSError:
+            self.listener = socket.create_server((HOST, 0), backlog=BACKLOG)
+        self.port = self.listener.getsockname()[1]
+
+    @property
+    def url(self) -> str:
+        """Without a slash at the end."""
+        return f"http://{HOST}:{self.port}"
+
+    def start(self, plan: Plan) -> Popen[bytes]:
+        """Start its process."""
+        own = self.listener.fileno()
+        command = launcher.quorate(*self.words, "--listen-fd", str(own), "--stop-with-stdin")
+        environment = dict.fromkeys(_UNSET, "")
+        return processes.start(
+            plan.log_of(self.name), command, environment, [own, *self.descriptors]
+        )
+
+    def refuse(self, sentence: str) -> None:
+        """Respond to those who wait for a process that has failed."""
+        self.listener.setblocking(False)
+        head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n"
+        head += "X-Content-Type-Options: nosniff\r\nConnection: close\r\n"
+        for _ in range(BACKLOG):
+            try:
+                connection, _ = self.listener.accept()
+            except OSError:  # nobody is left
+                return
+            with connection, suppress(OSError):
+                connection.setblocking(False)
+                connection.send(f"{head}\r\n{sentence}\n".encode(errors="replace"))
+                connection.recv(1 << 16)  # closing with unread input would reset it
+
+    def close(self) -> None:
+        """Close its port."""
+        self.listener.close()
+
+
+def usual_port(plan: Plan, port: int) -> int:
+    """`port` for a cluster on Kafka's usual port. Other clusters leave it to that one."""
+    return port if plan.brokers[0].kafka.port == DEFAULT_PORT else 0
+
+
+def target_words(plan: Plan) -> list[str]:
+    """The options that lead a command to this cluster, whatever the user's profile."""
+    return ["--bootstrap", plan.bootstrap, "--profile", "none"]
+
+
+def console(plan: Plan, controls: int) -> Service:
+    """`controls` is its end of the sockets of `cli.dev.controls`. It gets no user's password."""
+    settings: Mapping[str, str] = {}
+    if plan.secure:
+        settings = security.client_settings(plan, security.ALICE)
+    public = [
+        f"-X{k}={v}" for k, v in settings.items() if k not in ("sasl.username", "sasl.password")
+    ]
+    ports = [f"--metrics={broker.admin}" for broker in plan.brokers]
+    words = [CONSOLE, *target_words(plan), *public, *ports, "--dev-fd", str(controls)]
+    return Service(CONSOLE, usual_port(plan, CONSOLE_PORT), words, [controls])
