@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 import click
@@ -43,8 +44,9 @@ def console(
 ) -> None:
     """Serve the console for a cluster of quorate or Apache Kafka, until Ctrl-C.
 
-    If security.protocol is SASL_SSL or SASL_PLAINTEXT, users log in with their own names and
-    passwords; those among the client's settings are not used. It needs the extra `console`.
+    One broker has to respond at the start. If security.protocol is SASL_SSL or SASL_PLAINTEXT,
+    users log in with their own names and passwords; those among the client's settings are not used.
+    It needs the extra `console`.
     """
     extras.require("The console", "console", extras.CONSOLE)
     import trio
@@ -57,9 +59,11 @@ def console(
     from cli.web import running, server
     from cli.web.logins import Logins
 
+    logins = Logins(target)
+    if dev_fd is None:
+        running.run(lambda: _greet(logins))
     logs.configure("text", "stderr")
     progress.is_silent = True
-    logins = Logins(target)
     read = metrics.reader(logins.tls.tls)
     plotted = metrics.Metrics(logins.anonymous.network, read, admin_ports)
 
@@ -73,6 +77,21 @@ def console(
 
     with running.listening(listener, has_login=logins.required) as port:
         running.run(serve)
+
+
+async def _greet(logins: Logins) -> None:
+    """A wrong address or setting of TLS is told here, and not only in the browser."""
+    from cli.kafka.connecting import failure
+    from partitions import wire
+    from partitions.client import ANY, ClientError
+
+    with closing(logins.anonymous.client) as client:
+        try:
+            await client.send(ANY, wire.api_versions.ApiVersionsRequest(), version=0)
+            if not logins.required:
+                await client.brokers()
+        except ClientError as error:
+            raise failure(error) from error
 
 
 def _announce(url: str, logins: Logins, read_only: bool, output: str) -> None:
