@@ -20,7 +20,7 @@ PORT = 8080
 ADMIN_PORT = 9644
 
 
-@click.command(epilog="Example: quorate console -b kafka1:9092 --read-only")
+@click.command(epilog="Example: quorate console --read-only --listen 8090")
 @click.option("--read-only", is_flag=True, help="Refuse every change, whatever a user's rights.")
 @click.option(
     "--metrics",

@@ -41,7 +41,7 @@ class Health:
     views: tuple[View, ...]
     errors: dict[Address, ClientError]
     addresses: dict[int, Address]
-    """Of all brokers that were ever listed."""
+    """Also of the brokers that are missed."""
     rights: frozenset[Operation]
     """What the user may do with the cluster itself."""
     slow: tuple[Address, ...] = ()
@@ -156,6 +156,8 @@ class Watch:
             # A broker that is not listed any more is missed by its id, or has been removed.
             summary = health.summarize({**views, **{a: errors[a] for a in errors.keys() & listed}})
             verdict = health.verdict(summary)
+            ids = {row["id"] for row in summary["brokers"]}
+            self._addresses = {node: at for node, at in self._addresses.items() if node in ids}
             if summary["controller"] == _SOMEBODY:
                 summary["controller"] = None
         return Health(

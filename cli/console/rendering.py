@@ -53,6 +53,7 @@ class Templates:
 
     def html(self, template: str, data: Data, visit: Visit, path: str) -> bytes:
         """The page at `path`, which is percent-encoded."""
+        path = "/" + path.lstrip("/\\")  # a link must not name another host
         asked = {name: visit.query.getlist(name) for name in visit.query}
         health, target = visit.known_health, visit.target
         frame = {
