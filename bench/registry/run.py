@@ -42,7 +42,7 @@ def _fill(cluster: BenchCluster) -> float:
     topic_on(cluster.bootstrap, topic.DEFAULT, 1, cluster.replicas, topic.CONFIGS)
     # Small batches: a topic that was written one registration at a time has no large ones.
     settings = {"batch.num.messages": 10, "queue.buffering.max.messages": SUBJECTS * VERSIONS}
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "log_level": 3, **settings})
     size, ids = 0, count(1)
     for version in range(1, VERSIONS + 1):
         for subject in range(SUBJECTS):
@@ -93,6 +93,7 @@ def bench_registry(cluster: BenchCluster) -> None:
         say("  ready", seconds=time.monotonic() - began, cpu_s=cpu_of(pid), mib=_peak_mib(pid))
         address = Address("127.0.0.1", urlsplit(ready["url"]).port or 0)
         for name, requests, connections in _loads():
+            answered(address, requests, 1, 0)  # the first one loads libraries
             began, used = time.monotonic(), cpu_of(pid)
             done = answered(address, requests, connections, SECONDS)
             rate = done / (time.monotonic() - began)

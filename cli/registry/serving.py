@@ -22,6 +22,7 @@ from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import Reader, explained
 from partitions.registry.registry import TIMEOUT_S, Registry
 from partitions.registry.state import State
+from partitions.registry.writer import Writer
 from raftlog.logs import get_logger
 
 T = TypeVar("T")
@@ -96,6 +97,7 @@ async def serve(
         on_ready(registry.reader.state)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(_follow, registry.reader)
+            nursery.start_soon(_prepare, registry.writer)
             await server.serve(
                 app.Api(registry, logins),
                 port,
@@ -103,6 +105,14 @@ async def serve(
                 refusal=app.refusal,
                 any_host=True,
             )
+
+
+async def _prepare(writer: Writer) -> None:
+    try:
+        await writer.prepare()
+    except ClientError as error:
+        if not error.retriable:
+            log.warning("changes are going to fail", reason=str(error))
 
 
 async def _follow(reader: Reader) -> None:

@@ -42,7 +42,7 @@ class SchemaRegistry(Quorate):
 
     def _serves(self, node: int) -> bool:
         try:
-            self.client("schemas", node).invoke("look", [1, None])
+            self.client("schemas", node).invoke("register", ["first", 0])
         except (Failed, Unknown):
             return False
         return True

@@ -137,12 +137,11 @@ class Reader:
             self.state = self._filling
 
     def _may_have_missed_tombstones(self) -> bool:
-        is_loading = self._filling is not self.state
-        return not is_loading and self._now_s() - self._read_s > max(self._tombstones_s / 2, 2)
+        return self._now_s() - self._read_s > max(self._tombstones_s / 2, 2)
 
     async def _begin_again(self) -> None:
         self.position = await self._offset(offsets.EARLIEST)
-        self._filling = State()
+        self._filling, self._read_s = State(), self._now_s()
         self.changes += 1
 
     async def _check_identity(self) -> None:

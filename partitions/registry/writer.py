@@ -81,6 +81,11 @@ class Writer:
         self._changes = 0
         """The reader's count when `_producer` was last known to be good."""
 
+    async def prepare(self) -> None:
+        """Find the coordinator. In a new cluster that makes the brokers create its topic, which the
+        first change would have to wait for. Raises ClientError."""
+        await self._client.locate(self._home)
+
     async def write(self, decide: Callable[[State], Change[T]]) -> T:
         """Carry out what `decide` makes of the present state. It may be asked several times, and
         its exceptions are passed on. Raises Refusal."""
