@@ -20,7 +20,7 @@ def registry() -> None:
     """Run a schema registry. `quorate schema` uses one."""
 
 
-@registry.command(epilog="Example: quorate registry serve --bootstrap 127.0.0.1:9092")
+@registry.command(epilog="Example: quorate registry serve --listen 127.0.0.1:8081")
 @click.option(
     "--topic",
     default="_schemas",
@@ -49,12 +49,10 @@ def serve(
     from cli.registry.extra import require
 
     require()
-    from cli import logs
     from cli.registry import serving
     from cli.web import running
     from cli.web.logins import Logins
 
-    logs.configure("json" if output == "json" else "text", "stderr")
     logins = Logins(target)
     with running.listening(listener, has_login=logins.required) as port:
         on_ready = partial(_tell, output, port.url)
@@ -62,6 +60,9 @@ def serve(
 
 
 def _tell(output: str, url: str, state: State) -> None:
+    from cli import logs
+
+    logs.configure("json" if output == "json" else "text", "stderr")
     counts = {"subjects": len(state.subjects), "schemas": len(state.schemas)}
     if output == "json":
         emit_json({"url": url, **counts, "skipped_records": state.skipped})

@@ -91,9 +91,12 @@ async def serve(
 ) -> None:
     """Serve until cancelled."""
     gc.disable()  # it would walk the growing state again and again
-    with closing(await opened(logins, topic, replicas)) as registry, closing(logins):
+    try:
+        registry = await opened(logins, topic, replicas)
         gc.freeze()
+    finally:
         gc.enable()
+    with closing(registry), closing(logins):
         on_ready(registry.reader.state)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(_follow, registry.reader)

@@ -8,8 +8,8 @@ lifespan events.
 from __future__ import annotations
 
 import socket
-from collections.abc import Awaitable, Callable, Iterator, MutableMapping
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable, MutableMapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
 from http import HTTPStatus
@@ -39,6 +39,7 @@ BODIES_BYTES_MAX: Final = 256 * 1024 * 1024
 CONNECTIONS_MAX: Final = 1000
 IDLE_S: Final = 120.0
 """For the head of the next request, for its body, and for each part of a response."""
+SWEEP_S: Final = 5.0
 LINGER_S: Final = 2.0
 """Closing with unread input would reset the connection before the client has read the refusal."""
 PAUSE_S: Final = 0.1
@@ -69,8 +70,9 @@ class _Server:
     """None: any."""
     connections: int = 0
     body_bytes: int = 0
-    idle: dict[trio.CancelScope, None] = field(default_factory=dict)
-    """Those that wait for a request, the oldest first. They make room for new ones."""
+    idle: dict[trio.CancelScope, float] = field(default_factory=dict)
+    """Since when they wait for a request, the oldest first. They make room for new ones."""
+    sending: dict[trio.CancelScope, float] = field(default_factory=dict)
 
 
 async def serve(
@@ -92,6 +94,7 @@ async def serve(
     port.socket.setblocking(False)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(follow_files, [port.tls])
+        nursery.start_soon(_end_silent_ones, server)
         while True:
             await trio.lowlevel.wait_readable(port.socket)
             if server.connections >= CONNECTIONS_MAX and not _make_room(server):
@@ -105,6 +108,16 @@ async def serve(
             else:
                 server.connections += 1
                 nursery.start_soon(_serve_connection, server, accepted, peer)
+
+
+async def _end_silent_ones(server: _Server) -> None:
+    """A time limit of its own for each read and write would cost a sixth of a small request."""
+    while True:
+        await trio.sleep(SWEEP_S)
+        oldest_s = trio.current_time() - IDLE_S
+        for scope, since_s in [*server.idle.items(), *server.sending.items()]:
+            if since_s < oldest_s:
+                scope.cancel()
 
 
 def _make_room(server: _Server) -> bool:
@@ -123,7 +136,8 @@ async def _serve_connection(server: _Server, accepted: socket.socket, peer: Any)
                 stream = trio.SSLStream(
                     stream, tls.current, server_side=True, https_compatible=True
                 )
-            await _Connection(server, stream, peer[:2] if peer else None).serve()
+            with trio.CancelScope() as scope:
+                await _Connection(server, stream, peer[:2] if peer else None, scope).serve()
     except Exception:
         log.exception("a connection has failed")
     finally:
@@ -140,8 +154,10 @@ def _is_known(header: bytes, names: frozenset[str]) -> bool:
 class _Connection:
     """One connection, and the state of its current request."""
 
-    def __init__(self, server: _Server, stream: trio.abc.Stream, peer: Any) -> None:
-        self._server, self._stream, self._peer = server, stream, peer
+    def __init__(
+        self, server: _Server, stream: trio.abc.Stream, peer: Any, scope: trio.CancelScope
+    ) -> None:
+        self._server, self._stream, self._peer, self._scope = server, stream, peer, scope
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
         self._body: bytes | None = None
         self._held_bytes = 0
@@ -177,14 +193,12 @@ class _Connection:
         return event
 
     async def _next_request(self) -> h11.Request | None:
-        with trio.move_on_after(IDLE_S) as scope:
-            self._server.idle[scope] = None
-            try:
-                event = await self._next_event()
-            finally:
-                self._server.idle.pop(scope, None)
-            return event if isinstance(event, h11.Request) else None
-        return None
+        self._server.idle[self._scope] = trio.current_time()
+        try:
+            event = await self._next_event()
+        finally:
+            self._server.idle.pop(self._scope, None)
+        return event if isinstance(event, h11.Request) and not self._scope.cancel_called else None
 
     async def _handle(self, request: h11.Request) -> None:
         self._is_head = request.method == b"HEAD"
@@ -243,7 +257,7 @@ class _Connection:
         if self._body is not None:
             body, self._body = self._body, None
             return {"type": "http.request", "body": body}
-        with self._until_gone():
+        with suppress(*_GONE):
             while data := await self._stream.receive_some():
                 self._http.receive_data(bytes(data))  # the next request
                 if len(self._http.trailing_data[0]) > HEAD_BYTES_MAX:
@@ -270,17 +284,14 @@ class _Connection:
     async def _write(self, *events: h11.Event) -> None:
         data = memoryview(b"".join([self._unsent, *filter(None, map(self._http.send, events))]))
         self._unsent = b""
-        with self._until_gone():
-            for start in range(0, len(data), _PART_BYTES):
-                with trio.fail_after(IDLE_S):
-                    await self._stream.send_all(data[start : start + _PART_BYTES])
-
-    @contextmanager
-    def _until_gone(self) -> Iterator[None]:
         try:
-            yield
+            for start in range(0, len(data), _PART_BYTES):
+                self._server.sending[self._scope] = trio.current_time()
+                await self._stream.send_all(data[start : start + _PART_BYTES])
         except _GONE:
             self._is_gone = True
+        finally:
+            self._server.sending.pop(self._scope, None)
 
     async def _refuse(self, status: int, sentence: str) -> None:
         if self._http.our_state not in (h11.IDLE, h11.SEND_RESPONSE):

@@ -83,6 +83,27 @@ async def test_silent_connections_make_room(monkeypatch) -> None:
         assert await oldest.receive_some() == b""
 
 
+async def test_a_client_that_neither_asks_nor_reads_is_closed(monkeypatch) -> None:
+    monkeypatch.setattr(server, "SWEEP_S", 0.01)
+    has_ended = trio.Event()
+
+    async def endless(scope, receive, send) -> None:
+        monkeypatch.setattr(server, "IDLE_S", 0)
+        try:
+            await send({"type": "http.response.start", "status": 200})
+            while True:
+                await send({"type": "http.response.body", "body": bytes(2**20), "more_body": True})
+        finally:
+            has_ended.set()
+
+    async with serving(endless) as connect:
+        async with await connect() as deaf:
+            await deaf.send_all(request())
+            await has_ended.wait()
+        async with await connect() as silent:
+            assert await silent.receive_some() == b""
+
+
 async def test_an_application_learns_that_its_client_has_gone() -> None:
     has_begun, has_ended = trio.Event(), trio.Event()
 
