@@ -62,13 +62,18 @@ NODES_MAX = 9
     "There are two users, whose settings are printed.",
 )
 @click.option(
+    "--registry",
+    is_flag=True,
+    help="Also serve a schema registry. Its port is 8081, or a free one like the console's.",
+)
+@click.option(
     "--ready-file",
     type=UserPath(dir_okay=False),
     help="A JSON file that is written (atomically) once the cluster is ready and whenever a pid "
-    "changes, and removed at the end: bootstrap, cluster_id, console, brokers with id, pid, kafka, "
-    "peer, admin, config, log, down, and client_configs, the files of the users of --secure. pid "
-    "is null while a broker is not running; down is the reason why it is not started (again), or "
-    "null.",
+    "changes, and removed at the end: bootstrap, cluster_id, console, schema_registry, brokers "
+    "with id, pid, kafka, peer, admin, config, log, down, and client_configs, the files of the "
+    "users of --secure. pid is null while a broker is not running; down is the reason why it is "
+    "not started (again), or null.",
 )
 @click.option(
     "--restart/--no-restart",
@@ -97,6 +102,7 @@ def dev(
     port: int | None,
     data: Path | None,
     secure: bool,
+    registry: bool,
     ready_file: Path | None,
     restart: bool,
     ready_timeout_s: float,
@@ -116,7 +122,13 @@ def dev(
     from cli.dev.directories import about_lost, prepare
     from cli.dev.options import Options
 
-    options = Options(restart, ready_file, ready_timeout_s, stop_with_stdin=stop_with_stdin)
+    if registry:
+        from cli.registry.extra import require
+
+        require()
+    options = Options(
+        restart, ready_file, ready_timeout_s, stop_with_stdin=stop_with_stdin, registry=registry
+    )
     for left in temporary.remove_abandoned():
         note(f"removed {left}, which a `quorate dev` that was killed left behind")
     with data_directory(data) as root:
@@ -191,20 +203,22 @@ def run(plan: Plan, options: Options, output: str, refused: Mapping[int, str]) -
         else:
             echo(*welcome(plan, supervisor).split("\n"))
 
-    with _services(plan) as (services, commands):
+    with _services(plan, options) as (services, commands):
         supervisor = Supervisor(plan, options, _tell, None, refused, started, services, commands)
         trio.run(_until_signal, supervisor, announce, options.stop_with_stdin)
     note("stopped")
 
 
 @contextmanager
-def _services(plan: Plan) -> Iterator[tuple[list[Service], socket.socket]]:
+def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], socket.socket]]:
     """What is served beside the brokers, and the socket for the console's commands."""
     from cli.dev import services
 
     ours, theirs = socket.socketpair(type=socket.SOCK_DGRAM)
     with ours, theirs, ExitStack() as stack:
         found = []
+        if options.registry:
+            found.append(stack.enter_context(closing(services.registry(plan))))
         if _why_no_console() is None:
             found.append(stack.enter_context(closing(services.console(plan, theirs.fileno()))))
         yield found, ours
@@ -222,6 +236,17 @@ def _console_line(plan: Plan, supervisor: Supervisor) -> str:
         return _why_no_console() or "There is no console."
     login = f"    (log in as {ADMIN}, with the password in {client_config(plan, ADMIN)})"
     return f"Console: {url}{login if plan.secure else ''}"
+
+
+def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
+    from cli.input.registries import DEFAULT_URL, VARIABLE
+
+    url = supervisor.document()["schema_registry"]
+    if url is None:
+        return []
+    is_found = url == DEFAULT_URL and plan.bootstrap.startswith(DEFAULT_BOOTSTRAP)
+    advice = "" if is_found else f"    (for commands: export {VARIABLE}={url})"
+    return [f"Schema registry: {url}{advice}"]
 
 
 async def _until_signal(
@@ -276,6 +301,7 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
             f"Bootstrap address: {bootstrap}",
             *(f"Broker {each} is down: {why}" for each, why in sorted(supervisor.down.items())),
             _console_line(plan, supervisor),
+            *_registry_lines(plan, supervisor),
             *(examples(plan, bootstrap) if plan.secure else ()),
             "Try, in another terminal:",
             *([login] if plan.secure else ()),

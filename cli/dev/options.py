@@ -18,6 +18,7 @@ class Options:
     ready_timeout_s: float = 60.0
     grace_s: float = GRACE_S
     stop_with_stdin: bool = False
+    registry: bool = False
 
 
 def broker_command(broker: BrokerPlan) -> list[str]:

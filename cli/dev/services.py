@@ -22,6 +22,8 @@ from raftlog import launcher
 BACKLOG: Final = 1024
 CONSOLE: Final = "console"
 CONSOLE_PORT: Final = 8080
+REGISTRY: Final = "schema_registry"
+REGISTRY_PORT: Final = 8081
 _UNSET: Final = (destination.CLIENT_CONFIG_VARIABLE, destination.BOOTSTRAP_VARIABLE)
 """The user's variables may be those of another cluster."""
 
@@ -38,6 +40,7 @@ class Service:
     """The command, after `quorate`."""
     descriptors: Sequence[int] = ()
     """Further ones that it inherits."""
+    scheme: str = "http"
     listener: socket.socket = field(init=False)
 
     def __post_init__(self) -> None:
@@ -50,7 +53,7 @@ class Service:
     @property
     def url(self) -> str:
         """Without a slash at the end."""
-        return f"http://{HOST}:{self.port}"
+        return f"{self.scheme}://{HOST}:{self.port}"
 
     def start(self, plan: Plan) -> Popen[bytes]:
         """Start its process."""
@@ -102,3 +105,15 @@ def console(plan: Plan, controls: int) -> Service:
     ports = [f"--metrics={broker.admin}" for broker in plan.brokers]
     words = [CONSOLE, *target_words(plan), *public, *ports, "--dev-fd", str(controls)]
     return Service(CONSOLE, usual_port(plan, CONSOLE_PORT), words, [controls])
+
+
+def registry(plan: Plan) -> Service:
+    """In a secure cluster it logs in as the admin, and has the certificate of the first broker."""
+    words = ["registry", "serve", *target_words(plan), "--timeout", "60"]
+    words += ["--replication-factor", str(min(3, len(plan.brokers)))]
+    if plan.secure:
+        certificate = security.directory(plan) / f"broker-{plan.brokers[0].id}.pem"
+        words += ["--tls-cert", str(certificate)]
+        words += ["--client-config", str(security.client_config(plan, security.ADMIN))]
+    scheme = "https" if plan.secure else "http"
+    return Service(REGISTRY, usual_port(plan, REGISTRY_PORT), words, scheme=scheme)

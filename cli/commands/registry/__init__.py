@@ -1,4 +1,8 @@
-"""`quorate registry`: the schema registry."""
+"""`quorate registry`: the schema registry.
+
+Only its options and its first line of output are here. `cli.registry` has the process and the REST
+API, and is imported when it starts: the other commands work without the registry's libraries.
+"""
 
 from __future__ import annotations
 
