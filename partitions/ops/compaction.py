@@ -34,11 +34,12 @@ def rows(compactions: Compactions) -> Iterator[Rows]:
         ],
     )
     each_has: dict[str, Callable[[CompactedPartition], Value]] = {
+        # First: a scrape takes several passes, and the others must be as new as this one says.
+        "compaction_request_timestamp_seconds": lambda each: each.completed_ms / 1e3,
         "dirty_bytes": lambda each: each.found.dirty_bytes,
         "dirty_ratio": lambda each: each.dirty_ratio,
         "compacted_timestamp_seconds": lambda each: each.ended_ms / 1e3,
         "compaction_seconds": lambda each: each.duration_us / 1e6,
-        "compaction_request_timestamp_seconds": lambda each: each.completed_ms / 1e3,
     }
     for name, value in each_has.items():
         yield _of_partitions(f"quorate_partition_{name}", known[:PARTITIONS_MAX], value)

@@ -21,3 +21,11 @@ def test_a_partition_that_cannot_be_compacted_has_a_row_with_the_reason() -> Non
     assert families["kafka_log_logcleanermanager_uncleanable_partitions_count"].value() == 1
     assert families["kafka_log_logcleanermanager_uncleanable_bytes"].value() == 900
     assert families["kafka_log_logcleanermanager_max_dirty_percent"].value() == 90
+
+
+def test_a_scrape_that_shows_a_request_as_done_shows_its_result() -> None:
+    """A compaction may end between two families."""
+    names = [family.name for family in rows(Rig(900, 0).compactions)]
+    request = names.index("quorate_partition_compaction_request_timestamp_seconds")
+    assert request < names.index("quorate_partition_dirty_ratio")
+    assert request < names.index("quorate_partition_compacted_timestamp_seconds")
