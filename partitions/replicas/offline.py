@@ -41,7 +41,8 @@ def report(replica: OfflineReplica, data_directory: str) -> None:
         directory=f"{data_directory}/{replica.path}",
         reason=replica.reason,
         action="The partition runs with one replica less. Check this machine's disk and memory; "
-        "the files are kept for inspection, and this replica stays offline until it is replaced",
+        "the files are kept for inspection, and this replica stays offline until `quorate broker "
+        "refill` replaces it",
     )
 
 

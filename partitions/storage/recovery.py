@@ -311,7 +311,7 @@ class _Loader:
     files: FileCache
     path: str
     config: LogConfig
-    names: Container[str]
+    names: Collection[str]
     rows: Mapping[int, Row]
     detail: Detail | None
     target: int | None
@@ -353,14 +353,24 @@ class _Loader:
         said = replay(segment, strict, row)
         size = segment.file.size() if has_batches else 0
         if target is not None and not is_last and not is_sealed(said, upto, size):
-            raise CorruptLog(
-                f"{segment.raft_path} at byte {segment.side_size}: damaged, or the segment is cut "
-                "short: it does not mark the segment as complete, although another one "
-                "follows. This replica must not vote"
-            )
+            raise CorruptLog(f"{self._why_unsealed(segment)}. This replica must not vote")
         claims = settle(segment, said, upto, self.config.index_interval_bytes, size)
         terms.update(said.terms)
         return claims
+
+    def _why_unsealed(self, segment: Segment) -> str:
+        """It does not end where the next sidecar begins: one between them may be lost."""
+        own = _name(segment.log_path)
+        later = min(
+            (name for name in self.names if name.endswith(".log") and name > own), default=""
+        )
+        sidecar = f"{later.removesuffix('.log')}.raft"
+        if later and sidecar not in self.names:
+            return f"{self.path}/{sidecar} is missing"
+        return (
+            f"{segment.raft_path} at byte {segment.side_size}: damaged, or the segment is cut "
+            "short: it does not mark the segment as complete, although another one follows"
+        )
 
 
 def _continues(before: Segment, start: Start) -> bool:

@@ -139,7 +139,7 @@ async def wait(client: Client, places: set[Place], wait_s: float) -> set[Place]:
     last: Sample | None = None
     while True:
         moving = await _adding(client, places)
-        words = [f"{len(places) - len(moving)} of {len(places)} partitions have moved"]
+        words = [f"{len(places) - len(moving)} of {len(places)} partitions are in place"]
         is_time = last is None or client.network.now_s() >= last.at_s + PROGRESS_S
         if any(moving.values()) and is_time:
             now = await sample(client, moving)

@@ -5,9 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from random import Random
 
+import pytest
+
 from partitions.records import parse_header
 from partitions.storage import PartitionLog
 from raftlog.disk.fs import OsFileSystem
+from raftlog.errors import CorruptLog
 from raftlog.types import EntryKind
 from tests.partitions.storage.kit import CREATION, PATH, TINY, Modelled, append_some
 from tests.partitions.storage.test_log import filled, fresh
@@ -29,6 +32,16 @@ def test_an_older_segment_of_the_same_name_is_not_the_checkpoints() -> None:
     model.log.sync_job()()
     model.crash()
     model.check()
+
+
+def test_a_missing_sidecar_is_named() -> None:
+    model = filled()
+    model.save()
+    lost = sorted(name for name in model.disk.listdir(PATH) if name.endswith(".raft"))[2]
+    model.disk.unlink(f"{PATH}/{lost}")
+    model.disk.sync_directory(PATH)
+    with pytest.raises(CorruptLog, match=f"{lost} is missing"):
+        model.crash()
 
 
 def test_what_a_killed_process_left_in_the_cache_is_synced_with_the_next_checkpoint() -> None:
