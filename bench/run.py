@@ -10,7 +10,8 @@ Go), store-memory: members of a full store (QUOTA_MIB, VALUE_BYTES),
 syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
 judged, workers: one machine with several brokers, scale: thousands of partitions, tls and rights:
 what they cost, commands: `quorate produce` and `consume` with 1 GB and 10 GB, large: terabytes and
-slow disks (`python -m bench.large --help`), only when they are named.
+slow disks (`python -m bench.large --help`), console: its pages and a search, only when they are
+named.
 Each figure stands beside a reference from this run.
 """
 
@@ -37,6 +38,7 @@ from bench.compaction import bench_compaction, bench_compaction_load
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.kafka import bench_kafka
+from bench.large.console import bench_console
 from bench.large.run import bench_large
 from bench.queues import bench_queues
 from bench.registry.run import bench_registry
@@ -247,6 +249,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,
+    "console": bench_console,
     "meta": bench_meta,
     "store-memory": bench_store_memory,
     "syncobj": bench_syncobj,

@@ -102,6 +102,8 @@ class Console:
             status, text = _explained(error)
             title = _TITLES.get(status, "That did not work")
             data = {"error": text, "status": status, "title": title}
+            if isinstance(error, Refused) and error.page is not None:
+                return self._page(request, visit, route.template, {**error.page, **data}, status)
             return self._page(request, visit, "error.html", data, status)
         self._keep(request, visit.session, response)
         return response

@@ -28,6 +28,8 @@ class Refused(Exception):
     def __init__(self, sentence: str, status: int = 400) -> None:
         super().__init__(sentence)
         self.status = status
+        self.page: Data | None = None
+        """With this data, the view's own template shows the sentence, as `error`."""
 
 
 Page = TypeVar("Page", bound=Callable[..., Awaitable[Data]])

@@ -33,6 +33,10 @@ COORDINATOR = "its coordinator and the leaders of its partitions"
 """What a response about a group takes."""
 
 
+class NoSuchGroup(CommandFailed):
+    """There is no group of that name, of any kind."""
+
+
 async def listing(client: Client) -> tuple[list[Listed], list[str]]:
     """All groups by name, and the brokers that did not answer, with the reasons."""
     found, failures = await descriptions.list_groups(client)
@@ -48,7 +52,7 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Doc
     with doing(f"describing group {name!r}", COORDINATOR, down=ExitCode.TIMED_OUT):
         group = await descriptions.describe(client, name)
         if group is None:
-            raise CommandFailed(f"no such group: {name}; `quorate group list` lists the groups")
+            raise NoSuchGroup(f"no such group: {name}; `quorate group list` lists the groups")
         head = {"group": name, "type": group.kind.value, "state": group.state}
         if group.streams is not None:
             return head | await _of_streams(client, group, group.streams)

@@ -12,7 +12,7 @@ from cli.kafka.survey import ASK_S
 from cli.shared_options import Address, step_s
 from metadata.cluster.decisions.balance import Place
 from partitions import wire
-from partitions.client import Client, ClientError
+from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
 
 _UNKNOWN = -1
@@ -32,9 +32,17 @@ def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> 
     return [] if any(row["reason"] for row in rows) else [t for t in topics if t not in held]
 
 
-async def ask(client: Client, address: Address) -> wire.describe_log_dirs.DescribeLogDirsResponse:
-    """All replicas of one broker. The size of the answer is limited by their number."""
-    return await client.send(address, wire.describe_log_dirs.DescribeLogDirsRequest(topics=None))
+async def ask(
+    client: Client, address: Address, places: Iterable[Place] | None = None
+) -> wire.describe_log_dirs.DescribeLogDirsResponse:
+    """These replicas of one broker, or all. The size of the answer is limited by their number."""
+    request = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None)
+    if places is not None:
+        request.topics = [
+            wire.describe_log_dirs.DescribableLogDirTopic(topic=name, partitions=numbers)
+            for name, numbers in by_topic(places).items()
+        ]
+    return await client.send(address, request)
 
 
 def sizes(answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError) -> dict[Place, int]:

@@ -29,6 +29,14 @@ _NOT_LISTED: Final[dict[int, str]] = {
 }
 
 
+class NotListed(CommandFailed):
+    """The cluster has no rules, or the client may not see them."""
+
+    def __init__(self, code: int) -> None:
+        super().__init__(_NOT_LISTED[code])
+        self.is_off = code == ErrorCode.SECURITY_DISABLED
+
+
 async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
     """The rules that a filter selects."""
     request = wire.describe_acls.DescribeAclsRequest(
@@ -43,7 +51,7 @@ async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
     with doing("listing the rules", takes="a broker that serves clients"):
         response = await client.request(ANY, request, accept=_NOT_LISTED)
     if response.error_code:
-        raise CommandFailed(_NOT_LISTED[response.error_code])
+        raise NotListed(response.error_code)
     return [_rule(resource, each) for resource in response.resources for each in resource.acls]
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from cli.exits import CommandFailed, ExitCode
 
-CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "starlette": "starlette"}
+CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
 
 
 def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:

@@ -9,9 +9,26 @@ from __future__ import annotations
 
 from typing import Final
 
-from cli.console.views import consensus, overview
+from cli.console.views import (
+    access,
+    activity,
+    consensus,
+    groups,
+    overview,
+    queues,
+    records,
+    store,
+    topics,
+)
 
 ALL: Final = (
     overview.routes,
     consensus.routes,
+    topics.routes,
+    records.routes,
+    groups.routes,
+    queues.routes,
+    activity.routes,
+    access.routes,
+    store.routes,
 )

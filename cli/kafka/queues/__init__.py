@@ -47,15 +47,23 @@ async def settings_of(client: Client, name: str) -> dict[str, dict[str, Any]]:
 
 
 async def stats(
-    client: Client, name: str, *, has_letters: bool, with_locks: bool = True
+    client: Client,
+    name: str,
+    *,
+    has_letters: bool,
+    with_locks: bool = True,
+    counted_bytes: int | None = None,
 ) -> dict[str, Any]:
     """Done messages were accepted, rejected, or deleted by the topic's retention. `with_locks`: ask
-    the admin ports for the locked messages, which blocks."""
+    the admin ports for the locked messages, which blocks. `counted_bytes`: how much is read to
+    count messages, in place of the usual."""
     partitions = await offsets(client, name)
     group = await describe(client, name, [Kind.SHARE])
     workers = 0 if group is None else len(group.members)
     isolation = (await settings_of(client, name)).get("share.isolation.level", {}).get("value")
-    counter = RecordCounter(client, committed=isolation == "read_committed")
+    counter = RecordCounter(
+        client, committed=isolation == "read_committed", bytes_max=counted_bytes
+    )
     ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
     left = sum(min(ahead[at], each.lag) for at, each in partitions.items())
     before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
@@ -65,13 +73,15 @@ async def stats(
         "open": left,
         "locked": sum(each[LOCKED] for each in counts.values()) if counts or not workers else None,
         "done": sum(before) + sum(ahead.values()) - left,
-        "dead": await _size(client, TopicPartition(PREFIX + name, 0)) if has_letters else None,
+        "dead": await _size(client, TopicPartition(PREFIX + name, 0), counted_bytes)
+        if has_letters
+        else None,
         "workers": workers,
     }
 
 
-async def _size(client: Client, partition: TopicPartition) -> int:
+async def _size(client: Client, partition: TopicPartition, counted_bytes: int | None) -> int:
     """The number of its records."""
     first = (await positions(client, {partition: EARLIEST})).required()[partition]
     end = (await positions(client, {partition: LATEST})).required()[partition]
-    return await RecordCounter(client).count(partition, first, end)
+    return await RecordCounter(client, bytes_max=counted_bytes).count(partition, first, end)

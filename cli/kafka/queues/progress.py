@@ -51,11 +51,13 @@ class RecordCounter:
     """Reads the headers of batches. Offsets that it cannot read count as records: those after
     BYTES_MAX, and all if the leader does not answer or the client may not read."""
 
-    def __init__(self, client: Client, *, committed: bool = False) -> None:
-        """`committed`: aborted records do not count."""
+    def __init__(
+        self, client: Client, *, committed: bool = False, bytes_max: int | None = None
+    ) -> None:
+        """`committed`: aborted records do not count. `bytes_max` replaces BYTES_MAX."""
         self._client = client
         self._committed = committed
-        self._left = BYTES_MAX
+        self._left = BYTES_MAX if bytes_max is None else bytes_max
 
     async def count(self, partition: TopicPartition, at: int, end: int) -> int:
         """The records from offset `at` on, before `end`; never too few."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from partitions import wire
@@ -81,6 +81,27 @@ async def progress(client: Client, group: Group, also: Iterable[TopicPartition] 
     assigned = [each for member in group.members for each in member.assignment]
     wanted = sorted({*known, *assigned, *also})
     ends = await offsets.list_offsets(client, dict.fromkeys(wanted, offsets.LATEST))
+    return _compared(wanted, known, ends)
+
+
+async def progress_of_all(
+    client: Client, groups: Mapping[str, Kind]
+) -> dict[str, Progress | ClientError]:
+    """In the partitions that these groups have read. Each leader is asked once."""
+    known = await client.gather({name: positions(client, name, groups[name]) for name in groups})
+    read = {each for own in known.values() if isinstance(own, dict) for each in own}
+    ends = await offsets.list_offsets(client, dict.fromkeys(sorted(read), offsets.LATEST))
+    return {
+        name: own if isinstance(own, ClientError) else _compared(sorted(own), own, ends)
+        for name, own in known.items()
+    }
+
+
+def _compared(
+    wanted: Iterable[TopicPartition],
+    known: Mapping[TopicPartition, Position],
+    ends: Mapping[TopicPartition, offsets.Offset | ClientError],
+) -> Progress:
     found = Progress({}, {})
     for partition in wanted:
         at, listed = known.get(partition), ends[partition]
