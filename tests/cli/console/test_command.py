@@ -25,7 +25,7 @@ def test_without_the_extra_both_commands_say_what_is_missing(quorate, tmp_path, 
     supervisor = Supervisor(plan, Options(), print)
     assert "pip install its-package" in welcome(plan, supervisor).splitlines()[1]
     assert supervisor.document()["console"] is None
-    with _services(plan) as (services, _):
+    with _services(plan, Options()) as (services, _):
         assert services == []
 
 
