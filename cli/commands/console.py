@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.input.addresses import AddressText
-from cli.shared_options import Address, Target, output_option, target_options
+from cli.shared_options import Address, Target, output_option, registry_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout, note
 from cli.web import extras
 from cli.web.options import Listener, listener_options
@@ -33,6 +33,7 @@ ADMIN_PORT = 9644
 @click.option("--dev-fd", type=click.IntRange(min=0), hidden=True)
 @listener_options(PORT)
 @output_option
+@registry_option
 @target_options
 def console(
     read_only: bool,

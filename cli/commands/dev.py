@@ -220,7 +220,8 @@ def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], soc
         if options.registry:
             found.append(stack.enter_context(closing(services.registry(plan))))
         if _why_no_console() is None:
-            found.append(stack.enter_context(closing(services.console(plan, theirs.fileno()))))
+            console = services.console(plan, theirs.fileno(), found[0].url if found else None)
+            found.append(stack.enter_context(closing(console)))
         yield found, ours
 
 

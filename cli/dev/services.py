@@ -15,7 +15,7 @@ from typing import Final
 
 from cli.dev import security
 from cli.dev.plan import DEFAULT_PORT, HOST, Plan
-from cli.input import destination
+from cli.input import destination, registries
 from cli.supervision import processes
 from raftlog import launcher
 
@@ -24,7 +24,11 @@ CONSOLE: Final = "console"
 CONSOLE_PORT: Final = 8080
 REGISTRY: Final = "schema_registry"
 REGISTRY_PORT: Final = 8081
-_UNSET: Final = (destination.CLIENT_CONFIG_VARIABLE, destination.BOOTSTRAP_VARIABLE)
+_UNSET: Final = (
+    destination.CLIENT_CONFIG_VARIABLE,
+    destination.BOOTSTRAP_VARIABLE,
+    registries.VARIABLE,
+)
 """The user's variables may be those of another cluster."""
 
 
@@ -94,7 +98,7 @@ def target_words(plan: Plan) -> list[str]:
     return ["--bootstrap", plan.bootstrap, "--profile", "none"]
 
 
-def console(plan: Plan, controls: int) -> Service:
+def console(plan: Plan, controls: int, registry_url: str | None) -> Service:
     """`controls` is its end of the sockets of `cli.dev.controls`. It gets no user's password."""
     settings: Mapping[str, str] = {}
     if plan.secure:
@@ -104,6 +108,7 @@ def console(plan: Plan, controls: int) -> Service:
     ]
     ports = [f"--metrics={broker.admin}" for broker in plan.brokers]
     words = [CONSOLE, *target_words(plan), *public, *ports, "--dev-fd", str(controls)]
+    words += ["--schema-registry", registry_url] if registry_url else []
     return Service(CONSOLE, usual_port(plan, CONSOLE_PORT), words, [controls])
 
 

@@ -31,4 +31,3 @@ def test_schemas(site):
     machine = site.machine(DESK)
     with reading("use/schemas.md", machine) as page:
         page.start("quorate dev --registry")
-        machine.run("until quorate schema list; do sleep 0.5; done")

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cli.console.records.chunks import Field
+from cli.console.records.schemas import by_schema
 from cli.console.visit import Visit
 from metadata.input.text import LAYOUT, printable
 
@@ -43,10 +44,19 @@ class Shown(NamedTuple):
         return self._replace(text=self.text[:characters], is_cut=is_cut)
 
 
-async def decode(visit: Visit, topic: str, field: str, data: Field, view: str) -> Shown:
+async def decode(
+    visit: Visit, topic: str, field: str, data: Field, view: str, header: bytes | None
+) -> Shown:
     """The `field` "key" or "value" of a record, in one of VIEWS. Every record that a page shows
-    passes through here."""
-    return plain(data, view)
+    passes through here. `header` is the value of the header that may name its schema."""
+    if view not in ("auto", "json"):
+        return plain(data, view)
+    found = await by_schema(visit, topic, field, data, header)
+    if found.kind:
+        shown = plain(Field(found.json, len(found.json)), "json")
+        return shown._replace(kind=found.kind, size=data.size)
+    shown = plain(data, view)
+    return shown._replace(note=found.note or shown.note)
 
 
 def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:

@@ -24,6 +24,7 @@ from cli.console.views.topics import leader_of, partitions_of, summary
 from cli.console.visit import Visit
 from cli.kafka.connecting import told
 from cli.records.rendering import json_value
+from cli.schemas import serdes
 from cli.web.logins import User
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records
@@ -251,7 +252,10 @@ async def shown(visit: Visit, topic: str, found: Found, view: str, characters: i
     async def decoded(name: str, field: Field | None) -> Data | None:
         if field is None:
             return None
-        return (await decoding.decode(visit, topic, name, field, view)).within(characters)._asdict()
+        headers = {key.data: value.data for key, value in found.headers if value is not None}
+        header = headers.get(serdes.HEADERS[name].encode())
+        text = await decoding.decode(visit, topic, name, field, view, header)
+        return text.within(characters)._asdict()
 
     def short(field: Field) -> str:
         text = decoding.plain(field, "text", HEADER_BYTES)
