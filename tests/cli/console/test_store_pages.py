@@ -108,7 +108,7 @@ async def test_each_session_needs_the_stores_own_login(tab, store):
 async def test_a_store_with_tls_is_trusted_as_the_brokers_are(tab, tmp_path, monkeypatch):
     address, authority = f"127.0.0.1:{free_ports.pick(1)[0]}", trustme.CA()
     own = tmp_path / "own.pem"
-    certificate = authority.issue_cert("127.0.0.1", "quorate:member")
+    certificate = authority.issue_cert("127.0.0.1", common_name="member")
     certificate.private_key_and_cert_chain_pem.write_to_path(own)
 
     async def ports(client):
@@ -116,7 +116,7 @@ async def test_a_store_with_tls_is_trusted_as_the_brokers_are(tab, tmp_path, mon
 
     monkeypatch.setattr(pages, "_ports", ports)
     monkeypatch.setattr(pages, "TIMEOUT_S", 120.0)
-    tls = metadata.Tls(cert_file=own)
+    tls = metadata.Tls(cert_file=own, peer_cert_allowed_cn=["member"])
     async with metadata.open(tmp_path / "store", address, tls=tls, sync=False, timeout=120):
         page = await tab.get("/store")
         assert page.status == 503 and "certificate" in page.text
