@@ -46,7 +46,7 @@ def _worst(health: Health) -> tuple[str, str, str]:
         advice = "Start the brokers, or check the address and the settings of TLS:"
         return "No broker responds.", advice, "quorate cluster status"
     if health.verdict == OK:
-        up = sum(row["reachable"] for row in summary["brokers"])
+        up = len(summary["brokers"])
         serve = "The broker serves" if up == 1 else f"All {up} brokers serve"
         return f"{serve}, and every partition has a leader and all its replicas.", "", ""
     down = [row["id"] for row in summary["brokers"] if row["reason"] and row["id"] is not None]

@@ -1,4 +1,4 @@
-"""The administrative commands of `quorate`, against one broker of Apache Kafka."""
+"""The administrative commands of `quorate` and its console, against one broker of Apache Kafka."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from cli.main import main
 from jepsen.systems.kafka import Kafka
-from tests.interop import groups
+from tests.interop import console, groups
 from tests.interop.results import FAILED, PASSED, Result
 
 NAME = "quorate's commands against Kafka"
@@ -109,6 +109,7 @@ def run(settings: Mapping[str, str]) -> Iterator[tuple[str, list[Result]]]:
             kafka.start()
             failures = "".join(failure(step, kafka.bootstrap(), name) for step in STEPS)
             with closing(groups.prepare(kafka.bootstrap())):
+                failures += console.failures(kafka.bootstrap())
                 failures += "".join(failure(step, kafka.bootstrap(), name) for step in GROUP_STEPS)
         finally:
             kafka.stop()

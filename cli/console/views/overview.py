@@ -95,7 +95,7 @@ async def _plots(visit: Visit, sees_all: bool) -> list[Plot]:
     flow = {"in": total(history.IN), "out": total(history.OUT)}
     found = [visit.plot("Throughput", plots.BYTES_PER_SECOND, flow), lag]
     if sees_all:
-        times = {"median": total(history.MEDIAN), "99th percentile": total(history.SLOWEST)}
+        times = {kind: total(kind) for kind in (history.MEDIAN, history.SLOWEST)}
         lines = {name: _without_zeros(values) for name, values in times.items()}
         found.insert(1, visit.plot("Latency of writes", plots.SECONDS, lines))
         found.append(visit.plot("Disk", plots.BYTES, _fullest(past)))

@@ -68,6 +68,7 @@ async def test_a_broker_that_hangs_costs_one_wait(console) -> None:
     assert console.site.now_s() - began_s < 1, "in virtual time"
 
 
+@pytest.mark.soak
 async def test_ten_tabs_ask_as_much_as_one(console) -> None:
     await topics.create(console.client, "words", 3, 3)
     sent, counts = console.site.logins.anonymous.network.requests, []
