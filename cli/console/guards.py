@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hmac
-import re
 from collections.abc import Mapping
 from typing import Final
 from urllib.parse import parse_qsl
@@ -29,8 +28,6 @@ HEADERS: Final = [
     (b"cross-origin-opener-policy", b"same-origin"),
     (b"cross-origin-resource-policy", b"same-origin"),
 ]
-_LINE_END: Final = re.compile("\r\n?")
-"""Browsers change those of a field."""
 
 
 def check_origin(request: Request) -> None:
@@ -69,5 +66,6 @@ def check_action(route: Route, visit: Visit, form: QueryParams, names: Mapping[s
         raise Refused("This console is read-only.", 403)
     if route.confirm:
         name = names[route.confirm] if route.confirm in names else visit.text(route.confirm)
-        if _LINE_END.sub("\n", form.get("confirm", "\0")) != _LINE_END.sub("\n", name):
+        # Nobody sees a space at a name's end, or can type a tab, and browsers change line ends.
+        if form.get("confirm", "\0").split() != name.split():
             raise Refused(f"Nothing was changed. To confirm, type “{name}”.")

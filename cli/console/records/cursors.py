@@ -18,7 +18,9 @@ _NAMED: Final = "~"
 _BYTES_MAX: Final = 8 * 1024 * 1024
 _Number = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 _Window = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
-_DECODER: Final = msgspec.json.Decoder(tuple[int, dict[int, tuple[_Number, _Number, _Window]]])
+_DECODER: Final = msgspec.json.Decoder(
+    tuple[int, dict[int, tuple[_Number, _Number, _Window]], frozenset[int]]
+)
 
 
 class Cursor(NamedTuple):
@@ -27,6 +29,8 @@ class Cursor(NamedTuple):
     total: int
     """The number of offsets at its start."""
     spans: dict[int, Span]
+    unknown: frozenset[int] = frozenset()
+    """The partitions that have no span yet, because they have not told their offsets."""
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:
@@ -46,7 +50,7 @@ def decode(text: str, kept: dict[str, str]) -> Cursor | None:
     """None if it is no cursor, or one that is not kept any more."""
     try:
         packed = base64.urlsafe_b64decode(kept.get(text, "") if text.startswith(_NAMED) else text)
-        total, spans = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))
+        total, spans, unknown = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))
     except (ValueError, zlib.error, msgspec.DecodeError):
         return None
-    return Cursor(total, {number: Span(*span) for number, span in spans.items()})
+    return Cursor(total, {number: Span(*span) for number, span in spans.items()}, unknown)

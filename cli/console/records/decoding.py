@@ -77,6 +77,13 @@ def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
     )
 
 
+def integer(field: Field) -> str | None:
+    """What Java's serializers of Integer and Long would mean by it, if it looks like theirs."""
+    if field.size not in (4, 8) or not field.data.startswith((b"\0", b"\xff\xff")):
+        return None
+    return f"int{8 * field.size} {int.from_bytes(field.data, signed=True)}"
+
+
 def _text(data: bytes, is_cut: bool) -> str | None:
     """None for binary data. A cut may go through a character."""
     try:

@@ -16,6 +16,8 @@ CHARACTERS_MAX: Final = 1000
 PROGRAM_MAX: Final = 2000
 """Instructions of a compiled regular expression. In the worst case, each sees every byte."""
 _MEMORY_BYTES: Final = 1024 * 1024
+_LATIN1: Final = 2
+"""In RE2's enum of encodings, which its stubs do not have."""
 
 Test = Callable[[bytes], object]
 
@@ -81,15 +83,36 @@ def _in_headers(test: Test, record: Record) -> bool:
 def _compile(text: str, regex: bool) -> Test:
     if len(text) > CHARACTERS_MAX:
         raise InvalidPattern(f"A filter may have at most {CHARACTERS_MAX:,} characters.")
-    options = re2.Options()
-    options.log_errors, options.never_capture = False, True
-    options.case_sensitive, options.max_mem = regex, _MEMORY_BYTES
     pattern = text.encode(errors="replace")
     try:
-        compiled = re2.compile(pattern if regex else re2.escape(pattern), options)
+        compiled = re2.compile(pattern if regex else re2.escape(pattern), _options(regex))
     except re2.error as error:
         reason = error.args[0].decode(errors="replace")
         raise InvalidPattern(f"This is no regular expression in RE2's syntax: {reason}") from None
     if regex and compiled.programsize > PROGRAM_MAX:
         raise InvalidPattern("This regular expression is too large: use fewer repetitions.")
-    return compiled.search
+    if not regex:
+        return compiled.search
+    # In UTF-8, no part of a pattern matches the other bytes of binary data, not even a dot.
+    options = _options(regex)
+    options.encoding, options.dot_nl = type(options.encoding)(_LATIN1), True
+    try:
+        bytewise = re2.compile(pattern, options)
+    except re2.error:  # it names a character that is no byte
+        return compiled.search
+    return lambda data: compiled.search(data) or (None if _is_utf8(data) else bytewise.search(data))
+
+
+def _options(regex: bool) -> re2.Options:
+    options = re2.Options()
+    options.log_errors, options.never_capture = False, True
+    options.case_sensitive, options.max_mem = regex, _MEMORY_BYTES
+    return options
+
+
+def _is_utf8(data: bytes) -> bool:
+    try:
+        data.decode()
+    except UnicodeDecodeError:
+        return False
+    return True

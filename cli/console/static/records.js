@@ -86,7 +86,8 @@
     async function step(signal) {
       const address = new URL(next(), location);
       if (!isLive) address.searchParams.set("room", limit - rows.rows.length);
-      const response = await fetch(address, { signal });
+      // A tail that nobody watches must not keep its session from ending.
+      const response = await fetch(address, { signal, headers: isLive ? { "X-Live": "1" } : {} });
       const page = new DOMParser().parseFromString(await response.text(), "text/html");
       if (signal.aborted) return;
       if (!byId("status", page)) {

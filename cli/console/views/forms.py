@@ -70,8 +70,7 @@ def moment(visit: Visit, text: str) -> int:
     try:
         return moment_ms(text, visit.client.network.wall_ms())
     except ValueError as error:
-        example = "Give one such as 2026-11-28 13:30 (UTC), or 15m for so long ago"
-        raise Refused(f"{text[:80]!r} is not a time: {error}. {example}.", 400) from None
+        raise Refused(f"{text[:80]!r} is not a time: {error}.", 400) from None
 
 
 def pairs(visit: Visit, name: str) -> list[tuple[str, str]]:

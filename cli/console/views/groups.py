@@ -9,6 +9,7 @@ from typing import Final
 from cli.console.routes import Data, Done, Refused, Routes, url
 from cli.console.views import forms
 from cli.console.visit import Visit
+from cli.exits import CommandFailed, ExitCode
 from cli.kafka import groups
 from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED, REDELIVERED
@@ -18,6 +19,7 @@ from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import Group, Kind, Listed
 from partitions.client.groups.progress import Progress, progress_of_all
 from partitions.client.groups.resets import Goal
+from partitions.errors import ErrorCode
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
 KINDS: Final = {kind.value: kind for kind in Kind}
@@ -123,8 +125,14 @@ async def preview(visit: Visit, group: str) -> Data:
         return {"group": head, "moves": None}
     with forms.beside_form({"group": head}):
         goal, chosen = _goal(visit), _selection(visit)
-    plan = partial(groups.reset, visit.client, group, chosen, goal, execute=False)
-    rows = await visit.shared(("preview", group, goal, *chosen), plan)
+        plan = partial(groups.reset, visit.client, group, chosen, goal, execute=False)
+        try:
+            rows = await visit.shared(("preview", group, goal, *chosen), plan)
+        except CommandFailed as error:
+            is_wrong = error.exit_code in (ExitCode.FAILED, ExitCode.USAGE)
+            if not is_wrong or isinstance(error.__cause__, ClientError):
+                raise
+            raise Refused(f"This cannot be reset: {error.message}.", 400) from None
     shifts = [row["new"] - row["old"] for row in rows if row["old"] is not None]
     fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
     return {
@@ -179,5 +187,7 @@ def _selection(visit: Visit) -> list[PartitionSelection]:
 async def delete(visit: Visit, group: str) -> Done:
     """Delete a group without members, with its offsets."""
     if error := (await descriptions.delete(visit.client, [group]))[group]:
+        if error.code is ErrorCode.NON_EMPTY_GROUP:
+            raise Refused(f"Group {group} still has members. Stop its consumers first.", 409)
         raise error
     return Done(f"Group {group} is deleted.", url("/groups"))

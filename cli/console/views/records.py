@@ -46,6 +46,7 @@ FEW_PARTITIONS: Final = 16
 OFFSETS_AGE_S: Final = 1.0
 HEADERS_SHOWN: Final = 500
 HEADER_BYTES: Final = 1024
+"""Few headers get more: one may have the stack trace of a dead letter."""
 ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF
     "hex": bytes.fromhex,
@@ -112,31 +113,33 @@ class Search:
 
     async def cursor(self) -> Cursor:
         """What is left to read. Records that retention has deleted meanwhile are not."""
-        if not (text := self.visit.text("cursor")):
-            spans = {n: Span(low, self._end(n)) for n, low in (await self._lows()).items()}
-            return Cursor(sum(span.size for span in spans.values()), spans)
-        cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
+        cursor: Cursor | None = Cursor(0, {}, frozenset([*self.ends, *self.failures]))
+        if text := self.visit.text("cursor"):
+            cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
         if cursor is None:
             raise Refused("This search has expired. Start it again.", 410)
-        spans = {n: span for n, span in cursor.spans.items() if n in self.failures}
-        for number in self.ends:
+        lows = await self._lows([number for number in self.ends if number in cursor.unknown])
+        spans = {number: Span(low, self._end(number)) for number, low in lows.items()}
+        total = cursor.total + sum(span.size for span in spans.values())
+        spans |= {n: span for n, span in cursor.spans.items() if n in self.failures}
+        for number in sorted(self.ends.keys() - cursor.unknown):
             span = cursor.spans.get(number)
             if self.start == "live":  # a partition that is new to it is read from its start
                 span = Span(min(span.low if span else 0, self.ends[number]), self._end(number))
             if span is not None:
                 low, high = max(span.low, self.firsts[number]), min(span.high, self._end(number))
                 spans[number] = Span(low, high, span.window)
-        return Cursor(cursor.total, spans)
+        return Cursor(total, spans, cursor.unknown.intersection(self.failures))
 
-    async def _lows(self) -> dict[int, int]:
+    async def _lows(self, numbers: list[int]) -> dict[int, int]:
         at = self.visit.text("at").strip()
         if self.start == "live":
-            return {number: self._end(number) for number in self.ends}
+            return {number: self._end(number) for number in numbers}
         if self.start == "time":
-            found = _offsets(await self._at(self.ends, forms.moment(self.visit, at)))
+            found = _offsets(await self._at(numbers, forms.moment(self.visit, at)))
             return {number: offset for number, offset in found.items() if offset >= 0}
         low = forms.whole(at, "The offset", 0, forms.OFFSET_MAX) if self.start == "offset" else 0
-        return {number: max(low, self.firsts[number]) for number in self.ends}
+        return {number: max(low, self.firsts[number]) for number in numbers}
 
     def scan(self, spans: Mapping[int, Span], wanted: Wanted, client: Client | None = None) -> Scan:
         """Without the partitions that have failed. By default with the visit's client."""
@@ -207,7 +210,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
     view = forms.choice(visit, "view", decoding.VIEWS)
     search = Search(visit, topic)
     await search.look(visit.text("partition").strip())
-    total, spans = await search.cursor()
+    total, spans, unknown = await search.cursor()
     is_live, passed = search.start == "live", 0
     if is_live and search.wanted.filter.is_empty:  # it stays live on a topic of any speed
         recent = {n: Span(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
@@ -216,13 +219,13 @@ async def _listing(visit: Visit, topic: str) -> Data:
     failures = search.failures | scan.failures
     _refuse_without_right(topic, failures)
     spans = {n: span for n, span in (spans | scan.spans).items() if span.size or is_live}
-    kept = _cursors.setdefault(visit.user, {})
+    kept, left = _cursors.setdefault(visit.user, {}), Cursor(total, spans, unknown)
     return {
         "start": search.start,
         "limit": search.limit,
         "is_filtered": not search.wanted.filter.is_empty,
         "records": [await shown(visit, topic, each, view, LISTED_CHARACTERS) for each in found],
-        "cursor": cursors.encode(Cursor(total, spans), kept) if spans or is_live else None,
+        "cursor": cursors.encode(left, kept) if spans or unknown or is_live else None,
         "offsets": total,
         "offsets_left": sum(span.size for span in spans.values()),
         "offsets_passed_over": passed,
@@ -255,10 +258,14 @@ async def shown(visit: Visit, topic: str, found: Found, view: str, characters: i
         headers = {key.data: value.data for key, value in found.headers if value is not None}
         header = headers.get(serdes.HEADERS[name].encode())
         text = await decoding.decode(visit, topic, name, field, view, header)
-        return text.within(characters)._asdict()
+        integer = decoding.integer(field) if view == "auto" and text.kind == "hex" else None
+        return text.within(characters)._asdict() | {"integer": integer}
 
     def short(field: Field) -> str:
-        text = decoding.plain(field, "text", HEADER_BYTES)
+        most = max(HEADER_BYTES, decoding.SHOWN_BYTES // found.header_count)
+        text = decoding.plain(field, "text", most)
+        if integer := decoding.integer(field):
+            return f"{text.text} ({integer})"
         return f"{text.text}…" if text.is_cut else text.text
 
     await trio.lowlevel.checkpoint()
@@ -282,6 +289,8 @@ async def shown(visit: Visit, topic: str, found: Found, view: str, characters: i
 
 async def _one(visit: Visit, topic: str, partition: str, offset: str) -> Found:
     at = forms.whole(offset, "The offset", 0, forms.OFFSET_MAX)
+    if not partition:
+        raise Refused("The address of a record needs its partition.", 404)
     search = Search(visit, topic)
     await search.look(partition)
     for error in search.failures.values():
@@ -352,7 +361,7 @@ async def download(visit: Visit, topic: str) -> Response:
     limits it to these offsets of a partition."""
     search = Search(visit, topic)
     await search.look(visit.text("partition").strip())
-    _, spans = await search.cursor()
+    spans = (await search.cursor()).spans
     if ranges := dict(map(_range, visit.texts("range"))):
         spans = {
             number: Span(max(span.low, search.firsts[number]), min(span.high, search.ends[number]))

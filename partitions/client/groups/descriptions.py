@@ -100,6 +100,8 @@ def _listed(group: wire.list_groups.ListedGroup) -> Listed:
 async def describe(client: Client, name: str, kinds: Iterable[Kind] = Kind) -> Group | None:
     """None if there is no such group of one of these kinds. Each kind has its own request."""
     for kind in kinds:
+        if not name and kind is not Kind.CLASSIC:  # only that may have an empty name
+            continue
         try:
             found = await _DESCRIBE[kind](client, name)
         except ClientError as error:

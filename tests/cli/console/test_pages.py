@@ -168,6 +168,30 @@ async def test_a_sent_record_is_downloaded_exactly(tab):
     assert (await tab.get(f"{RECORDS}/1/2")).status == 404
 
 
+async def test_numbers_and_long_headers_can_be_read(tab):
+    trace, minus = "at a.b\n" * 1000, (-2).to_bytes(4, signed=True)
+    headers = (("attempt", minus), ("trace", trace.encode()))
+    await write(tab.client, "t", Record(key=(42).to_bytes(8), value=b"text", headers=headers))
+    assert "int64</span> 42" in (await tab.get(RECORDS)).text
+    assert "int64" not in (await tab.get(f"{RECORDS}?view=hex")).text
+    record = (await tab.data(f"{RECORDS}/0/0"))["record"]
+    assert record["value"]["integer"] is None
+    assert record["headers"] == [["attempt", r"\xff\xff\xff\xfe (int32 -2)"], ["trace", trace]]
+    assert (await tab.get(f"{RECORDS}/~/0")).status == 404
+
+
+async def test_a_partition_that_is_down_when_a_search_begins_is_read_later(tab, monkeypatch):
+    await write(tab.client, "t", b"needle", partition=1)
+    with monkeypatch.context() as patch:
+        patch.setattr("cli.console.views.records.leader_of", lambda x: [1, None][x.partition_index])
+        search = await tab.data(f"{RECORDS}?q=needle")
+        tail = await tab.data(f"{RECORDS}?start=live")
+    assert search["is_stalled"] and "partition 1 are missing" in search["problems"][0]
+    rest = await tab.data(url(RECORDS, q="needle", cursor=search["cursor"]))
+    assert (values(rest), rest["offsets"], rest["cursor"]) == (["needle"], 1, None)
+    assert values(await tab.data(url(RECORDS, start="live", cursor=tail["cursor"]))) == []
+
+
 async def test_ten_tabs_fetch_once(tab, asked):
     await write(tab.client, "t", b"v")
     await tab.get(RECORDS)
@@ -212,19 +236,39 @@ def test_a_cut_through_a_character_leaves_text():
 # --- groups and queues
 
 
-@pytest.mark.parametrize("name", ["a/b", ".."])
+@pytest.mark.parametrize("name", ["a/b", "..", ""])
 async def test_offsets_are_reset_after_a_preview(tab, name):
     page, place = url("/groups/{}", name), TopicPartition("t", 0)
     await write(tab.client, "t", *[b"v"] * 5)
     await offsets.commit(tab.client, name, {place: 4})
     preview = await tab.data(f"{page}/reset?to=shift&at=-3")
     assert [(x["old"], x["new"]) for x in preview["moves"]["rows"]] == [(4, 1)]
+    wrong = await tab.get(f"{page}/reset?to=latest&topic=t&partitions=7")
+    assert wrong.status == 400 and "no partition 7" in wrong.text and 'id="query"' in wrong.text
     assert (await tab.data(page))["group"]["lag"] == 1
     await done(tab, f"{page}/reset", confirm=name, **preview["fields"])
     (row,) = (await tab.data("/groups"))["groups"]["rows"]
     assert (row["group"], row["lag"], row["members"], row["topics"]) == (name, 4, 0, ["t"])
     await done(tab, f"{page}/delete", confirm=name)
     assert (await tab.get(page)).status == 404
+
+
+async def test_a_name_that_ends_with_a_space_shows_it_and_can_be_confirmed(tab):
+    await join(tab.client, "billing ", {"t": [0]})
+    assert ">billing </bdi>”" in (await tab.get("/groups")).text
+    said = await refused(tab, url("/groups/{}/delete", "billing "), confirm="billing")
+    assert "still has members" in said
+
+
+@pytest.mark.soak
+async def test_without_a_majority_pages_say_all_that_is_missing(console):
+    await topics.create(console.client, "t", 3, 3)
+    for node in (1, 2):
+        console.cluster.brokers[node].crash()
+    for path in ("/groups", "/transactions"):
+        assert "was found on the brokers that respond" in (await console.get(path)).text
+    await console.wait(10)
+    assert "3 partitions cannot be read" in (await console.data("/status"))["status"]["sentence"]
 
 
 @pytest.mark.soak

@@ -60,6 +60,9 @@ def test_a_topic_is_created_and_a_record_sent_found_and_deleted(dev, browser, cl
     assert rows(browser) == 1
     browser.click("#records summary")
     browser.wait_for('"needle": true', "#records pre")
+    box = "return document.querySelector(arguments[0]).getBoundingClientRect().toJSON()"
+    opened, table = browser.script(box, "#records pre"), browser.script(box, "#records")
+    assert 0 < opened["left"] - table["left"] < 30 and 0 < table["right"] - opened["right"] < 30
     with urlopen(browser.script("return document.getElementById('download-shown').href")) as file:
         assert [json.loads(line)["key"] for line in file] == ["customer-7"]
 
@@ -75,6 +78,10 @@ def test_the_live_tail_stops_and_goes_on_without_a_gap(dev, browser, client):
     run(write(client, "ticks", b"before"))
     browser.open(f"{dev.url}/topics/ticks/records?start=live")
     browser.wait_for("Waiting for new records")
+    browser.script(
+        "const real = fetch; window.unmarked = [];"
+        "window.fetch = (to, how) => (how.headers?.['X-Live'] || unmarked.push(to), real(to, how))"
+    )
     run(write(client, "ticks", b"one"))
     browser.wait_for("one", "#records")
     browser.click("#toggle")
@@ -84,6 +91,7 @@ def test_the_live_tail_stops_and_goes_on_without_a_gap(dev, browser, client):
     browser.wait_for("three", "#records")
     order = "return [...document.getElementById('records').rows].map((row) => row.dataset.offset)"
     assert browser.script(order) == ["3", "2", "1"]
+    assert browser.script("return unmarked") == [], "they would keep a session from ending"
 
 
 def test_a_search_of_many_steps_finds_the_last_record(dev, browser, client):

@@ -199,6 +199,9 @@ async def test_a_list_keeps_only_the_beginning_of_a_large_record():
         ({"header": "key"}, False),
         ({"key": "^k.y$", "regex": True}, True),
         ({"key": "^KEY$", "regex": True}, False),
+        ({"value": "^.*ärger", "regex": True}, True),
+        ({"value": r"^\xff", "regex": True}, True),
+        ({"value": r"\x{100}", "regex": True}, False),
         ({"value": "(a+)+$", "regex": True}, False),  # it would never end with backtracking
     ],
 )
