@@ -223,7 +223,7 @@ def register(draft: Draft, output: str, target: Target) -> None:
         if error.status == HTTPStatus.CONFLICT:
             verdict = client.check(draft.subject, entry, None, normalize=draft.normalize)
             if not verdict.is_compatible:
-                _report(client, draft, verdict.messages or [], output)
+                _report(client, draft, entry, verdict.messages or [], output)
         raise
     row = {"subject": draft.subject, "version": version, "id": number, "type": entry.type}
     emit_record(output, row)
@@ -249,7 +249,7 @@ def check(draft: Draft, version: int | None, output: str, target: Target) -> Non
     try:
         verdict = client.check(draft.subject, entry, version, normalize=draft.normalize)
         if not verdict.is_compatible:
-            _report(client, draft, verdict.messages or [], output)
+            _report(client, draft, entry, verdict.messages or [], output)
     except Refused as error:
         if versions or version or error.code not in (NO_SUBJECT, NO_VERSION):
             raise
@@ -263,7 +263,9 @@ def check(draft: Draft, version: int | None, output: str, target: Target) -> Non
         note(f"quorate: warning: {draft.subject} has no versions, so nothing was compared")
 
 
-def _report(client: RegistryClient, draft: Draft, messages: list[str], output: str) -> None:
+def _report(
+    client: RegistryClient, draft: Draft, entry: Entry, messages: list[str], output: str
+) -> None:
     """Print why a schema is refused, and fail."""
     reasons = [
         found[1] if (found := _DESCRIPTION.fullmatch(each[:5000])) else each
@@ -276,6 +278,12 @@ def _report(client: RegistryClient, draft: Draft, messages: list[str], output: s
         emit_json(row)
     elif reasons:
         echo(*reasons)
+    with suppress(Refused):
+        known = client.look_up(draft.subject, entry, normalize=draft.normalize).version
+        raise CommandFailed(
+            f"{draft.file} is version {known} of {draft.subject} already, but is not compatible "
+            f"with its other versions ({level}). Registering it would not make it the latest"
+        )
     raise CommandFailed(f"{draft.file} cannot be registered in {draft.subject} ({level})")
 
 

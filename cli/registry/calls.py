@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from itertools import islice
@@ -85,7 +86,7 @@ class Call:
     def decoded(self, shape: type[T]) -> T:
         """The body."""
         try:
-            return msgspec.json.decode(self.body, type=shape, strict=False)
+            return msgspec.json.decode(self.body.removeprefix(BOM_UTF8), type=shape, strict=False)
         except msgspec.ValidationError as error:
             raise Refusal(Code.UNPROCESSABLE, f"The request is invalid: {error}") from error
         except (msgspec.DecodeError, ValueError, RecursionError) as error:

@@ -26,6 +26,7 @@ class _Settings(Struct, rename="camel"):
 
     compatibility: str | UnsetType | None = UNSET
     normalize: bool | UnsetType | None = UNSET
+    validate_new_schemas: bool | UnsetType | None = UNSET
     compatibility_group: str | UnsetType | None = UNSET
     compatibility_policy: str | UnsetType | None = UNSET
 
@@ -53,7 +54,7 @@ def _given_settings(call: Call) -> Config:
             text = f"The level is set with `compatibility`, not with `{_LEVEL}`."
             raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
         elif name not in (*settings, _LEVEL) and value is not None:
-            if (name, value) not in (("validateRules", False), ("validateNewSchemas", True)):
+            if (name, value) != ("validateRules", False):
                 raise unsupported(f"the setting {name[:40]}")
     if settings.get("compatibilityPolicy") not in _POLICIES:
         raise unsupported(f"the compatibilityPolicy {settings['compatibilityPolicy'][:40]}")

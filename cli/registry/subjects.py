@@ -147,8 +147,12 @@ async def register(call: Call, given: str) -> Document:
     subject = await call.subject(given, Need.REGISTER)
     if call.flag("force"):
         raise unsupported("force=true when registering; set the compatibility level NONE instead")
-    number, schema = await call.registry.register(subject, await _draft(call))
+    draft = await _draft(call)
+    number, schema = await call.registry.register(subject, draft)
     document = {"id": schema.id, "version": number} | content(schema.value, schema.guid)
+    if draft.is_descriptor and not call.text("format"):
+        # Python's client keeps this text for the id, and its deserializer reads only descriptors.
+        return document | {"schema": draft.text}
     return document | {"schema": await call.schema_text(schema)}
 
 

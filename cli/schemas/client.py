@@ -135,9 +135,14 @@ class RegistryClient:
         path = path_of("subjects", subject, "versions", normalize=normalize)
         done = self.ask(_Registered, path, "POST", _body(new))
         if done.version is None:  # Older registries only tell the id.
-            path = path_of("subjects", subject, normalize=normalize)
-            return done.id, self.ask(Entry, path, "POST", _body(new)).version
+            return done.id, self.look_up(subject, new, normalize=normalize).version
         return done.id, done.version
+
+    def look_up(self, subject: str, new: Entry, *, normalize: bool) -> Entry:
+        """The subject's version that has this schema."""
+        return self.ask(
+            Entry, path_of("subjects", subject, normalize=normalize), "POST", _body(new)
+        )
 
     def check(self, subject: str, new: Entry, version: int | None, *, normalize: bool) -> Verdict:
         """Against one version, or against those that the subject's level asks for."""

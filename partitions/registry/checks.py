@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -40,6 +40,11 @@ class Draft(NamedTuple):
     """The number that it must get; LATEST: the next, unless the latest version is equal."""
     normalize: bool = False
 
+    @property
+    def is_descriptor(self) -> bool:
+        """Is it Protobuf in base64, and not the text of a .proto file?"""
+        return self.type == "PROTOBUF" and not any(each in self.text for each in ";{")
+
 
 class Basis(NamedTuple):
     """All that a verdict on a draft depends on. If it is equal later, the verdict still holds."""
@@ -67,6 +72,11 @@ class Basis(NamedTuple):
     def alive(self) -> list[Version]:
         """The versions that are not deleted."""
         return [each for each in self.versions if not each.is_deleted]
+
+    @property
+    def references(self) -> list[Reference]:
+        """Those of the draft, with a number in place of LATEST."""
+        return [Reference(name, each.subject, each.number) for name, each in self.referenced]
 
 
 class Candidate(NamedTuple):
@@ -145,16 +155,15 @@ def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidat
     if len(draft.text.encode()) > SCHEMA_BYTES_MAX:
         text = f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes."
         raise Refusal(Code.SCHEMA_TOO_LARGE, text)
-    references = [Reference(name, each.subject, each.number) for name, each in basis.referenced]
+    references = basis.references
     normalize = draft.normalize or basis.config.get("normalize") is True
     if normalize:
         references = sorted(set(references), key=lambda each: (each.name, each.subject))
     with _refusing():
-        imports = _imports(state, references)
-        parsed = formats.parse(draft.type, draft.text, imports, stored=not is_new)
+        is_strict = is_new and basis.config.get("validateNewSchemas") is not False
+        parsed = _parsed(draft, _imports(state, references), is_strict=is_strict)
         text = parsed.normalized if normalize else parsed.canonical
-    is_descriptor = draft.type == "PROTOBUF" and ";" not in draft.text
-    if draft.id >= 0 and not normalize and not is_descriptor:
+    if draft.id >= 0 and not normalize and not draft.is_descriptor:
         text = draft.text  # an imported schema keeps its guid
     value = SchemaValue(
         id=draft.id,
@@ -164,6 +173,34 @@ def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidat
         schema=text,
     )
     return Candidate(parsed, value, normalize)
+
+
+def _parsed(draft: Draft, imports: dict[str, str], *, is_strict: bool) -> formats.Schema:
+    try:
+        return formats.parse(draft.type, draft.text, imports, stored=not is_strict)
+    except formats.InvalidSchema as error:
+        if not is_strict or draft.type != "AVRO" or isinstance(error, formats.OverLimit):
+            raise
+        formats.parse(draft.type, draft.text, imports, stored=True)  # no setting helps if it raises
+        text = f"{error} The setting validateNewSchemas=false permits this, as older registries do."
+        raise formats.InvalidSchema(text) from None
+
+
+def find_text(basis: Basis, draft: Draft, among: Sequence[Version]) -> Version | None:
+    """The latest with this very text. Another registry may have taken what we cannot parse."""
+    given = SchemaValue(
+        id=draft.id,
+        schema_type=draft.type,
+        references=tuple(basis.references) or None,
+        metadata=draft.metadata,
+        schema=draft.text,
+    )
+    for each in reversed(among):
+        stored = each.schema.value
+        is_equal = (stored.schema, stored.references or None) == (given.schema, given.references)
+        if is_equal and _has_same_context(given, each.schema):
+            return each
+    return None
 
 
 def find(
@@ -181,16 +218,18 @@ def find(
         if now_s() > deadline_s:
             text = "The subject's versions take long to parse. Another attempt goes on from here."
             raise Refusal(Code.TIMEOUT, text)
-        if _spellings(state, each.schema)[new.is_normalized] == wanted:
+        if wanted in _spellings(state, each.schema)[new.is_normalized :: 2]:
             return each
     return None
 
 
 def _has_same_context(value: SchemaValue, schema: Schema) -> bool:
-    """Are type, references and metadata equal? A draft without metadata would inherit it."""
+    """Are type, references and metadata equal? A draft without metadata would inherit it, and
+    Avro without references may have their types written out."""
+    is_whole = schema.type == "AVRO" and not value.references
     return (
         (value.schema_type or "AVRO") == schema.type
-        and set(value.references or ()) == set(schema.value.references or ())
+        and (is_whole or set(value.references or ()) == set(schema.value.references or ()))
         and (value.metadata is None or _plain(value.metadata) == _plain(schema.value.metadata))
     )
 
@@ -205,11 +244,14 @@ def _plain(metadata: Metadata | None) -> tuple[object, ...]:
 def _spellings(state: State, schema: Schema) -> tuple[bytes, ...]:
     """Another registry, or another release, may have spelled a schema otherwise."""
     if not schema.spellings:
-        try:
-            parsed = _stored(state, schema)
-            schema.spellings = (_digest(parsed.canonical), _digest(parsed.normalized))
-        except (Refusal, formats.InvalidSchema):
-            return b"", b""  # it cannot be equal to one that has been parsed
+        forms = []
+        with suppress(Refusal, formats.InvalidSchema):  # then it equals none that has been parsed
+            forms.append(_stored(state, schema))
+            if schema.type == "AVRO" and schema.value.references:
+                forms.append(formats.parse("AVRO", forms[0].formatted("resolved"), stored=True))
+        schema.spellings = tuple(
+            _digest(text) for each in forms for text in (each.canonical, each.normalized)
+        )
     return schema.spellings
 
 

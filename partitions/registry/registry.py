@@ -131,7 +131,12 @@ class Registry:
         self, state: State, basis: Basis, draft: Draft, among: list[Version]
     ) -> Version | None:
         def work() -> Version | None:
-            new = checks.parse(state, basis, draft, is_new=False)
+            try:
+                new = checks.parse(state, basis, draft, is_new=False)
+            except Refusal:
+                if found := checks.find_text(basis, draft, among):
+                    return found
+                raise
             return checks.find(state, new, among, self._now_s)
 
         return await self._host.blocking(work) if among else None

@@ -42,7 +42,8 @@ class Schema(Struct, eq=False):
     uses: list[tuple[str, int]]
     """Subjects and versions."""
     spellings: tuple[bytes, ...] = ()
-    """Digests of its canonical and its normalized text, once somebody has parsed it."""
+    """Digests of its canonical and its normalized text, once somebody has parsed it. Avro with
+    references has two more, with these written out."""
 
     @property
     def id(self) -> int:

@@ -241,6 +241,8 @@ class Converter:
             limit = 2**31 if kind == "int" else 2**63
             fits = type(value) is int and -limit <= value < limit
         elif kind in ("float", "double"):
+            if self._is_default and isinstance(value, str) and value not in _NOT_FINITE.values():
+                value = float(value)  # Avro for Java is as lenient.
             fits = type(value) in (int, float, Decimal) or value in _NOT_FINITE.values()
             if fits:
                 is_finite, value = not isinstance(value, str), float(value)

@@ -340,13 +340,14 @@ def _covering(node: Node, name: str, budget: Budget) -> Node | None:
     """The schema that a partially open object or array has for what it does not name."""
     for pattern, schema in node.patterns.items():
         budget.look()
-        if _matches(pattern, name):
+        if matches(pattern, name):
             return schema
     further = _further_schema(node)
     return further if further and further.kind != "nothing" else None
 
 
-def _matches(pattern: str, name: str) -> bool:
+def matches(pattern: str, name: str) -> bool:
+    """Raises InvalidSchema for a pattern that is invalid, or beyond the limits."""
     # The library unrolls counted repetitions when it compiles.
     counts = [max(1, int(count[:9])) for count in re.findall(r"\{0*(\d+)", pattern[:2000])]
     if len(pattern) > 2000 or len(pattern) * math.prod(counts) > _PATTERN_SIZE_MAX:

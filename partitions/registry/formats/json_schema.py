@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from fractions import Fraction
 from functools import cache
 from typing import Any, Final, NamedTuple, Self
 from urllib.parse import urldefrag, urljoin
@@ -20,7 +21,7 @@ from partitions.registry.formats import json_text, limits
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
 from partitions.registry.formats.json_nodes import Builder
-from partitions.registry.formats.json_rules import Rules
+from partitions.registry.formats.json_rules import Rules, matches
 from partitions.registry.formats.schema import Decoded, Schema
 
 
@@ -39,6 +40,7 @@ _DRAFTS: Final = {
 }
 # The libraries take for granted that all is valid, also what no meta-schema has covered.
 _MALFORMED: Final = (AttributeError, TypeError, ValueError)
+_INAPPLICABLE: Final = (Unresolvable, UnknownType, re.error, InvalidSchema, ArithmeticError)
 
 
 class JsonSchema(Schema):
@@ -63,7 +65,7 @@ class JsonSchema(Schema):
             self._root = builder.build(document, registry.resolver(base))
         except _MALFORMED as error:
             raise InvalidSchema(f"The schema has a malformed part: {brief(error)}.") from None
-        self._validator = draft.validator(document, registry=registry)
+        self._validator = _for_values(draft.validator)(document, registry=registry)
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
         return compare(Rules(sides), self._root, writer._root, sides.budget)
@@ -75,7 +77,7 @@ class JsonSchema(Schema):
         value = json_text.load_value(text, json_text.finite)
         try:
             error = best_match(self._validator.iter_errors(value))
-        except (Unresolvable, UnknownType, re.error, ArithmeticError, *_MALFORMED) as failure:
+        except (*_INAPPLICABLE, *_MALFORMED) as failure:
             raise InvalidData(f"The schema cannot be applied: {brief(failure)}.") from None
         if error:
             path = error.json_path.removeprefix("$").removeprefix(".")
@@ -84,14 +86,40 @@ class JsonSchema(Schema):
         return text.strip()  # Numbers keep all their digits.
 
 
+def _multiple_of(_: Validator, step: Any, value: Any, __: Any) -> Iterator[ValidationError]:
+    """The library divides binary fractions, by which 19.99 is no multiple of 0.01."""
+    if type(value) in (int, float) and Fraction(str(value)) % Fraction(str(step)):
+        yield ValidationError(f"{value!r} is not a multiple of {step}")
+
+
+def _pattern(_: Validator, pattern: Any, value: Any, __: Any) -> Iterator[ValidationError]:
+    """The library's `re` lacks Unicode's classes and the named groups of ECMAScript."""
+    try:
+        fits = not isinstance(value, str) or bool(re.search(pattern, value))
+    except re.error:
+        fits = matches(pattern, value)
+    if not fits:
+        yield ValidationError(f"{value!r} does not match {pattern!r}")
+
+
+@cache
+def _for_values(validator: type[Validator]) -> type[Validator]:
+    keywords = {"multipleOf": _multiple_of, "pattern": _pattern}
+    extended: type[Validator] = jsonschema.validators.extend(validator, keywords)
+    return extended
+
+
 def _draft_of(document: Any, default: _Draft = _DRAFTS["draft-07"]) -> _Draft:
     stated = str(document.get("$schema")) if isinstance(document, dict) else ""
     return next((draft for name, draft in _DRAFTS.items() if name in stated), default)
 
 
-def _resource(document: Any, draft: _Draft) -> Resource[Any]:
+def _resource(document: Any, of_root: _Draft) -> Resource[Any]:
     if isinstance(document, bool):
         return Specification.OPAQUE.create_resource(document)
+    draft = _draft_of(document, of_root)
+    if draft is of_root:
+        document.pop("$schema", None)  # The library would go back to its own validator there.
     if draft.is_modern and isinstance(document.get("definitions"), dict):
         # Confluent's registry finds definitions under their new name too.
         document["$defs"] = document["definitions"] | document.get("$defs", {})
@@ -105,7 +133,7 @@ def _registry(
     for name, text in references.items():
         document = json_text.load(text)
         key = urldefrag(name).url.removeprefix("./")
-        named[key] = _resource(document, _draft_of(document, draft))
+        named[key] = _resource(document, draft)
 
     def retrieve(uri: str) -> Resource[Any]:
         """A reference's name is what a $ref says, which may be relative to any `$id`."""

@@ -15,7 +15,8 @@ import trio
 from cli.registry import app, rights, serving
 from partitions import wire
 from partitions.client import CONTROLLER
-from partitions.registry import checks, formats
+from partitions.registry import changes, checks, formats
+from partitions.registry.records import SchemaValue
 from partitions.testing import SimCluster
 from tests.cli.web.kit import PASSWORDS, SECURE, Reply, call, logins_of, started
 
@@ -302,3 +303,50 @@ async def test_the_rules_of_a_subjects_topic_decide(rest: Rest) -> None:
     assert (await alice("GET /schemas/ids/1"))["guid"] == guid, "also without brokers"
     assert (await alice("GET /subjects/common/versions/1"))["id"] == 3
     assert await alice("GET /subjects/orders-value/versions/latest") == 50001
+
+
+async def test_avro_is_found_with_its_references_written_out(rest: Rest) -> None:
+    """Classes that are generated for Java have their schema in this form."""
+    await rest.register("inner", record("x"))
+    await rest.register("outer", referring("inner"))
+    whole = {"schema": (await rest("GET /schemas/ids/2?format=resolved"))["schema"]}
+    for query in ("", "?normalize=true"):
+        assert (await rest(f"POST /subjects/outer{query}", whole))["id"] == 2
+    assert await rest.register("outer", whole) == (2, 1)
+    assert await rest.register("outer", referring("inner") | {"references": []}) == 42201
+    assert (
+        await rest("POST /subjects/outer", {"schema": whole["schema"].replace("x", "y")}) == 40403
+    )
+
+
+async def test_schemas_that_older_registries_took_can_go_on(rest: Rest) -> None:
+    first, second = record("x", name="db-1.Value"), record("x", "y", name="db-1.Value")
+    refused = (await rest.reply("POST /subjects/s/versions", first)).json()
+    assert (refused["error_code"], "validateNewSchemas" in refused["message"]) == (42201, True)
+    await rest("PUT /config/s", {"validateNewSchemas": False})
+    assert [await rest.register("s", each) for each in (first, second)] == [(1, 1), (2, 2)]
+    assert await rest.register("s", record("needed!", name="db-1.Value")) == 40901
+    broken = await rest.reply("POST /subjects/t/versions", {"schema": '"unknown"'})
+    assert "validateNewSchemas" not in broken.json()["message"]
+
+
+async def test_a_mirrored_schema_that_cannot_be_parsed_is_found_by_its_text(rest: Rest) -> None:
+    text = 'syntax = "proto3"; import "unknown.proto"; message M {}'
+    value = SchemaValue(id=7, schema_type="PROTOBUF", schema=text)
+    await rest.api._registry.writer.write(lambda state: changes.register(state, "s", 1, value))
+    body = {"schema": text, "schemaType": "PROTOBUF"}
+    assert await rest.register("s", body) == (7, 1)
+    assert (await rest("POST /subjects/s", body))["id"] == 7
+    assert await rest.register("s", body | {"schema": text.replace("M", "N")}) == 42201
+
+
+async def test_a_descriptor_is_answered_with_a_descriptor(rest: Rest) -> None:
+    """Python's client keeps this response, and its deserializer cannot read .proto text."""
+    text = formats.parse("PROTOBUF", 'syntax = "proto3"; message M {}').formatted("serialized")
+    body = {"schema": text, "schemaType": "PROTOBUF"}
+    assert (await rest("POST /subjects/s/versions", body))["schema"] == text
+    assert "message M" in (await rest("GET /schemas/ids/1"))["schema"]
+
+
+async def test_a_body_may_begin_with_a_byte_order_mark(rest: Rest) -> None:
+    assert await rest.register("s", json.dumps(record("x")).encode("utf-8-sig")) == (1, 1)

@@ -116,3 +116,13 @@ def test_unclear_files_are_refused(tmp_path, text, cause):
     (tmp_path / "s.json").write_text(text)
     with pytest.raises(InvalidFile, match=cause):
         read_schema(tmp_path / "s.json", None)
+
+
+def test_a_check_tells_that_an_incompatible_schema_is_an_earlier_version(quorate, registry, avsc):
+    registry.add("place", 6, PLACE)
+    registry.responses[CHECK] = {"is_compatible": False, "messages": ["It breaks."]}
+    registry.responses["POST /subjects/place"] = {"schema": "", "version": 1}
+    registry.responses["GET /config"] = {"compatibilityLevel": "FULL"}
+    result = quorate("schema", "check", "place", avsc)
+    assert (result.code, result.out) == (1, "It breaks.\n")
+    assert "is version 1 of place already" in result.err

@@ -239,3 +239,10 @@ def test_a_value_that_does_not_fit_is_named(schema: object, value: object, cause
 def test_damaged_data_is_refused(schema: object, data: bytes, cause: str) -> None:
     with pytest.raises(formats.InvalidData, match=cause):
         parsed("AVRO", schema).decode(data)
+
+
+def test_the_default_of_a_double_may_be_quoted_as_in_java() -> None:
+    schema = parsed("AVRO", record(x=("double", "1.5")))
+    assert schema.decode(schema.encode(b"{}")).value == {"x": 1.5}
+    with pytest.raises(formats.InvalidSchema, match="default"):
+        parsed("AVRO", record(x=("double", "much")))

@@ -224,3 +224,19 @@ def test_invalid_schemas_are_refused_with_the_cause(text: str, cause: str) -> No
 def test_a_malformed_stored_schema_refuses_values_with_a_sentence() -> None:
     with pytest.raises(formats.InvalidData, match="cannot be applied"):
         formats.parse("JSON", '{"multipleOf": 0}', stored=True).encode(b"1.5")
+
+
+@pytest.mark.parametrize(
+    "demand, good, bad",
+    [
+        ({"multipleOf": 0.01}, "19.99", "19.995"),
+        ({"pattern": r"^(?<name>\p{L}+)$"}, '"Zoë"', '"Z0"'),
+    ],
+)
+def test_values_have_decimal_multiples_and_unicode_patterns(
+    demand: dict[str, object], good: str, bad: str
+) -> None:
+    schema = parsed("JSON", MODERN | {"items": {"$ref": "a"}}, a=MODERN | demand)
+    assert schema.encode(f"[{good}, null]".encode())
+    with pytest.raises(formats.InvalidData, match="does not fit"):
+        schema.encode(f"[{bad}]".encode())
