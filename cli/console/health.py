@@ -7,7 +7,7 @@ that hangs delays no page: its last answer counts, until the time limit says tha
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -49,7 +49,7 @@ class Health:
     @property
     def is_quorate(self) -> bool:
         """False for Apache Kafka."""
-        return any(map(_is_quorate, self.views))
+        return any(map(health.is_quorate, self.views))
 
 
 @dataclass
@@ -155,9 +155,6 @@ class Watch:
             listed = {address for view in views.values() for address in view.brokers.values()}
             # A broker that is not listed any more is missed by its id, or has been removed.
             summary = health.summarize({**views, **{a: errors[a] for a in errors.keys() & listed}})
-            if summary["controller"] in (None, _SOMEBODY):
-                stuck = _without_majority(summary, views.values())
-                summary["leaderless"] = sorted({*summary["leaderless"], *stuck})
             verdict = health.verdict(summary)
             ids = {row["id"] for row in summary["brokers"]}
             self._addresses = {node: at for node, at in self._addresses.items() if node in ids}
@@ -166,20 +163,6 @@ class Watch:
         return Health(
             verdict, summary, tuple(views.values()), errors, dict(self._addresses), self._rights
         )
-
-
-def _is_quorate(view: View) -> bool:
-    return bool(view.levels) or view.draining is not None
-
-
-def _without_majority(summary: dict[str, Any], views: Iterable[View]) -> Iterator[str]:
-    """Without a controller, brokers go on naming the last leaders of these partitions."""
-    down = {row["id"] for row in summary["brokers"] if row["reason"]}
-    view = next(filter(_is_quorate, views), None)
-    for topic in view.topics if view and down else ():
-        for part in topic.partitions:
-            if 2 * len(down.intersection(part.replica_nodes)) >= len(part.replica_nodes):
-                yield f"{topic.name}-{part.partition_index}"
 
 
 async def _rights(client: Client, address: Address) -> frozenset[Operation]:

@@ -20,6 +20,7 @@ from cli.console.site import Site
 from cli.kafka import cluster_description
 from cli.shared_options import Target
 from cli.web.logins import User
+from metadata.cluster.access_rules import Operation
 from partitions import wire
 from partitions.client import ANY, Client, ClientError, Retry
 from partitions.client.groups.descriptions import list_groups
@@ -164,7 +165,9 @@ class Visit:
         if not metrics.has_ports:
             note = "Plots need the metrics of quorate's admin ports, and none is known."
         elif metrics.problems:
-            note = f"No metrics from {', '.join(metrics.problems[:3])}."
+            rights = self.known_health.rights if self.known_health else ()
+            shown = metrics.problems[:3] if Operation.DESCRIBE in rights else ["some brokers"]
+            note = f"No metrics from {', '.join(shown)}."
         return Plot(title, unit, list(metrics.history.times_ms), lines, note)
 
 

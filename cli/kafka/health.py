@@ -44,7 +44,7 @@ def summarize(found: Found) -> dict[str, Any]:
     rows = [_row(node, brokers[node], found, main, partitions) for node in sorted(brokers)]
     rows += [_absent(node, voters or (), partitions) for node in _gone(brokers, voters, partitions)]
     rows += [_unknown(address) for address in _nobodys(found, brokers)]
-    leaderless = [f"{t}-{p.partition_index}" for t, p in partitions if p.leader_id < 0]
+    leaderless = _leaderless(main, rows, partitions)
     under = [
         f"{t}-{p.partition_index}" for t, p in partitions if len(p.isr_nodes) < len(p.replica_nodes)
     ]
@@ -72,6 +72,23 @@ def summarize(found: Found) -> dict[str, Any]:
         "brokers": rows,
         "store": store.document(store.best(store_views(found))),
     }
+
+
+def is_quorate(view: View) -> bool:
+    """False for Apache Kafka."""
+    return bool(view.levels) or view.draining is not None
+
+
+def _leaderless(main: View, rows: list[dict[str, Any]], partitions: Partitions) -> list[str]:
+    """Without a controller, brokers go on naming the last leaders of partitions that have lost
+    their majority."""
+    is_outdated = is_quorate(main) and main.controller not in {row["id"] for row in rows} - {None}
+    down = {row["id"] for row in rows if row["reason"] and is_outdated}
+    return [
+        f"{topic}-{p.partition_index}"
+        for topic, p in partitions
+        if p.leader_id < 0 or 2 * len(down.intersection(p.replica_nodes)) >= len(p.replica_nodes)
+    ]
 
 
 def store_views(found: Found) -> dict[int, store.StoreView]:

@@ -13,6 +13,8 @@ from partitions.registry.state import Schema, State, Version
 
 SCHEMAS_MAX: Final = 1000
 """In one response, as in Confluent's registry."""
+TEXT_MAX: Final = 64 * 1024 * 1024
+"""Of these together."""
 
 routes = Routes()
 
@@ -128,4 +130,8 @@ async def search(call: Call) -> list[Document]:
     subjects = await call.readable(sorted(s for s in state.subjects if s.startswith(prefix)))
     deleted, first = call.flag("deleted"), -1 if call.flag("latestOnly") else 0
     found = (each for name in subjects for each in state.versions(name, deleted=deleted)[first:])
-    return [await call.described(each) for each in call.page(found, SCHEMAS_MAX)]
+    page = call.page(found, SCHEMAS_MAX)
+    if sum(len(each.schema.value.schema) for each in page) > TEXT_MAX:
+        text = f"These schemas have more than {TEXT_MAX} characters: ask for fewer, with limit."
+        raise Refusal(Code.BAD_REQUEST, text)
+    return [await call.described(each) for each in page]

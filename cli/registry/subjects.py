@@ -124,8 +124,9 @@ async def referenced_by(call: Call, given: str, text: str) -> list[int]:
     subject, number = await call.subject(given, Need.READ), version_number(text)
     state = await call.current()
     found = changes.version_of(state, subject, number, deleted=True)
-    users = state.referring(found, deleted=call.flag("deleted"))
-    return call.page(dict.fromkeys(each.schema.id for each in users))
+    users = list(state.referring(found, deleted=call.flag("deleted")))
+    readable = set(await call.readable(each.subject for each in users))
+    return call.page(dict.fromkeys(each.schema.id for each in users if each.subject in readable))
 
 
 @routes.add("GET", "/subjects/{}/metadata")

@@ -15,7 +15,8 @@ WITH_UNIT = re.compile(
     r"(_s|_ms|_mib|bytes|seconds|ttl|timeout|duration|datetime|since|until|separator|size|_age)$"
 )
 COUNTS = re.compile(
-    "max_transaction_keys|max_watches|"
+    "descriptor|dev_fd|max_transaction_keys|max_watches|num_records|number|rounds|throughput|"
+    "warmup_records|"
     "after|batch|before|broker|clients|count|deliveries|history|iterations|last|lease|limit|"
     "node_id|nodes|pace|parallel|partitions?|port|processes|rate|replication_factor|revision|"
     "seeds?|shift_by|start_offset|successor|times|to_offset|total|workers"

@@ -93,7 +93,17 @@ def project(tmp_path: Path) -> Path:
 
 def run(project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """pytest in that project, where this tree is installed."""
-    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-p", "no:trio"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-p",
+        "no:cacheprovider",
+        "-p",
+        "no:trio",
+        "-p",
+        "no:anyio",
+    ]
     return subprocess.run(
         [*command, "-q", *arguments],
         cwd=project,

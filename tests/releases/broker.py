@@ -54,6 +54,8 @@ SETTINGS = {
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "group.consumer.max.session.timeout.ms": 1_800_000,
         "group.consumer.session.timeout.ms": 1_800_000,
+        "group.share.max.session.timeout.ms": 1_800_000,
+        "group.share.session.timeout.ms": 1_800_000,
         "super.users": "User:ANONYMOUS",
     },
     4: {

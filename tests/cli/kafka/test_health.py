@@ -225,6 +225,12 @@ def test_leaderless_partitions_are_no_health() -> None:
     assert found["reasons"] == ["1 partition without a leader"]
 
 
+def test_a_last_known_leader_without_its_majority_is_none() -> None:
+    alone = replace(WELL, controller=None, draining=False)
+    assert summarize(asked(alone, REFUSED, REFUSED))["leaderless"] == ["t-0", "t-1", "t-2"]
+    assert summarize(asked(alone, alone, REFUSED))["leaderless"] == []
+
+
 # --- asking
 
 

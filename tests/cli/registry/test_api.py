@@ -131,6 +131,13 @@ async def test_compatibility_and_its_settings(rest: Rest) -> None:
     assert await rest("PUT /config", {"compatibility": "SOME"}) == 42203
 
 
+async def test_a_search_is_refused_if_its_schemas_are_too_long(rest: Rest, monkeypatch) -> None:
+    monkeypatch.setattr("cli.registry.schemas.TEXT_MAX", 100)
+    await rest.register("a", record("x"))
+    await rest.register("b", record("y"))
+    assert (await rest("GET /schemas"), len(await rest("GET /schemas?limit=1"))) == (400, 1)
+
+
 async def test_deletion_is_soft_first_and_spares_what_is_referred_to(rest: Rest) -> None:
     await rest.register("s", record("x"))
     await rest.register("s", record("x", "y"))

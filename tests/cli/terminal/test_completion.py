@@ -24,7 +24,7 @@ def complete(*words: str) -> list[str]:
 
 def test_commands_and_options_are_completed() -> None:
     assert complete("") == list(COMMANDS)
-    assert complete("co") == ["consume", "config", "container", "completion"]
+    assert complete("co") == ["console", "consume", "config", "container", "completion"]
     assert complete("--ver") == ["--version"]
     assert complete("group", "de") == ["delete", "delete-offsets", "describe"]
     assert complete("consume", "t", "--output", "") == ["table", "json"]
