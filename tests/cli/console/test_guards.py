@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from types import SimpleNamespace
 from urllib.parse import urlencode
 
 import pytest
@@ -195,3 +196,22 @@ async def test_a_session_ends_with_its_password(secure) -> None:
     user.network.security = user.network.security._replace(login=user.login)
     user.checked_s -= CHECKED_S + 1
     assert (await secure.get("/things/a")).status == 303
+
+
+@pytest.mark.parametrize(
+    ("guard", "mutant", "test"),
+    [
+        ("check_origin", lambda request: None, test_forged_requests_change_nothing),
+        (
+            "hmac",
+            SimpleNamespace(compare_digest=lambda a, b: True),
+            test_forged_requests_change_nothing,
+        ),
+        ("check_action", lambda *given: None, test_destroying_takes_the_name),
+        ("HEADERS", [], test_every_response_has_the_policy),
+    ],
+)
+async def test_a_missing_guard_is_noticed(console, monkeypatch, guard, mutant, test) -> None:
+    monkeypatch.setattr(f"cli.console.guards.{guard}", mutant)
+    with pytest.raises((AssertionError, KeyError)):
+        await test(console)

@@ -301,6 +301,9 @@ async def test_the_rules_of_a_subjects_topic_decide(rest: Rest) -> None:
     assert await alice("PUT /mode/orders-key", {"mode": "READONLY"}) == {"mode": "READONLY"}
     assert await alice("PUT /mode/orders-key", {"mode": "IMPORT"}) == 40301
     assert await alice("PUT /config", {"compatibility": "NONE"}) == 40301
+    await admin.register("pay-key", referring("orders-value"))
+    users = "GET /subjects/orders-value/versions/1/referencedby"
+    assert (await admin(users), await alice(users)) == ([5], [])
     await admin.register("outer-value", referring("common"))
     await allow(rest, "outer", 3)
     assert (await alice("GET /schemas/ids/4"))["references"]
