@@ -18,6 +18,8 @@ from raftlog.types import Buffer
 
 _SKIP_BYTES = 8192
 """Additional bytes to read if the first batch's position is only known approximately."""
+_EXACT_BYTES = 512 * 1024
+"""Larger reads end soon after the last batch that fits: the next read would copy the rest again."""
 _BATCHES_MAX = 2048
 """Limit of batches per read: each takes half a microsecond to check, on the event loop."""
 MISLEADING_MAX = 2
@@ -74,7 +76,7 @@ def read_file(
         return None
     stop = segment.position_of(end_offset)
     place = segment.place_before(offset)
-    wanted = max(max_bytes, HEADER_BYTES) + _SKIP_BYTES
+    wanted = _first_read(segment, place.position, stop, max_bytes)
     while place.position < stop:
         wanted = min(stop - place.position, wanted)
         data = segment.read(wanted, place.position)
@@ -94,6 +96,16 @@ def read_file(
             max_bytes = max(max_bytes, missing)
         wanted = max(wanted, max_bytes, missing)
     raise segment.corrupt(stop, f"offset {offset} should be before")
+
+
+def _first_read(segment: BatchFile, position: int, stop: int, max_bytes: int) -> int:
+    """The bytes to read at `position`, which is shortly before the first wanted batch."""
+    wanted = max(max_bytes, HEADER_BYTES) + _SKIP_BYTES
+    if _EXACT_BYTES < wanted < stop - position:
+        whole = segment.start_before(position + wanted) - position
+        if whole > wanted // 2:  # otherwise the index is coarse, or the next batch is large
+            return min(wanted, whole + _SKIP_BYTES)
+    return wanted
 
 
 def check_batches(

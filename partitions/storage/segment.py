@@ -91,6 +91,10 @@ class BatchFile(ABC):
     def place_before(self, offset: int) -> Place:
         """A batch boundary at or shortly before the batch that holds `offset`."""
 
+    def start_before(self, position: int) -> int:
+        """The last start of a batch at or before `position` that the index has; 0 if unknown."""
+        return 0
+
     @property
     def file(self) -> File:
         """The file; created by the first batch."""
@@ -191,7 +195,7 @@ class Segment(BatchFile):
         "_tail_position",
     )
 
-    has_gaps = False
+    has_gaps: ClassVar[bool] = False
 
     def __init__(self, files: FileCache, directory: str, start: Start) -> None:
         self.path = f"{directory}/{segment_name(start.base)}"
@@ -300,7 +304,7 @@ class Segment(BatchFile):
         end = self.locate(first)
         point = self.tables.floor_index(first - 1 - self.first_index)
         behind = self.headers(point.position, end.position)
-        latest = max([point.max_before, *(self.latest_of(*each) for each in behind)])
+        latest = max([point.max_before, *[self.latest_of(*each) for each in behind]])
         return Cut(first, end, point, latest)
 
     def cut(self, cut: Cut, interval: int) -> None:
@@ -362,6 +366,10 @@ class Segment(BatchFile):
             return Place(self._tail_position[at], tail[at])
         point = self.tables.floor_offset(max(0, offset - self.base))
         return Place(point.position, self.base + point.offset)
+
+    def start_before(self, position: int) -> int:
+        """See `BatchFile`."""
+        return self.tables.floor_position(position).position
 
     # --- reading entries
 

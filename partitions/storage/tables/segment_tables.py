@@ -191,6 +191,10 @@ class SegmentTables:
         """The last point at or before relative offset `offset`."""
         return self._floor(_OFFSET, offset)
 
+    def floor_position(self, position: int) -> Point:
+        """The last point at or before byte `position`."""
+        return self._floor(_POSITION, position)
+
     def block_of_time(self, timestamp_ms: int) -> Point:
         """The point from which to search for the first batch at or after `timestamp_ms`."""
         return self._floor(_MAX_BEFORE, timestamp_ms - 1)
