@@ -4,18 +4,30 @@
 PYTHON ?= python3
 VENV   ?= .venv
 BIN    := $(VENV)/bin
+# mypy is the compiler. Without it, build.py says so.
+COMPILE = $(BIN)/python packaging/compiler/build.py
 
-.PHONY: quorum test verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
+.PHONY: quorum compiled compiled-test test verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
 .DELETE_ON_ERROR:
 
-quorum: $(VENV)/.installed          ## install what is missing and run a cluster on loopback
+quorum: $(VENV)/.installed          ## install what is missing, compile if possible, and run a cluster on loopback; QUORATE_COMPILED=0: plain Python
+	@$(COMPILE) --if-possible
 	@exec $(BIN)/quorate dev $(ARGS)
+
+compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
+	@$(COMPILE)
+
+compiled-test: $(VENV)/.installed-dev ## compile; then the same traces in both builds, subclasses, the live tests and hostile frames
+	@$(COMPILE)
+	@QUORATE_COMPILED=1 $(BIN)/python -m pytest -q tests/installation/compiled_build.py
+	@$(BIN)/python .ci/checks.py live live2 live3 live4
+	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))
 
 test: $(VENV)/.installed-dev        ## every check; the summary says whether any was left out
 	@$(BIN)/python .ci/checks.py
 
 verify: $(VENV)/.installed-dev      ## static checks only; changes nothing
-	@$(BIN)/python .ci/checks.py format lint types imports
+	@$(BIN)/python .ci/checks.py format lint types mypyc imports
 
 fix: $(VENV)/.installed-dev         ## reformat and repair what can be repaired
 	$(BIN)/ruff check --fix .
@@ -92,6 +104,7 @@ $(BIN)/python:
 $(VENV)/.installed: pyproject.toml | $(BIN)/python
 	@echo "installing quorate and what it needs into $(VENV) (the first time only; it may take a few minutes)"
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[console]'
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --only-binary :all: 'mypy>=2.5,<2.6' 2>/dev/null || true
 	@touch $@
 
 $(VENV)/.installed-dev: pyproject.toml | $(BIN)/python

@@ -36,6 +36,7 @@ STEPS: dict[str, list[str]] = {
     "format": [str(BIN / "ruff"), "format", "--check", "."],
     "lint": [str(BIN / "ruff"), "check", "."],
     "types": [sys.executable, "-m", "mypy"],
+    "mypyc": [sys.executable, "packaging/compiler/build.py", "--check"],
     "imports": [str(BIN / "lint-imports"), "--no-logo"],
     "unit": [*PYTEST, "-m", "not (sim or live or soak)"],
     "sim": [*PYTEST, "-m", "sim and not soak"],

@@ -71,17 +71,35 @@ COMMANDS = {
         "cli.commands.completion", "completion", "Completion for bash, zsh and fish."
     ),
 }
+COMPILED = {("broker", "start"), ("meta", "serve"), ("jepsen", "simulate")}
+"""The commands that use the compiled modules. Others would only pay for loading them."""
 
 
 def version(ctx: click.Context, parameter: click.Parameter, wanted: bool) -> None:
-    """Print the version, and the feature levels that it supports."""
+    """Print the version, the feature levels that it supports, and what its brokers run."""
     if not wanted:
         return
+    build = "compiled" if _use_compiled() else "plain Python"
     from metadata.cluster.feature_levels import LEVEL_MAX, LEVEL_MIN
     from raftlog import __version__
 
-    echo(f"quorate {__version__} (feature levels {LEVEL_MIN} to {LEVEL_MAX})")
+    echo(f"quorate {__version__} (feature levels {LEVEL_MIN} to {LEVEL_MAX}) [{build}]")
     ctx.exit()
+
+
+def _use_compiled() -> bool:
+    from raftlog.launcher import compiled
+
+    try:
+        return compiled.use()
+    except compiled.NotCompiled as error:
+        raise CommandFailed(str(error), ExitCode.PRECONDITION) from None
+
+
+def _runs_compiled(arguments: Sequence[str]) -> bool:
+    """Mutants replace methods, which only plain Python allows."""
+    has_mutants = any(argument.startswith("--mutant") for argument in arguments)
+    return tuple(arguments[:2]) in COMPILED and not has_mutants
 
 
 class LazyGroup(click.Group):
@@ -108,6 +126,8 @@ class LazyGroup(click.Group):
         wanted = args[0]
         if not ctx.resilient_parsing:
             require_text(ctx, args)
+            if _runs_compiled(args):
+                _use_compiled()
         if wanted not in COMMANDS and not ctx.resilient_parsing:
             from difflib import get_close_matches
 

@@ -247,11 +247,11 @@ class Process:
 @contextmanager
 def _quorate(*command: str) -> Iterator[Process]:
     """Start a subprocess, which ends with the block or with this process."""
-    launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/__init__.py"))
+    launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/run.py"))
     with (
         tempfile.TemporaryFile() as complaints,
         subprocess.Popen(
-            launcher["quorate"](*command),
+            launcher["command"]("cli.main", *command),
             stdin=subprocess.PIPE,  # the process stops when this is closed
             stdout=subprocess.PIPE,
             stderr=complaints,

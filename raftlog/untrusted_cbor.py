@@ -13,7 +13,7 @@ for logs and snapshots, whose size was limited and whose checksum was verified.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, NoReturn
+from typing import Any, ClassVar, Final, NoReturn
 
 import cbor2
 
@@ -82,7 +82,7 @@ class Scan:
     """Checks the heads of all values in `data`. Subclasses may allow more types."""
 
     __slots__ = ("_at", "_data", "_depth_left", "_items_left")
-    _text_keys_parity = 0
+    _text_keys_parity: ClassVar[int] = 0
     """In a map, the items with this parity must be text (0: the keys); -1: none."""
 
     def __init__(self, data: bytes, items_max: int, depth_max: int) -> None:

@@ -26,6 +26,7 @@ from cli.shared_options import (
 )
 from cli.stacks import write_on_request
 from cli.terminal.output import emit_record, note
+from raftlog import launcher
 
 if TYPE_CHECKING:
     from metadata.settings.loading import BrokerSettings
@@ -35,6 +36,7 @@ COMMAND_LINE_VARIABLES = (
     *("QUORATE_BOOTSTRAP", "QUORATE_CLIENT_CONFIG", "QUORATE_OUTPUT", LOG_FORMAT_VARIABLE),
     *("QUORATE_META", *META_VARIABLES, "QUORATE_LOCK_TOKEN", "QUORATE_PROFILE"),
     *container_variables.ALL,
+    launcher.VARIABLE,
 )
 """Variables with the prefix of settings that belong to other commands."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import ClassVar
 
 from raftlog.codec import decode
 from raftlog.core import Node, Timing
@@ -37,7 +38,7 @@ from raftlog.wal.wal import Wal
 class Engine:
     """All groups of one data directory. Every method runs on the reactor's loop thread."""
 
-    node_type: type[Node] = Node
+    node_type: ClassVar[type[Node]] = Node
     """Simulations replace it by a subclass that reports to their checker."""
 
     def __init__(

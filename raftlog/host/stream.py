@@ -18,7 +18,7 @@ import socket
 import threading
 from collections.abc import Callable
 from itertools import islice
-from typing import Protocol
+from typing import Final, Protocol
 
 import trio
 from trio.lowlevel import wait_readable, wait_writable
@@ -29,7 +29,7 @@ from raftlog.host.tls_socket import TlsSocket
 from raftlog.system import VECTORS_MAX
 from raftlog.types import Buffer
 
-RECEIVE_BYTES = 256 * 1024
+RECEIVE_BYTES: Final = 256 * 1024
 SEND_BYTES = 1024 * 1024
 """After so much, other tasks run first, even if the socket would take more."""
 GROWTH = 8
@@ -62,9 +62,9 @@ class FullReadAhead:
 class _Pool:
     """Reusable buffers for incomplete frames, bounded in number and size."""
 
-    KEPT_MAX = 8
-    KEPT_BYTES_MAX = 2 * 1024 * 1024
-    STEP_BYTES = 64 * 1024
+    KEPT_MAX: Final = 8
+    KEPT_BYTES_MAX: Final = 2 * 1024 * 1024
+    STEP_BYTES: Final = 64 * 1024
 
     def __init__(self) -> None:
         self._free: list[memoryview] = []
@@ -90,15 +90,14 @@ class _Pool:
         self._free.append(buffer)
 
 
-class _Buffers(threading.local):
-    """The buffers of the loop in this thread. A program may run several loops."""
-
-    def __init__(self) -> None:
-        self.received = memoryview(bytearray(RECEIVE_BYTES))
-        self.pool = _Pool()
+_of_thread: Final = threading.local()
 
 
-_buffers = _Buffers()
+def _buffers() -> tuple[memoryview, _Pool]:
+    """The receive buffer and the pool of the loop in this thread. A program may run several."""
+    if not hasattr(_of_thread, "pool"):
+        _of_thread.received, _of_thread.pool = memoryview(bytearray(RECEIVE_BYTES)), _Pool()
+    return _of_thread.received, _of_thread.pool
 
 
 def _room(needed: int, have: int) -> int:
@@ -131,7 +130,7 @@ class Stream:
         system.send_at_once(sock)
         self._sock = sock
         self._tls = sock.session if isinstance(sock, TlsSocket) else None
-        self._received, self._pool = _buffers.received, _buffers.pool
+        self._received, self._pool = _buffers()
         self._out: list[Buffer] = []
         self._blocked = False
         self._wake = Wake()

@@ -3,6 +3,7 @@
 Our packages have common names, and so have the libraries that they import. A user's `cli.py` or
 `click.py` in the working directory or on PYTHONPATH would replace them in a plain `python -m`.
 These processes run the same code as this one, whatever else there is; `run` has the search order.
+They also make the same choice between plain Python and the `compiled` modules.
 """
 
 from __future__ import annotations
@@ -11,17 +12,16 @@ import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING
+
+from raftlog.launcher import compiled
+from raftlog.launcher.run import SCRIPT, VARIABLE, choice, command
 
 if TYPE_CHECKING:
     from multiprocessing.pool import Pool
 
-SCRIPT: Final = os.path.join(os.path.dirname(os.path.abspath(__file__)), "run.py")
-
-
-def command(module: str, *arguments: str) -> list[str]:
-    """The command line to use instead of `python -m module`. It needs no environment."""
-    return [sys.executable, "-P", SCRIPT, module, *arguments]
+__all__ = ["SCRIPT", "VARIABLE", "choice", "command", "compiled", "pool", "quorate"]
 
 
 def quorate(*arguments: str) -> list[str]:
@@ -47,9 +47,23 @@ def pool(
     os.environ.update(wanted)
     try:
         context = multiprocessing.get_context("spawn")
-        with context.Pool(processes, initializer, maxtasksperchild=tasks_max) as workers:
+        begin = partial(_begin, _SameBuild(), initializer)
+        with context.Pool(processes, begin, maxtasksperchild=tasks_max) as workers:
             yield workers
     finally:
         for name in wanted:
             del os.environ[name]
         os.environ.update(before)
+
+
+class _SameBuild:
+    """Makes a worker use the compiled modules if this process does. It acts while the worker
+    receives it, because receiving the initializer, which comes next, already imports modules."""
+
+    def __reduce__(self) -> tuple[Callable[[], bool], tuple[()]]:
+        return compiled.use if compiled.active() else compiled.active, ()
+
+
+def _begin(_build: object, initializer: Callable[[], object] | None) -> None:
+    if initializer is not None:
+        initializer()

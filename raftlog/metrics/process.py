@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from functools import cache, partial
 
 from raftlog import __version__, system
+from raftlog.launcher import compiled
 from raftlog.metrics.exposition import Row, Rows, one
 from raftlog.metrics.metric import Kind, Metric, Section
 
@@ -38,6 +39,7 @@ PROCESS = Section(
             ("version", "python", "cluster_id", "node_id"),
             "Always 1; the labels identify the broker or member.",
         ),
+        Metric("quorate_compiled", _G, (), "1 if the hot path runs compiled, 0 in plain Python."),
     ),
 )
 
@@ -64,6 +66,7 @@ def rows(cluster_id: str, node: int) -> Iterator[Rows]:
         "quorate_build_info",
         lambda: [((__version__, platform.python_version(), cluster_id, str(node)), 1)],
     )
+    yield one("quorate_compiled", int(compiled.active()))
 
 
 def _by_generation(generations: list[dict[str, int]], key: str) -> list[Row]:

@@ -130,7 +130,8 @@ def test_the_overview_imports_neither_client_nor_trio() -> None:
 def test_version(quorate: Runner) -> None:
     result = quorate("--version")
     assert result.code == ExitCode.OK
-    assert result.out == f"quorate {raftlog.__version__} (feature levels 1 to {LEVEL_MAX})\n"
+    release = f"quorate {raftlog.__version__} (feature levels 1 to {LEVEL_MAX})"
+    assert result.out == f"{release} [plain Python]\n"  # this process has imported the sources
 
 
 def test_an_unknown_command_is_a_usage_error(quorate: Runner) -> None:

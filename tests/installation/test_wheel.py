@@ -57,7 +57,9 @@ def run(*command, cwd="/", **variables):
 
 
 def build(folder, kind):
-    (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(folder), versions=[kind])
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(launcher.compiled.VARIABLE, "0")  # compiling takes minutes
+        (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(folder), versions=[kind])
     return wheel
 
 

@@ -93,6 +93,7 @@ class User:
         self._environment = {
             **{k: v for k, v in os.environ.items() if not k.startswith(NOT_INHERITED)},
             "HOME": str(home),
+            "QUORATE_COMPILED": "0",  # only the wheel above is compiled: each build takes minutes
             "TMPDIR": str(home),
             "UV_PYTHON_DOWNLOADS": "never",
             "PATH": os.pathsep.join([f"{home}/.local/bin", os.defpath]),

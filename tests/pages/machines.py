@@ -130,6 +130,7 @@ class Site:
             **{name: value for name, value in os.environ.items() if not _is_ours(name)},
             "PATH": f"{STAND_INS}:{Path(sys.executable).parent}:{os.environ['PATH']}",
             "PYTHONUNBUFFERED": "1",  # as on a terminal
+            "CC": "none",  # compiling takes minutes, and earlier releases refuse QUORATE_COMPILED
             "SITE": str(directory),
             "TMPDIR": str(directory / "tmp"),
         }

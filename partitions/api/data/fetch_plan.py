@@ -14,7 +14,7 @@ the consumer to the leader.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import compress
 
@@ -182,13 +182,16 @@ class FetchPlan:
 
     def doubtful(self, now_us: int) -> list[Replica]:
         """The replicas whose leadership must be confirmed before the response."""
-        replicas = (target.replica for target in self.targets)
-        led = (replica.group for replica in replicas if replica is not None and replica.is_leader)
-        unheard = self._services.partitions.unheard(led, now_us)
+        unheard = self._services.partitions.unheard(self._led(), now_us)
         if not unheard:
             return []
         found = [target.replica for target in self.targets if target.replica is not None]
         return [replica for replica in found if replica.group in unheard]
+
+    def _led(self) -> Iterator[int]:
+        for target in self.targets:
+            if target.replica is not None and target.replica.is_leader:
+                yield target.replica.group
 
     def refuse(self, groups: set[int]) -> None:
         """Answer the partitions of these groups with the error that this broker does not lead

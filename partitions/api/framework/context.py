@@ -54,10 +54,13 @@ class EncodedBody(NamedTuple):
         return self._replace(tail=b"".join((self.tail[:at], told, self.tail[at + 4 :])))
 
 
-class Failed(NamedTuple):
+class Failed:
     """The result of a Pending whose answer failed: a bug or a broken disk."""
 
-    error: Exception
+    __slots__ = ("error",)
+
+    def __init__(self, error: Exception) -> None:
+        self.error = error
 
 
 class CancellablePending(Pending[R | Failed]):

@@ -37,7 +37,7 @@ class Trace:
     def lines(self, last: int | None = None) -> Iterator[str]:
         """The events as text, all kept ones or the `last` few."""
         start = 0 if last is None else max(0, len(self._events) - last)
-        return (line(event) for event in islice(self._events, start, None))
+        return map(line, islice(self._events, start, None))
 
     def digest(self) -> str:
         """SHA-256 over every kept line."""

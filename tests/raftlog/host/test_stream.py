@@ -158,13 +158,14 @@ async def test_a_length_sets_no_memory_aside_for_what_does_not_come(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     taken: list[int] = []
-    take = stream_module._buffers.pool.take
+    _, pool = stream_module._buffers()
+    take = pool.take
 
     def watched(size: int) -> memoryview:
         taken.append(size)
         return take(size)
 
-    monkeypatch.setattr(stream_module._buffers.pool, "take", watched)
+    monkeypatch.setattr(pool, "take", watched)
     frames, stream, theirs = pair()
     payload = bytes(range(256)) * 40_000
     whole, came = frame(payload), 0

@@ -1,0 +1,244 @@
+"""Compiles the modules of `modules.txt` to one library: `make compiled`, and the wheel's hook.
+
+The sources are copied first, so an edit during the build only makes its result stale.
+`translate` turns them into C, and the system's compiler runs on all cores. The variables CC and
+CFLAGS choose it and add options. `raftlog.launcher.compiled` loads the result.
+"""
+
+from __future__ import annotations
+
+import argparse
+import importlib.util
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tempfile
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Final
+
+HERE: Final = Path(__file__).resolve().parent
+ROOT: Final = HERE.parent.parent
+sys.path.insert(0, str(ROOT))
+
+from raftlog.launcher import VARIABLE, choice, compiled  # noqa: E402
+
+CHECKOUT: Final = Path(compiled.FOLDER).resolve()
+PACKAGES: Final = ("raftlog", "metadata", "partitions", "jepsen")
+RECIPE: Final = ("build.py", "loader.c", "modules.txt", "translate.py")
+FLAGS: Final = (
+    *("-O1", "-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
+    "-Werror=implicit-function-declaration",
+)
+UNIT_BYTES: Final = 3_000_000
+"""C for one run of the compiler. Each run reads all declarations."""
+JOBS_MAX: Final = 16
+FAILURE: Final = f"failed-{compiled.INDEX}"
+"""Has the digest of the last sources that did not compile, so that they are not tried again."""
+
+
+class Failed(Exception):
+    """A step has failed. The arguments are a short reason and the step's output."""
+
+
+def say(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
+
+
+def modules() -> list[str]:
+    """The names of the compiled modules."""
+    lines = (HERE / "modules.txt").read_text(encoding="utf-8").splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
+
+
+def c_compiler() -> list[str]:
+    """The command of the C compiler; empty if there is none."""
+    chosen = os.environ.get("CC")
+    for command in [chosen] if chosen else [sysconfig.get_config_var("CC") or "cc", "cc"]:
+        words = shlex.split(command)
+        if words and shutil.which(words[0]):
+            return words
+    return []
+
+
+def obstacle() -> str:
+    """Why this machine does not compile; empty if it does."""
+    if choice() == "0":
+        return f"{VARIABLE} is 0"
+    if sys.implementation.name != "cpython" or sysconfig.get_config_var("Py_GIL_DISABLED"):
+        return "only CPython with its global lock is compiled for"
+    if os.name != "posix" or not c_compiler():
+        return "there is no C compiler (Debian: gcc)"
+    if not Path(sysconfig.get_path("include"), "Python.h").exists():
+        return "Python's headers are missing (Debian: python3-dev)"
+    return ""
+
+
+def _run(command: Sequence[str], folder: Path, reason: str) -> None:
+    done = subprocess.run(
+        command, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, check=False
+    )
+    if done.returncode:
+        raise Failed(reason, (done.stdout + done.stderr).decode(errors="replace"))
+
+
+def _sources() -> list[str]:
+    found = [path for name in PACKAGES for path in (ROOT / name).rglob("*.py*")]
+    return sorted(str(path.relative_to(ROOT)) for path in found if path.suffix in (".py", ".pyi"))
+
+
+def translate(work: Path) -> compiled.Index:
+    """Write the C files to `work/tree/c`."""
+    if importlib.util.find_spec("mypyc") is None:
+        raise Failed("mypy is not installed", "")
+    for path in _sources():
+        (work / "original" / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(ROOT / path, work / "original" / path)
+    tree = Path(shutil.copytree(work / "original", work / "tree"))
+    command = [sys.executable, "-P", str(HERE / "translate.py"), compiled.GROUP, *modules()]
+    _run(command, tree, "mypyc refuses the sources")
+    sources = (tree / "sources.txt").read_text().split()
+    key = compiled.digest(str(work / "original"), sources)
+    return compiled.Index(key, _recipe(), modules(), sources)
+
+
+def _recipe() -> str:
+    options = f"{os.environ.get('CC', '')} {os.environ.get('CFLAGS', '')}"
+    text = compiled.digest(str(HERE), RECIPE) + options
+    return importlib.util.source_hash(os.fsencode(text)).hex()
+
+
+def _units(folder: Path) -> list[str]:
+    """Write files that include several modules each; returns their names, the slowest first."""
+    main = folder / f"__native_{compiled.GROUP}.c"
+    parts = sorted(set(folder.glob("*.c")) - {main}, key=lambda path: -path.stat().st_size)
+    count = -(-sum(path.stat().st_size for path in parts) // UNIT_BYTES)
+    for number in range(count):
+        lines = [f'#include "{path.name}"\n' for path in parts[number::count]]
+        (folder / f"unit{number}.c").write_text("".join(lines))
+    shutil.copy(HERE / "loader.c", folder)
+    return [*(f"unit{number}.c" for number in range(count)), main.name, "loader.c"]
+
+
+def _cores() -> int:
+    usable = getattr(os, "sched_getaffinity", None)
+    return min(JOBS_MAX, len(usable(0)) if usable else os.cpu_count() or 1)
+
+
+def link(folder: Path, library: Path) -> None:
+    """Compile the C files of `folder` to `library`."""
+    units, began = _units(folder), time.monotonic()
+    headers = {sysconfig.get_path("include"), sysconfig.get_path("platinclude")}
+    command = [*c_compiler(), *FLAGS, *shlex.split(os.environ.get("CFLAGS", ""))]
+    command += ["-I.", "-Iruntime", *(f"-I{path}" for path in headers), "-include", "definitions.h"]
+    pool = ThreadPoolExecutor(_cores())
+    try:
+        jobs = [
+            pool.submit(_run, [*command, "-c", u], folder, "the C compiler fails") for u in units
+        ]
+        for done, job in enumerate(jobs, start=1):
+            job.result()
+            if done % max(_cores(), len(jobs) // 4) == 0 and done < len(jobs) - 2:
+                left_s = (time.monotonic() - began) * (len(jobs) - 1 - done) / done
+                say(f"  C compiler: {done} of {len(jobs)} files, about {left_s:.0f} s left")
+    finally:
+        pool.shutdown(cancel_futures=True)
+    kind = ["-bundle", "-undefined", "dynamic_lookup"] if sys.platform == "darwin" else ["-shared"]
+    objects = [f"{unit.removesuffix('.c')}.o" for unit in units]
+    _run([*c_compiler(), *kind, *objects, "-lm", "-o", str(library)], folder, "the linker fails")
+
+
+def build(folder: Path) -> None:
+    """Compile to `folder`, and remove this Python's former build. Running processes keep theirs."""
+    if folder != CHECKOUT and (made := _current(CHECKOUT)):
+        folder.mkdir(parents=True, exist_ok=True)
+        for each in (made.library, compiled.INDEX):
+            shutil.copy(CHECKOUT / each, folder)
+        return
+    began = time.monotonic()
+    say(
+        f"compiling the hot path ({len(modules())} modules), once for these sources. "
+        f"{VARIABLE}=0 skips this, and runs plain Python"
+    )
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="work-", dir=folder) as name:
+        work = Path(name)
+        index = translate(work)
+        say(f"  translated to C in {time.monotonic() - began:.0f} s")
+        link(work / "tree/c", work / index.library)
+        (work / compiled.INDEX).write_text(index.text(), encoding="utf-8")
+        for each in (index.library, compiled.INDEX):
+            os.replace(work / each, folder / each)
+    for former in folder.glob(f"*{index.library[index.library.index('.') :]}"):
+        if former.name != index.library:
+            former.unlink(missing_ok=True)
+    (folder / FAILURE).unlink(missing_ok=True)
+    say(f"compiled in {time.monotonic() - began:.0f} s")
+
+
+def _current(folder: Path) -> compiled.Index | None:
+    """The index in `folder`, if it has the build that `build` would make."""
+    index = compiled.current(str(folder))
+    return index if index is not None and index.recipe == _recipe() else None
+
+
+def build_or_notice(folder: Path) -> None:
+    """Build if that is possible; otherwise say in one line why not."""
+    reason, failure = obstacle(), folder / FAILURE
+    try:
+        attempt = compiled.digest(str(ROOT), _sources()) + _recipe()
+        if not reason and failure.exists() and failure.read_text() == attempt:
+            reason = "compiling has failed before; `make compiled` tries again, and shows why"
+        if not reason:
+            try:
+                build(folder)
+                return
+            except Failed as error:
+                reason = f"{error.args[0]}; `make compiled` shows why"
+                failure.write_text(attempt)
+    except OSError as error:
+        reason = f"compiling has failed: {error}"
+    say(f"quorate runs as plain Python, which is slower: {reason}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--into", type=Path, default=CHECKOUT, metavar="FOLDER")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--if-possible", action="store_true", help="a notice instead of a failure")
+    mode.add_argument("--check", action="store_true", help="only translate, and keep nothing")
+    mode.add_argument("--probe", action="store_true", help="only fail if a tool is missing")
+    options = parser.parse_args()
+    folder = options.into.resolve()
+    try:
+        if options.check:
+            with tempfile.TemporaryDirectory() as work:
+                translate(Path(work))
+        elif options.probe:
+            return bool(obstacle())
+        elif _current(folder) and choice() != "0":
+            pass
+        elif options.if_possible and choice() != "1":
+            build_or_notice(folder)
+        elif obstacle():
+            raise Failed(obstacle(), "")
+        else:
+            build(folder)
+    except Failed as error:
+        say(f"{error.args[1]}the hot path is not compiled: {error.args[0]}")
+        return 1
+    except OSError as error:
+        say(f"the hot path is not compiled: {error}")
+        return 1
+    except KeyboardInterrupt:
+        return 130
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,139 @@
+"""Lets a process run the compiled modules of the hot path instead of their sources.
+
+`packaging/compiler` makes one library of them, and an index beside it. The library is only loaded
+if every source that it was made from is unchanged, so work on the sources needs no build.
+
+Compiled code checks annotations, and its functions and methods cannot be replaced. So a process
+runs plain Python unless it calls `use`, as the commands that serve or simulate do.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterable, Sequence
+from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec
+from importlib.util import module_from_spec, source_hash
+from types import ModuleType
+from typing import Any, Final, NamedTuple
+
+from raftlog.launcher.run import ROOT, VARIABLE, choice
+
+FOLDER: Final = os.path.join(ROOT, "build", "compiled")
+INDEX: Final = f"index{EXTENSION_SUFFIXES[0]}.txt"
+"""Each version of Python and each platform has its own."""
+GROUP: Final = "_quorate_hot"
+"""mypyc's name for the modules of one library."""
+
+
+class NotCompiled(Exception):
+    """The compiled modules are demanded, and cannot be used."""
+
+
+class Index(NamedTuple):
+    """What a library was made from."""
+
+    key: str
+    """The `digest` of the sources."""
+    recipe: str
+    """A hash of the programs, the list and the options with which it was made."""
+    modules: Sequence[str]
+    sources: Sequence[str]
+    """Paths of the modules, and of all that they import: their constants and types are built in."""
+
+    @property
+    def library(self) -> str:
+        """The name of the library's file."""
+        return f"{self.key}-{self.recipe}{EXTENSION_SUFFIXES[0]}"
+
+    def text(self) -> str:
+        """The content of the index's file."""
+        return "\n".join([self.key, self.recipe, " ".join(self.modules), " ".join(self.sources)])
+
+
+def digest(root: str, paths: Iterable[str]) -> str:
+    """A hash of the content of files. Raises OSError."""
+    hashes = []
+    for path in paths:
+        with open(f"{root}/{path}", "rb", buffering=0) as file:
+            hashes.append(source_hash(file.readall()))
+    return source_hash(b"".join(hashes)).hex()
+
+
+def current(folder: str = FOLDER, root: str = ROOT) -> Index | None:
+    """The index in `folder`, if its library was made from the sources as they are now."""
+    try:
+        with open(os.path.join(folder, INDEX), encoding="utf-8") as file:
+            key, recipe, modules, sources = file.read().split("\n")
+        index = Index(key, recipe, modules.split(), sources.split())
+        is_there = os.path.exists(os.path.join(folder, index.library))
+        return index if is_there and digest(root, index.sources) == key else None
+    except (OSError, ValueError):
+        return None
+
+
+def available() -> bool:
+    """Is there a build of these sources for this Python?"""
+    return current() is not None
+
+
+def active() -> bool:
+    """Does this process run the compiled modules?"""
+    return any(isinstance(finder, _Finder) for finder in sys.meta_path)
+
+
+def use() -> bool:
+    """Import the compiled modules from now on, if there is a current build. Returns `active()`.
+
+    Call it first: a process that has imported the source of one of them stays plain Python.
+    Raises NotCompiled if QUORATE_COMPILED is 1 and the process would stay plain Python.
+    """
+    if active() or choice() == "0":
+        return active()
+    index, problem = current(), "there is no build of these sources for this Python"
+    if index is not None:
+        if early := [name for name in index.modules if name in sys.modules]:
+            if choice() == "1":
+                raise NotCompiled(f"{VARIABLE} is 1, but {early[0]} is imported already")
+            return False
+        try:
+            sys.meta_path.insert(0, _Finder(index, os.path.join(FOLDER, index.library)))
+        except ImportError as error:  # made on another system, or damaged
+            problem = f"the build cannot be loaded ({error})"
+        else:
+            return True
+    if choice() == "1":
+        raise NotCompiled(f"{VARIABLE} is 1, but {problem}; `make compiled` makes one")
+    return False
+
+
+class _Finder:
+    """Finds and loads the modules of the library."""
+
+    def __init__(self, index: Index, path: str) -> None:
+        self._modules = frozenset(index.modules)
+        self._path = path
+        self._library = _extension(f"{GROUP}__mypyc", path)
+        self._initialize = _extension(f"{GROUP}_loader", path).initialize
+
+    def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
+        if name not in self._modules:
+            return None
+        loader: Any = self  # `importlib.abc.Loader` takes long to import
+        return ModuleSpec(name, loader, origin=self._path)
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        capsule = getattr(self._library, f"init_{spec.name.replace('.', '___')}")
+        module: ModuleType = self._initialize(capsule)
+        return module
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Its code has run when it was created."""
+
+
+def _extension(name: str, path: str) -> ModuleType:
+    """One of the two extension modules in the library: mypyc's, and that of `loader.c`."""
+    spec = ModuleSpec(name, ExtensionFileLoader(name, path), origin=path)
+    module = sys.modules[name] = module_from_spec(spec)
+    module.__file__ = path
+    return module

@@ -1,0 +1,10 @@
+"""A plugin that runs tests on the compiled modules: `pytest -p tests.installation.compiled_first`.
+
+Tests that replace methods, or pass fakes for classes, only work in plain Python.
+"""
+
+from __future__ import annotations
+
+from raftlog.launcher import compiled
+
+assert compiled.use(), "there is no build of these sources: make compiled"

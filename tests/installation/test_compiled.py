@@ -1,0 +1,208 @@
+"""Building and loading compiled modules, in a tree with one small module.
+
+`compiled_build.py` tests the real ones.
+"""
+
+from __future__ import annotations
+
+import os
+import runpy
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from raftlog import launcher
+from raftlog.launcher import compiled
+from tests.live.cluster import ROOT
+
+COPIED = ("raftlog/launcher", "packaging/compiler")
+LIMITS = "from typing import Final\n\nFACTOR: Final = {}\n"
+SMALL = '''from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from raftlog.limits import FACTOR
+
+
+class Pair(NamedTuple):
+    first: int
+    second: int = 7
+
+
+@dataclass(slots=True)
+class Box:
+    """A dataclass."""
+
+    number: int = 3
+    items: list[int] = field(default_factory=list)
+
+
+class Base:
+    def size(self) -> int:
+        return 1
+
+    def scaled(self) -> Pair:
+        return Pair(first=self.size() * FACTOR)
+
+
+def is_compiled() -> bool:
+    assert Box() == Box(3, []) != Box(items=[1]) and Box().items is not Box().items
+    return not __file__.endswith(".py")
+'''
+PROGRAM = """
+from raftlog import launcher
+if __name__ == "__main__":
+    used = launcher.compiled.use()
+    from raftlog.user import Sub, is_compiled
+    with launcher.pool(1, is_compiled) as pool:
+        print(used, is_compiled(), pool.apply(is_compiled), Sub().scaled())
+"""
+USER = """
+from raftlog.small import Base, is_compiled
+class Sub(Base):
+    def size(self):
+        return 5
+"""
+USE = "from raftlog.launcher import compiled; print(compiled.use())"
+
+
+@pytest.fixture
+def tree(tmp_path):
+    for folder in COPIED:
+        shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("*.pyc"))
+    texts = {"__init__": "", "limits": LIMITS.format(2), "small": SMALL, "user": USER}
+    for name, text in texts.items():
+        (tmp_path / f"raftlog/{name}.py").write_text(text)
+    (tmp_path / "packaging/compiler/modules.txt").write_text("raftlog.small\n")
+    (tmp_path / "program.py").write_text(PROGRAM)
+    return tmp_path
+
+
+def python(tree: Path, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = {**os.environ, compiled.VARIABLE: "", **variables}
+    command = [sys.executable, "-B", *arguments]
+    return subprocess.run(
+        command, cwd=tree, env=environment, capture_output=True, text=True, check=False
+    )
+
+
+def build(tree: Path, *options: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    return python(tree, "packaging/compiler/build.py", *options, **variables)
+
+
+def pretend_to_build(tree: Path) -> str:
+    """The library is no library. Returns the folder."""
+    sources = ["raftlog/limits.py", "raftlog/small.py"]
+    index = compiled.Index(compiled.digest(str(tree), sources), "0", ["raftlog.small"], sources)
+    folder = tree / "build/compiled"
+    folder.mkdir(parents=True)
+    (folder / compiled.INDEX).write_text(index.text())
+    (folder / index.library).write_text("damaged")
+    return str(folder)
+
+
+@pytest.mark.parametrize("name", ["small", "limits"])
+def test_a_build_is_stale_after_any_change_of_its_sources(tree, name):
+    folder, path = pretend_to_build(tree), tree / f"raftlog/{name}.py"
+    (tree / "raftlog/user.py").write_text("")
+    assert compiled.current(folder, str(tree))
+    before = path.stat()
+    path.write_text(path.read_text().replace("FACTOR", "FAKTOR"))
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert compiled.current(folder, str(tree)) is None
+    path.unlink()
+    assert compiled.current(folder, str(tree)) is None
+
+
+@pytest.mark.parametrize("content", [b"", b"a\nb", b"\xff\n\n\n"])
+def test_a_damaged_index_is_no_build(tree, content):
+    folder = pretend_to_build(tree)
+    Path(folder, compiled.INDEX).write_bytes(content)
+    assert compiled.current(folder, str(tree)) is None
+
+
+def test_a_library_that_does_not_load_is_an_error_only_if_it_is_demanded(tree):
+    pretend_to_build(tree)
+    assert python(tree, "-c", USE).stdout == "False\n"
+    assert "is 1, but the build cannot be loaded" in (
+        python(tree, "-c", USE, QUORATE_COMPILED="1").stderr
+    )
+
+
+@pytest.mark.parametrize(
+    ("variables", "reason"),
+    [({"CC": "no-such-cc"}, "no C compiler"), ({"QUORATE_COMPILED": "0"}, "QUORATE_COMPILED is 0")],
+)
+def test_one_line_of_notice_instead_of_a_build(tree, variables, reason):
+    done = build(tree, "--if-possible", **variables)
+    (line,) = (done.stdout + done.stderr).splitlines()
+    assert done.returncode == 0 and "plain Python" in line and reason in line
+    assert build(tree, **variables).returncode == 1
+
+
+def test_subprocesses_get_the_choice_without_the_environment(monkeypatch, tmp_path):
+    (tmp_path / "tell.py").write_text("from raftlog.launcher.run import choice; print(choice())")
+    monkeypatch.setenv(compiled.VARIABLE, "0")
+    command, environment = launcher.command("tell"), {"PYTHONPATH": str(tmp_path)}
+    assert subprocess.check_output(command, env=environment) == b"0\n"
+
+
+def listed() -> list[str]:
+    lines = (ROOT / "packaging/compiler/modules.txt").read_text().splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
+
+
+def test_the_command_imports_no_listed_module_before_it_chooses():
+    done = python(ROOT, "-c", "import sys, cli.main; print(*sys.modules)")
+    assert done.returncode == 0 and not set(listed()) & set(done.stdout.split())
+
+
+def test_it_is_an_error_to_demand_the_build_too_late(tree):
+    pretend_to_build(tree)
+    done = python(tree, "-c", f"import raftlog.small; {USE}", QUORATE_COMPILED="1")
+    assert "raftlog.small is imported already" in done.stderr
+
+
+def test_the_listed_modules_exist_and_have_no_logger():
+    """Levels go by the module of the calling frame, and compiled code has no frames."""
+    for name in listed():
+        assert "get_logger" not in (ROOT / f"{name.replace('.', '/')}.py").read_text(), name
+
+
+def test_every_way_installs_the_same_compiler():
+    wanted = runpy.run_path(str(ROOT / "packaging/compiler/hook.py"))["MYPY"]
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert wanted in project["optional-dependencies"]["dev"]
+    assert wanted in (ROOT / "Makefile").read_text()
+
+
+@pytest.mark.soak
+def test_a_build_is_used_until_a_source_changes(tree):
+    if build(tree, "--probe").returncode:
+        pytest.skip("there is no C compiler, or Python's headers are missing")
+    done = build(tree, CFLAGS="-O0")
+    assert done.returncode == 0, done.stderr
+    assert build(tree).stderr == ""
+    assert python(tree, "program.py").stdout == "True True True Pair(first=10, second=7)\n"
+    plain = python(tree, "program.py", QUORATE_COMPILED="0")
+    assert plain.stdout == "False False False Pair(first=10, second=7)\n"
+    assert python(tree, "-c", f"import raftlog.small; {USE}").stdout == "False\n"
+    (tree / "raftlog/limits.py").write_text(LIMITS.format(3))
+    assert python(tree, "program.py").stdout == "False False False Pair(first=15, second=7)\n"
+
+
+@pytest.mark.soak
+def test_sources_that_do_not_compile_are_tried_once(tree):
+    if build(tree, "--probe").returncode:
+        pytest.skip("there is no C compiler, or Python's headers are missing")
+    (tree / "raftlog/small.py").write_text("lazy = (n for n in range(3))\n")
+    assert "mypyc refuses" in build(tree, "--if-possible").stderr
+    (line,) = build(tree, "--if-possible").stderr.splitlines()
+    assert "has failed before" in line
+    done = build(tree, "--check")
+    assert done.returncode == 1 and "raftlog/small.py:1" in done.stderr
