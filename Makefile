@@ -88,7 +88,7 @@ else
 	@$(BIN)/python -m tests.interop $(if $(ONLY),--only "$(ONLY)" --verbose)
 endif
 
-bench: $(VENV)/.installed-dev       ## PARTS="start produce latency consume validation idle groups connections sessions members commits load assignments transactions compaction compaction-load registry storm kafka queues meta store-memory syncobj cycles histories commands console workers scale large tiered tls rights"; figures beside a reference
+bench: $(VENV)/.installed-dev       ## the table beside Apache Kafka and etcd (PARTS=goals ROWS= BUILDS= ROUNDS=5 ROUND_S=2), then other PARTS, which `python -m bench.run --help` lists
 	@$(BIN)/python -m bench.run $(PARTS)
 
 clean:                              ## remove what the tools left behind, .venv included

@@ -6,34 +6,25 @@ python -m bench.client '{"mode": "produce", "bootstrap": "127.0.0.1:9092", ...}'
 from __future__ import annotations
 
 import json
+import math
 import os
 import select
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Message, Producer
 
 from cli.bench.plan import Span
-from cli.bench.producing import SETTINGS, Deliveries, greet, saturate
+from cli.bench.producing import PATIENCE_S, SETTINGS, Deliveries, greet, saturate
 
 TUNABLE = {
     "linger_ms": "linger.ms",
     "idempotent": "enable.idempotence",
     "batch_messages": "batch.num.messages",
-}
-CONSUMER_TUNING = {
-    "queued.max.messages.kbytes": 262_144,
-    # librdkafka stops fetching at so many queued messages and by default looks again a second
-    # later, which a fast broker turns into stalls of that second
-    "queued.min.messages": 200_000,
-    "fetch.queue.backoff.ms": 5,
-    "fetch.max.bytes": 52_428_800,
-    "max.partition.fetch.bytes": 1_048_576,
-    "check.crcs": False,
-    "enable.auto.commit": False,
 }
 
 
@@ -78,11 +69,13 @@ def produce(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def latency(options: dict[str, Any]) -> dict[str, Any]:
-    """One message in flight at a time, without linger."""
+    """One message in flight at a time, without linger. The first `skip` do not count."""
     producer, done = _producer({**options, "linger_ms": 0}), Deliveries()
     payload, took = os.urandom(options["size"]), []
-    end, number = time.perf_counter() + options["seconds"], 0
+    end, number, skip = math.inf, 0, options.get("skip", 50)
     while time.perf_counter() < end and number < options.get("messages", sys.maxsize):
+        if number == skip:
+            end = time.perf_counter() + options["seconds"]
         expected = done.good + done.bad + 1
         begin = time.perf_counter()
         partition = number % options["partitions"]
@@ -91,7 +84,7 @@ def latency(options: dict[str, Any]) -> dict[str, Any]:
             producer.poll(1)
         took.append(time.perf_counter() - begin)
         number += 1
-    return {**percentiles(took[options.get("skip", 50) :]), "messages": number, "errors": done.bad}
+    return {**percentiles(took[skip:]), "messages": number, "errors": done.bad}
 
 
 def rounds(options: dict[str, Any]) -> None:
@@ -132,54 +125,78 @@ def rounds(options: dict[str, Any]) -> None:
             missing.update(places)
 
 
+def requests(options: dict[str, Any]) -> dict[str, Any]:
+    """A request for each message, from several producers, each with so many `in_flight`."""
+    topic, partitions, payload = (
+        options["topic"],
+        options["partitions"],
+        os.urandom(options["size"]),
+    )
+
+    def connect(number: int) -> Producer:
+        producer = _producer({**options, "linger_ms": 0, "batch_messages": 1})
+        problem = greet(producer, topic, partitions, payload)
+        assert not problem, f"warm-up failed: {problem}"
+        return producer
+
+    def send(producer: Producer, end: float) -> int:
+        done, sent = Deliveries(), 0
+        while time.perf_counter() < end:
+            while sent - done.good - done.bad < options["in_flight"]:
+                producer.produce(topic, payload, partition=sent % partitions, on_delivery=done)
+                sent += 1
+            producer.poll(0.001)
+        producer.flush(PATIENCE_S)
+        assert done.good == sent, f"{sent - done.good} messages have failed: {done.last_error}"
+        return sent
+
+    return _together(options, connect, send)
+
+
 def transactions(options: dict[str, Any]) -> dict[str, Any]:
     """Transactions one after the other, from one or more producers at once."""
-    begin = time.perf_counter() + options.get("warm_up_s", 1.0)
-    end = begin + options["seconds"]
-    with ThreadPoolExecutor(options["producers"]) as pool:
-        ids = [f"{options['topic']}-{number}" for number in range(options["producers"])]
-        counts = list(pool.map(partial(_commit_until, options, begin, end), ids))
-    return {"per_second": sum(counts) / options["seconds"]}
+    topic, payload = options["topic"], os.urandom(options["size"])
 
-
-def _commit_until(options: dict[str, Any], begin: float, end: float, name: str) -> int:
-    """The number of transactions committed between the two times."""
-    settings = {"transactional.id": name, "linger.ms": 0, "socket.nagle.disable": True}
-    producer = Producer({"bootstrap.servers": options["bootstrap"], **settings})
-    producer.init_transactions(30)
-    payload, count = os.urandom(options["size"]), 0
-    while time.perf_counter() < end:
+    def commit(producer: Producer) -> None:
         producer.begin_transaction()
         for number in range(options["messages"]):
-            producer.produce(options["topic"], payload, partition=number % options["partitions"])
-        producer.commit_transaction(30)
-        count += begin <= time.perf_counter() < end
-    return count
+            producer.produce(topic, payload, partition=number % options["partitions"])
+        producer.commit_transaction(PATIENCE_S)
+
+    def connect(number: int) -> Producer:
+        own = {"transactional.id": f"{topic}-{number}", "enable.idempotence": True}
+        producer = _producer({**options, "linger_ms": 0, "librdkafka": own})
+        producer.init_transactions(PATIENCE_S)
+        commit(producer)
+        return producer
+
+    def repeat(producer: Producer, end: float) -> int:
+        count = 0
+        while time.perf_counter() < end:
+            commit(producer)
+            count += 1
+        return count
+
+    return _together(options, connect, repeat)
 
 
-def consume(options: dict[str, Any]) -> dict[str, Any]:
-    """Everything in the topic, once, after the first batch has arrived."""
-    consumer = Consumer(
-        {"bootstrap.servers": options["bootstrap"], "group.id": "bench", **CONSUMER_TUNING}
-    )
-    topic = options["topic"]
-    consumer.assign([TopicPartition(topic, p, 0) for p in range(options["partitions"])])
-    count, first, begin, cpu_begin = 0, 0, 0.0, 0.0
-    while count < options["messages"]:
-        batch = consumer.consume(min(10_000, options["messages"] - count), 10.0)
-        if not batch:
-            break
-        if not begin:
-            begin, cpu_begin, first = time.perf_counter(), time.process_time(), len(batch)
-        count += len(batch)
-    took = time.perf_counter() - begin
-    result = {
-        "per_second": (count - first) / took,
-        "messages": count,
-        "client_cores": (time.process_time() - cpu_begin) / took,
-    }
-    print(json.dumps(result), flush=True)
-    os._exit(0)  # closing a consumer with a full queue takes longer than the measurement
+def _together(
+    options: dict[str, Any],
+    connect: Callable[[int], Producer],
+    work: Callable[[Producer, float], int],
+) -> dict[str, Any]:
+    """Each producer has a thread. The time begins when all are connected. `work` goes on until the
+    time that it is given, and returns how much it has done."""
+
+    def timed(producer: Producer) -> tuple[int, float]:
+        count = work(producer, begin + options["seconds"])
+        return count, count / (time.perf_counter() - begin)
+
+    with ThreadPoolExecutor(options["producers"]) as pool:
+        producers = list(pool.map(connect, range(options["producers"])))
+        begin = time.perf_counter()
+        counts, rates = zip(*pool.map(timed, producers), strict=True)
+    return {"per_second": sum(rates), "count": sum(counts)}
 
 
 def members(options: dict[str, Any]) -> dict[str, Any]:
@@ -213,7 +230,7 @@ def main() -> None:
         "produce": produce,
         "latency": latency,
         "rounds": rounds,
-        "consume": consume,
+        "requests": requests,
         "transactions": transactions,
         "members": members,
     }

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -30,7 +30,8 @@ from partitions.client import Address
 
 START_S = 60.0
 READY_FILE = "ready.json"
-_TICKS = os.sysconf("SC_CLK_TCK")
+IDLE_CORES = 0.025
+"""What an idle process may use, on average: heartbeats never stop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,16 +79,7 @@ class BenchCluster:
 
     def create_topic(self, name: str, partitions: int) -> None:
         """A topic that is ready to be written to."""
-        topic_on(self.bootstrap, name, partitions, self.replicas)
-        admin = AdminClient({"bootstrap.servers": self.bootstrap})
-        end = time.monotonic() + START_S
-        while time.monotonic() < end:
-            topic = admin.list_topics(name, timeout=10).topics[name]
-            leaders = [p.leader for p in topic.partitions.values()]
-            if len(leaders) == partitions and min(leaders) >= 0:
-                return
-            time.sleep(0.05)
-        raise SystemExit(f"topic {name} has no leaders after {START_S} s")
+        led_topic_on(self.bootstrap, name, partitions, self.replicas)
 
 
 def _facts(directory: Path) -> Any:
@@ -115,6 +107,20 @@ def topic_on(
     admin.create_topics([new])[topic].result(30)
 
 
+def led_topic_on(bootstrap: str, name: str, partitions: int, replicas: int = 3) -> None:
+    """Create a topic, and wait until each partition has a leader."""
+    topic_on(bootstrap, name, partitions, replicas)
+    admin = AdminClient({"bootstrap.servers": bootstrap})
+    end = time.monotonic() + START_S
+    while time.monotonic() < end:
+        topic = admin.list_topics(timeout=10).topics.get(name)  # asking by name could create it
+        leaders = [p.leader for p in topic.partitions.values()] if topic else []
+        if len(leaders) == partitions and min(leaders) >= 0:
+            return
+        time.sleep(0.05)
+    raise SystemExit(f"topic {name} has no leaders after {START_S} s")
+
+
 def delete_topics(bootstrap: str, topics: list[str]) -> None:
     """Delete topics; their files go soon after."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
@@ -134,8 +140,18 @@ def client(**options: Any) -> dict[str, Any]:
 
 def cpu_of(pid: int) -> float:
     """User and system time of a process so far."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS
+    return time.clock_gettime(~pid << 3 | 2)  # Linux's `clock_getcpuclockid`, which Python lacks
+
+
+def becomes_idle(pids: Sequence[int], limit_s: float, window_s: float = 1.0) -> bool:
+    """Wait for a window of time in which these processes together do next to nothing."""
+    end = time.monotonic() + limit_s
+    while time.monotonic() < end:
+        before = sum(map(cpu_of, pids))
+        time.sleep(window_s)
+        if sum(map(cpu_of, pids)) - before <= IDLE_CORES * len(pids) * window_s:
+            return True
+    return False
 
 
 def pss_mib(pid: int) -> float:
@@ -161,13 +177,15 @@ def _is_free(port: int) -> bool:
 
 
 @contextmanager
-def running(directory: Path, *flags: str) -> Iterator[BenchCluster]:
+def running(
+    directory: Path, *flags: str, environment: Mapping[str, str] | None = None
+) -> Iterator[BenchCluster]:
     """Start, wait for the ready file, stop at the end."""
     ready = directory / READY_FILE
     command = [sys.executable, "-m", "cli.main", "dev", "--data", str(directory / "data")]
     command += ["--port", str(free_port_range(3)), "--ready-file", str(ready), *flags]
     with (directory / "dev.log").open("wb") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=output)
+        process = subprocess.Popen(command, stdout=output, stderr=output, env=environment)
     try:
         end = time.monotonic() + START_S
         while not ready.exists():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import closing
 
-from bench.cluster import BenchCluster
+from bench.cluster import BenchCluster, becomes_idle
 from bench.frames import address, client_of, metadata
 from bench.table import say
 from partitions import wire
@@ -18,6 +18,7 @@ PARTITIONS = 1500
 POLLS = 1000
 FETCH_VERSION = 12
 NO_SESSION = -1
+PATIENCE_S = 120.0
 
 
 def bench_sessions(cluster: BenchCluster) -> None:
@@ -54,7 +55,10 @@ def _fetch(parts: Sequence[int], session: int, epoch: int) -> wire.fetch.FetchRe
 def _cost_us(
     cluster: BenchCluster, client: Client, polls: Sequence[wire.fetch.FetchRequest]
 ) -> float:
-    """The first broker's time for each of these requests."""
+    """The first broker's time for each of these requests. New partitions keep it busy for a while
+    after they have leaders, which must not be counted."""
+    if not becomes_idle(cluster.pids, PATIENCE_S):
+        raise SystemExit(f"the brokers are still busy after {PATIENCE_S:g} s")
     before = cluster.cpu_seconds()[0]
     for poll in polls:
         run(client.send(ANY, poll, version=FETCH_VERSION))

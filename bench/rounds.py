@@ -7,6 +7,7 @@ until its figures stop improving, and those rounds are not counted.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from itertools import count
 from statistics import median
 
@@ -40,6 +41,20 @@ def is_warm(rounds: Sequence[Figures]) -> bool:
     )
 
 
+def warm_up(measure: Callable[[], Figures], rounds_max: int) -> list[Figures]:
+    """Repeat a measurement until the system is warm, at most so often."""
+    rounds: list[Figures] = []
+    while not is_warm(rounds) and len(rounds) < rounds_max:
+        rounds.append(measure())
+    return rounds
+
+
+def medians(rounds: Sequence[Figures]) -> Figures:
+    """Of each figure, over the rounds that have it."""
+    figures = dict.fromkeys(figure for each in rounds for figure in each)
+    return {name: median(each[name] for each in rounds if name in each) for name in figures}
+
+
 def in_turn(
     sides: Iterable[str],
     measure: Callable[[str, int], Figures],
@@ -50,15 +65,17 @@ def in_turn(
     used twice."""
     numbers = count()
     found: dict[str, list[Figures]] = {side: [] for side in sides}
+
+    def once(side: str) -> Figures:
+        return measure(side, next(numbers))
+
     for side in found:
-        warming: list[Figures] = []
-        while not is_warm(warming) and len(warming) < warming_rounds_max:
-            warming.append(measure(side, next(numbers)))
+        warming = warm_up(partial(once, side), warming_rounds_max)
         say(f"  warming up {side}", rounds=len(warming), still_rising=not is_warm(warming))
     for _ in range(rounds):
         for side, measured in found.items():
-            measured.append(measure(side, next(numbers)))
+            measured.append(once(side))
     return {
-        figure: {side: median([each[figure] for each in found[side]]) for side in found}
+        figure: {side: medians(found[side])[figure] for side in found}
         for figure in next(iter(found.values()))[0]
     }

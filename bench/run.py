@@ -1,35 +1,34 @@
-"""The benchmark table: `python -m bench.run [part ...]`, or `make bench`.
+"""The benchmarks: `make bench PARTS="part ..."`, or `python -m bench.run [part ...]`.
 
-Parts: start; produce, latency, consume, validation, idle, groups, connections, sessions; members,
-commits, load and assignments of groups; transactions, beside Kafka if Java is here; compaction,
-and what it costs producers (compaction-load); registry (SUBJECTS); storm, which starves the
-machine for up to four minutes;
-kafka: the same client against Apache Kafka (needs Java and Maven), queues: share groups
-beside those of Apache Kafka and RabbitMQ's queues, meta: the embeddable store against etcd (needs
-Go), store-memory: members of a full store (QUOTA_MIB, VALUE_BYTES),
-syncobj: programs for PySyncObj on both engines, histories and cycles: how fast runs are
-judged, workers: one machine with several brokers, scale: thousands of partitions, tls and rights:
-what they cost, commands: `quorate produce` and `consume` with 1 GB and 10 GB, large: terabytes and
-slow disks (`python -m bench.large --help`), tiered: object storage (`python -m bench.tiered
---help`), console: its pages and a search, only when they are
-named.
-Each figure stands beside a reference from this run.
+Without a part, these run in turn. goals: the table beside Apache Kafka, etcd and an earlier commit
+(`python -m bench.goals --help`; with ROWS, nothing else runs); start, compaction, validation, idle,
+groups, connections, sessions; members, commits, load and assignments of groups; storm, which
+starves the machine for up to four minutes; compaction-load: what compaction costs producers;
+registry (SUBJECTS).
+
+These only run when they are named. queues: share groups beside those of Apache Kafka and RabbitMQ's
+queues; meta: watchers of the embeddable store and of etcd (needs Go); store-memory: members of a
+full store (QUOTA_MIB, VALUE_BYTES); syncobj: programs for PySyncObj on both engines; histories and
+cycles: how fast runs are judged; workers: one machine with several brokers; scale: thousands of
+partitions; tls and rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and
+10 GB; large: terabytes and slow disks (`python -m bench.large --help`); tiered: object storage
+(`python -m bench.tiered --help`); console: its pages and a search.
 """
 
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import sys
 import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import click
 
-from bench import consumers, reference
+from bench import consumers
 from bench.assignments import bench_assignments
 from bench.checkers.cycles import bench_cycles
 from bench.checkers.histories import bench_histories
@@ -38,7 +37,7 @@ from bench.commands import bench_commands
 from bench.compaction import bench_compaction, bench_compaction_load
 from bench.fetches import bench_sessions
 from bench.frames import frame
-from bench.kafka import bench_kafka
+from bench.goals.run import bench_goals
 from bench.large.console import bench_console
 from bench.large.run import bench_large
 from bench.queues import bench_queues
@@ -54,7 +53,6 @@ from bench.store.syncobj import bench_syncobj
 from bench.storm import bench_storm
 from bench.table import say
 from bench.tiered.run import bench_tiered
-from bench.transactions import bench_transactions
 from bench.workers import bench_workers
 from partitions import wire
 
@@ -63,33 +61,6 @@ IDLE_S = 60.0
 SETTLE_S = 10.0
 GROUPS, GROUPS_A_TOPIC = 3000, 300
 CONNECTIONS = 1000
-
-
-def bench_produce(cluster: BenchCluster, partitions: int = 6) -> None:
-    """100 B and 1 KiB messages, acks=all, linger 5 ms."""
-    for size in (100, 1024):
-        topic = f"produce-{size}"
-        cluster.create_topic(topic, partitions)
-        before = cluster.cpu_seconds()
-        result = client(
-            mode="produce",
-            bootstrap=cluster.bootstrap,
-            topic=topic,
-            partitions=partitions,
-            size=size,
-            seconds=SECONDS,
-        )
-        cores = [
-            round((b - a) / SECONDS, 2) for a, b in zip(before, cluster.cpu_seconds(), strict=True)
-        ]
-        say(f"produce {size} B", **_rates(result), errors=result["errors"], broker_cores=cores)
-        mock = client(
-            mode="produce", mock_brokers=3, topic="m", partitions=4, size=size, seconds=SECONDS
-        )
-        say("  same client, its mock", **_rates(mock))
-    for batch in (16_384, 262_144):
-        rate = reference.plain_writers(cluster.directory, batch, 2.0)
-        say(f"  3 plain writers, {batch >> 10} KiB", mb_per_second=rate)
 
 
 def bench_validation(cluster: BenchCluster) -> None:
@@ -112,50 +83,6 @@ def bench_validation(cluster: BenchCluster) -> None:
 
     for figure, found in in_turn(("header", "records"), measure).items():
         say(figure, **found, ratio=found["records"] / found["header"])
-
-
-def _rates(result: dict[str, Any]) -> dict[str, float]:
-    return {
-        "per_second": float(round(result["per_second"])),
-        "mb_per_second": result["mb_per_second"],
-    }
-
-
-def bench_latency(cluster: BenchCluster) -> None:
-    """One 100 B message in flight, against two round trips and a concurrent fdatasync."""
-    cluster.create_topic("latency", 6)
-    result = client(
-        mode="latency",
-        bootstrap=cluster.bootstrap,
-        topic="latency",
-        partitions=6,
-        size=100,
-        seconds=SECONDS,
-    )
-    trip = reference.round_trip()
-    sync = reference.concurrent_fdatasync(cluster.directory)
-    floor = 2 * trip["p50_us"] + sync["p50_us"]
-    say("one in flight", p50_us=result["p50_us"], p99_us=result["p99_us"], n=result["messages"])
-    say("  loopback round trip", **trip)
-    say("  3 concurrent fdatasyncs", **sync)
-    say("  ratio p50 / floor", floor_us=floor, ratio=result["p50_us"] / floor)
-
-
-def bench_consume(cluster: BenchCluster) -> None:
-    """Read back 100 B messages with a tuned consumer."""
-    cluster.create_topic("consume", 6)
-    options = {"bootstrap": cluster.bootstrap, "topic": "consume", "partitions": 6}
-    made = client(mode="produce", size=100, seconds=SECONDS * 2, **options)
-    before = cluster.cpu_seconds()
-    result = client(mode="consume", messages=made["delivered"], **options)
-    used = [round(b - a, 2) for a, b in zip(before, cluster.cpu_seconds(), strict=True)]
-    say(
-        "consume 100 B",
-        per_second=float(round(result["per_second"])),
-        messages=result["messages"],
-        client_cores=result["client_cores"],
-        broker_cpu_seconds=used,
-    )
 
 
 def bench_idle(cluster: BenchCluster) -> None:
@@ -227,9 +154,6 @@ def _idle(cluster: BenchCluster, name: str) -> float:
 
 
 PARTS: dict[str, Callable[[BenchCluster], None]] = {
-    "produce": bench_produce,
-    "latency": bench_latency,
-    "consume": bench_consume,
     "validation": bench_validation,
     "idle": bench_idle,
     "groups": bench_groups,
@@ -238,16 +162,15 @@ PARTS: dict[str, Callable[[BenchCluster], None]] = {
     **consumers.PARTS,
     "assignments": bench_assignments,
     "storm": bench_storm,
-    "transactions": bench_transactions,
     "compaction-load": bench_compaction_load,
     "registry": bench_registry,
-    "kafka": bench_kafka,
     "queues": bench_queues,
 }
-BY_DEFAULT = ["start", "compaction", *(part for part in PARTS if part not in ("kafka", "queues"))]
+BY_DEFAULT = ["goals", "start", "compaction", *(part for part in PARTS if part != "queues")]
 
 SIZED = {"histories": bench_histories, "cycles": bench_cycles}
 WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
+    "goals": bench_goals,
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,
@@ -274,7 +197,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
 def main(parts: tuple[str, ...], operations: int | None) -> None:
     """Each part gets a fresh quorum, which ends with this process."""
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
-    for part in parts or BY_DEFAULT:
+    for part in parts or (["goals"] if os.environ.get("ROWS") else BY_DEFAULT):
         if part in SIZED:
             SIZED[part](operations)
             continue

@@ -6,13 +6,17 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 import time
+from pathlib import Path
 from statistics import median
 
 from confluent_kafka import Producer
 
+from bench import kafka
 from bench.cluster import pss_mib
 from bench.table import say
+from jepsen.clients.client import Unsuitable
 
 ROUNDS = 5
 ACK_S = 30.0
@@ -22,7 +26,7 @@ DEV = (sys.executable, "-m", "cli.main", "dev", "--port=0", "--output=json")
 
 
 def bench_start() -> None:
-    """One node and three in turn, beside an interpreter that imports trio and does nothing."""
+    """One node and three in turn, beside an interpreter that only imports trio; then Kafka."""
     bare: list[float] = []
     taken: dict[int, list[tuple[float, float, float]]] = {1: [], 3: []}
     for nodes in taken:
@@ -42,6 +46,18 @@ def bench_start() -> None:
             pss_mib=memory,
         )
     say("  python that imports trio", seconds=median(bare))
+    try:
+        say("  Apache Kafka, 1 node", first_ack_s=median(_start_kafka() for _ in range(ROUNDS)))
+    except Unsuitable as error:
+        say("  Apache Kafka, 1 node", not_measured=str(error))
+
+
+def _start_kafka() -> float:
+    """Its directory is formatted before the time begins; `quorate dev` does that meanwhile."""
+    with tempfile.TemporaryDirectory(prefix="quorate-bench-kafka-") as directory:
+        with kafka.started(Path(directory)) as broker:
+            first_ack(broker.bootstrap)
+            return time.perf_counter() - broker.began
 
 
 def first_ack(bootstrap: str) -> None:

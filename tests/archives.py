@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import tarfile
+from pathlib import Path
 
 
-def extract(archive: tarfile.TarFile, directory) -> None:
+def extract(archive: tarfile.TarFile, directory: Path) -> None:
     archive.extraction_filter = getattr(tarfile, "data_filter", None)
     archive.extractall(directory)

@@ -1,8 +1,8 @@
 """The console's pages with many partitions and groups, and a long search:
 `python -m bench.large.console [--partitions N] [--groups N] [--search SIZE]`.
 
-Three brokers without fsync. Each page is asked for once, when nothing of it is cached. Processor
-time is counted in ticks of 10 ms; that of the brokers includes all else that they do meanwhile.
+Three brokers without fsync. Each page is asked for once, when nothing of it is cached. The brokers'
+processor time includes all else that they do meanwhile.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ PER_BATCH = 500
 PAGES = (
     *("/", "/topics", "/topics/wide", "/topics/wide/settings", "/topics/wide/records"),
     *("/topics/small-0/records", "/groups", "/groups/wide", "/groups/group-1", "/queues"),
-    *("/transactions", "/reassignments"),
+    *("/transactions", "/reassignments", "/consensus"),
 )
 
 

@@ -74,7 +74,7 @@ def main(rows: tuple[str, ...], **sizes: Any) -> None:
     click.echo(f"{os.cpu_count()} cores, load of the machine: {os.getloadavg()[0]:.1f}")
     measured = [measure_row(row, ROWS[row].measure, wanted, report) for row in rows or ROWS]
     if not rows:
-        report.note("everything else is to be no worse: make bench; make bench PARTS=kafka")
+        report.note("everything else is to be no worse: make bench")
     click.echo("\n".join(["", f"{'':<58} {'measured':>8} {'':<5} wanted", *report.lines]))
     if not all(measured):
         sys.exit(1)

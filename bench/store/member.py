@@ -22,19 +22,25 @@ KEYS_A_TXN = 100
 
 
 async def load(store: metadata.Store, mode: str, callers: int, seconds: float) -> dict[str, float]:
-    """So many callers, each of which asks again when it has its answer."""
+    """Each caller puts a key of its own, or all get the same one."""
+    await store.put("key-0", VALUE)
+    if mode == "put":
+        return await repeat(lambda key: store.put(key, VALUE), callers, seconds)
+    return await repeat(lambda key: store.get("key-0"), callers, seconds)
+
+
+async def repeat(
+    call: Callable[[str], Awaitable[object]], callers: int, seconds: float
+) -> dict[str, float]:
+    """So many callers, each of which calls again when it has its answer."""
     taken: list[float] = []
 
     async def ask(number: int) -> None:
         key = f"key-{number}"
         while (asked := time.perf_counter()) < end:
-            if mode == "put":
-                await store.put(key, VALUE)
-            else:
-                await store.get("key-0")
+            await call(key)
             taken.append(time.perf_counter() - asked)
 
-    await store.put("key-0", VALUE)
     began = time.perf_counter()
     end = began + seconds
     async with trio.open_nursery() as nursery:

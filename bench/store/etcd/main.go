@@ -1,11 +1,12 @@
 // Load for an etcd cluster: `load ENDPOINTS put|get CALLERS SECONDS` prints JSON. So does `load ENDPOINTS watch WATCHERS`,
-// which puts a key that so many clients watch.
+// which puts a key that so many clients watch. With the ENDPOINTS `bare`, a server in this process answers at once.
 package main
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"sort"
 	"strconv"
@@ -13,13 +14,19 @@ import (
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
 
 func main() {
 	callers, _ := strconv.Atoi(os.Args[3])
-	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Args[1], ","), DialTimeout: 5 * time.Second})
+	endpoints := os.Args[1]
+	if endpoints == "bare" {
+		endpoints = serveBare()
+	}
+	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(endpoints, ","), DialTimeout: 5 * time.Second})
 	if err != nil {
 		panic(err)
 	}
@@ -30,7 +37,7 @@ func main() {
 	}
 	seconds, _ := strconv.ParseFloat(os.Args[4], 64)
 	call := caller(client, os.Args[2])
-	call("warm") // connects
+	caller(client, "put")("key-0") // connects, and writes what is read
 	began, end := time.Now(), time.Now().Add(time.Duration(seconds*1e9))
 	taken := make([][]float64, callers)
 	var group sync.WaitGroup
@@ -92,4 +99,26 @@ func watch(client *clientv3.Client, watchers int) {
 	caller(client, "put")("watched")
 	told.Wait()
 	json.NewEncoder(os.Stdout).Encode(map[string]float64{"last_told_ms": float64(time.Since(began).Microseconds()) / 1000})
+}
+
+// bare stores nothing, so that the client and gRPC are the limit.
+type bare struct{ pb.UnimplementedKVServer }
+
+func (*bare) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
+	return &pb.PutResponse{}, nil
+}
+
+func (*bare) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return &pb.RangeResponse{}, nil
+}
+
+func serveBare() string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		panic(err)
+	}
+	server := grpc.NewServer()
+	pb.RegisterKVServer(server, &bare{})
+	go server.Serve(listener)
+	return listener.Addr().String()
 }

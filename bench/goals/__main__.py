@@ -1,0 +1,7 @@
+"""`python -m bench.goals --help`"""
+
+from __future__ import annotations
+
+from bench.goals.run import main
+
+main()

@@ -1,0 +1,157 @@
+"""The loads that librdkafka puts on three brokers, and their floors.
+
+The client's ceiling is its rate against librdkafka's mock brokers, which run in its own process.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from bench import kafka, reference
+from bench.cluster import START_S, client, delete_topics, led_topic_on, pss_mib, running
+from bench.goals.builds import COMPILED, build
+from bench.goals.systems import System, Turn
+from bench.rounds import Figures
+
+KAFKA = "Kafka"
+PARTITIONS, MOCK_PARTITIONS = 6, 4
+SMALL, LARGE = 100, 1024
+PRODUCERS = 4
+REQUESTS = {"mode": "requests", "size": SMALL, "producers": PRODUCERS, "in_flight": 40}
+REQUESTS_PARTITIONS = 60
+TRANSACTIONS = {"mode": "transactions", "size": SMALL, "messages": 100}
+TRANSACTIONS_PARTITIONS = 3
+WRITES_OF_A_TRANSACTION = 3
+"""A producer waits for these in turn: its partitions are added, its records, its commit."""
+_numbers = count()
+
+
+@contextmanager
+def start(side: str, directory: Path) -> Iterator[System]:
+    """Three brokers."""
+    if side == KAFKA:
+        with kafka.running(directory, {"log.segment.delete.delay.ms": "0"}) as theirs:
+            yield System(directory, theirs.pids, theirs.bootstrap)
+        return
+    environment = build(side, directory.parent).environment
+    with running(directory, "--no-restart", environment=environment) as ours:
+        if bool(float(ours.metrics(1).get("quorate_compiled", 0))) != (side == COMPILED):
+            raise SystemExit(f"the brokers do not run the {side} build")
+        yield System(directory, ours.pids, ours.bootstrap)
+
+
+def _load(turn: Turn, partitions: int, **options: Any) -> Figures:
+    """On a new topic. Its files are gone afterwards, so that the kernel never writes them while
+    another side is measured."""
+    system, topic = turn.system, f"round-{next(_numbers)}-only"
+    led_topic_on(system.address, topic, partitions)
+    try:
+        with turn.timed():
+            found = _client(turn.seconds, partitions, topic, bootstrap=system.address, **options)
+        return found | {"pss_mib": sum(map(pss_mib, system.pids))}
+    finally:
+        delete_topics(system.address, [topic])
+        _wait_until_gone(system.directory, topic)
+
+
+def _wait_until_gone(directory: Path, topic: str) -> None:
+    end = time.monotonic() + START_S
+    while any(topic in name for _, folders, _ in os.walk(directory) for name in folders):
+        if time.monotonic() > end:
+            raise SystemExit(f"the files of a deleted topic are still there after {START_S:g} s")
+        time.sleep(0.05)
+
+
+def _client(seconds: float, partitions: int, topic: str, **options: Any) -> Figures:
+    found = client(seconds=seconds, partitions=partitions, topic=topic, **options)
+    reason = found.pop("error", "")
+    if failed := found.pop("errors", 0) + found.pop("undelivered", 0):
+        raise SystemExit(f"{failed} records were not acknowledged. {reason}")
+    return found
+
+
+def _mocked(turn: Turn, partitions: int = MOCK_PARTITIONS, **options: Any) -> Figures:
+    return _client(turn.seconds, partitions, "mock", mock_brokers=3, **options)
+
+
+def produce(size: int, turn: Turn) -> Figures:
+    """One producer at full speed."""
+    return _load(turn, PARTITIONS, mode="produce", size=size)
+
+
+def produce_floor(size: int, turn: Turn) -> Figures:
+    """The client's ceiling or the disk's, whichever is lower."""
+    with turn.timed():
+        ceilings = {
+            "client_per_second": _mocked(turn, mode="produce", size=size)["per_second"],
+            "disk_per_second": reference.plain_writers(turn.system.directory, turn.seconds) / size,
+        }
+    return ceilings | {"per_second": min(ceilings.values())}
+
+
+def latency(turn: Turn) -> Figures:
+    """One record in flight."""
+    return _load(turn, PARTITIONS, mode="latency", size=SMALL)
+
+
+def latency_floor(turn: Turn) -> Figures:
+    """The client's request, a round trip to the followers, and their syncs. For the 99th
+    percentile, only the sync is a slow one."""
+    with turn.timed():
+        own_us = _mocked(turn, mode="latency", size=SMALL)["p50_us"]
+        parts = replication(turn)
+    before_us = own_us + parts["round_trip_us"]
+    return {
+        "p50_us": before_us + parts["sync_us"],
+        "p99_us": before_us + parts["sync_p99_us"],
+        "client_us": own_us,
+        **parts,
+    }
+
+
+def replication(turn: Turn) -> Figures:
+    """The least that a write to a majority needs."""
+    trip, sync = reference.round_trip(), reference.concurrent_fdatasync(turn.system.directory)
+    return {
+        "round_trip_us": trip["p50_us"],
+        "sync_us": sync["p50_us"],
+        "sync_p99_us": sync["p99_us"],
+    }
+
+
+def requests(turn: Turn) -> Figures:
+    """A request for each record. The brokers' time includes the producers' first record to each
+    partition, so these count too."""
+    found = _load(turn, REQUESTS_PARTITIONS, **REQUESTS)
+    all_requests = found["count"] + REQUESTS_PARTITIONS * PRODUCERS
+    return found | {"cpu_us": 1e6 * turn.figures["cpu_s"] / all_requests}
+
+
+def requests_floor(turn: Turn) -> Figures:
+    """A process that only receives, appends and answers."""
+    with turn.timed():
+        return {"cpu_us": reference.request_cost_us(turn.system.directory)}
+
+
+def transactions(producers: int, turn: Turn) -> Figures:
+    """Of 100 records over three partitions."""
+    return _load(turn, TRANSACTIONS_PARTITIONS, producers=producers, **TRANSACTIONS)
+
+
+def transactions_floor(producers: int, turn: Turn) -> Figures:
+    """The client's ceiling, or the waits for replicated writes, whichever allows less."""
+    with turn.timed():
+        mocked = _mocked(turn, TRANSACTIONS_PARTITIONS, producers=producers, **TRANSACTIONS)
+        parts = replication(turn)
+    each_us = WRITES_OF_A_TRANSACTION * (2 * parts["round_trip_us"] + parts["sync_us"])
+    ceilings = {
+        "client_per_second": mocked["per_second"],
+        "waiting_per_second": producers * 1e6 / each_us,
+    }
+    return ceilings | {"per_second": min(ceilings.values())}

@@ -1,0 +1,98 @@
+"""The versions of our code that are measured, and the Python that runs them."""
+
+from __future__ import annotations
+
+import os
+import platform
+import subprocess
+import sys
+import sysconfig
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+from jepsen.clients.client import Unsuitable
+from tests.releases import ROOT, check_out
+
+COMPILED, PLAIN = "compiled", "plain"
+EARLIER = "322b3de"
+"""The last commit before the work on these goals."""
+VARIABLE = "QUORATE_COMPILED"
+"""It chooses the build. Brokers of a commit without a compiler refuse to start if it is set."""
+_COMPILER = ROOT / "packaging/compiler/build.py"
+_ONLY_COMPILED = {VARIABLE: "1"}
+"""Nothing falls back to plain Python then."""
+_RUN_COMPILED = """
+import runpy, sys
+from raftlog.launcher import compiled
+compiled.use() or sys.exit("the compiled modules are not in use")
+del sys.argv[0]
+runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+"""
+
+
+class Build(NamedTuple):
+    """How to run one version."""
+
+    environment: dict[str, str]
+    python: tuple[str, ...] = (sys.executable, "-m")
+    """The command that runs a module."""
+
+
+@cache
+def build(name: str, directory: Path) -> Build:
+    """Compile, or check out into `directory`, as far as that is needed. Raises Unsuitable."""
+    neutral = {key: value for key, value in os.environ.items() if key != VARIABLE}
+    if name == PLAIN:
+        return Build({**neutral, VARIABLE: "0"} if _COMPILER.exists() else neutral)
+    if name == COMPILED:
+        if not _COMPILER.exists():
+            raise Unsuitable("this commit has no compiled build")
+        if not _compile():
+            raise Unsuitable("there is no compiled build: `make compiled` says why")
+        return Build({**os.environ, **_ONLY_COMPILED}, (sys.executable, "-c", _RUN_COMPILED))
+    try:
+        code = check_out(name, directory / name)
+    except (OSError, subprocess.CalledProcessError) as error:
+        raise Unsuitable(f"commit {name} needs git, and a clone with its history") from error
+    search = os.pathsep.join([str(code), str(ROOT)])  # `bench` is always today's
+    return Build({**neutral, "PYTHONPATH": search, "PYTHONSAFEPATH": "1"})
+
+
+@cache
+def _compile() -> bool:
+    """It does nothing if the build is current."""
+    command = [sys.executable, str(_COMPILER)]
+    return not subprocess.run(command, env=os.environ | _ONLY_COMPILED, check=False).returncode
+
+
+def is_optimized() -> bool:
+    """Was this Python built with profile-guided optimization?
+
+    Debian and Ubuntu build their interpreter so, but `sysconfig` there describes another build,
+    that of the shared library.
+    """
+    if sys.base_prefix == "/usr" and "deb_system" in sysconfig.get_scheme_names():
+        return True
+    flags = f"{sysconfig.get_config_vars('CONFIG_ARGS', 'PY_CORE_CFLAGS')}"
+    return "--enable-optimizations" in flags or "-fprofile-use" in flags
+
+
+def about_python() -> str:
+    """One or two sentences."""
+    name = f"Python {platform.python_version()} ({os.path.realpath(sys.executable)})"
+    if is_optimized():
+        return f"{name}, built with optimizations."
+    return (
+        f"**Warning:** {name} was built without `--enable-optimizations`, which slows quorate and "
+        "not its peers. Choose another with `make clean bench PYTHON=/usr/bin/python3`."
+    )
+
+
+def commit() -> str:
+    """The commit that is measured."""
+    command = ["git", "describe", "--always", "--dirty"]
+    try:
+        return subprocess.check_output(command, cwd=ROOT, text=True).strip()
+    except (OSError, subprocess.CalledProcessError):
+        return "unknown"

@@ -1,0 +1,88 @@
+"""Consuming with a client that is not the limit: the reader of `quorate bench`.
+
+It looks only at the headers of batches, and has one fetch in flight to each broker, like Java's
+consumer. Every side gets the same batches. A fetch asks for a whole number of them: Kafka fills a
+response up with a part of the next batch, which would be sent in vain, while quorate does not.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from contextlib import closing
+from functools import cache
+
+from bench import reference
+from bench.cluster import led_topic_on
+from bench.frames import TIMEOUT_S, address
+from bench.goals.brokers import LARGE, PARTITIONS
+from bench.goals.systems import System, Turn
+from bench.rounds import Figures
+from cli.bench.reading import Batches, Reader
+from partitions.client import Client, TopicPartition, records
+from partitions.client.sockets import Sockets, run
+from partitions.records import Record, build_batch
+
+TOPIC = "read"
+BATCH_RECORDS, FETCH_BATCHES = 64, 16
+"""So a fetch has about 1 MiB of each partition, which is the default of consumers."""
+PARTITION_MIB = 32
+ENDS = dict.fromkeys(range(PARTITIONS), PARTITION_MIB * reference.MIB // LARGE)
+
+
+class _Rereader(Reader):
+    def rewind(self) -> None:
+        self._offsets = dict.fromkeys(self._offsets, 0)
+
+
+def _client(system: System) -> Client:
+    network = Sockets("bench")
+    network.reuses_buffers = True
+    return Client(network, [address(system.address)], timeout_s=TIMEOUT_S)
+
+
+@cache
+def _fill(system: System) -> int:
+    """Write the topic, once for each system. Returns the size of a batch."""
+    led_topic_on(system.address, TOPIC, PARTITIONS)
+    values = [Record(value=os.urandom(LARGE)) for _ in range(BATCH_RECORDS)]
+
+    async def write(number: int) -> None:
+        with closing(_client(system)) as own:
+            for _ in range(ENDS[number] // BATCH_RECORDS):
+                await records.produce(own, TopicPartition(TOPIC, number), batch)
+
+    network = Sockets("bench")
+    batch = bytes(build_batch(values, base_timestamp=network.wall_ms()))
+    run(network.gather([write(number) for number in ENDS]))
+    return len(batch)
+
+
+def consume(turn: Turn) -> Figures:
+    """Read the whole topic again and again, from the page cache."""
+    fetch_bytes, counts = FETCH_BATCHES * _fill(turn.system), list[int]()
+
+    def take(batches: Batches) -> None:
+        counts.append(sum(header.records_count for header, _ in batches))
+
+    with (
+        closing(_client(turn.system)) as client,
+        closing(_Rereader(client, TOPIC, dict.fromkeys(ENDS, 0), fetch_bytes)) as reader,
+    ):
+        run(reader.read(ENDS, take))  # it connects, and its buffers grow
+        counts.clear()
+        with turn.timed():
+            begin, cpu_begin = time.perf_counter(), time.process_time()
+            while not counts or time.perf_counter() < begin + turn.seconds:
+                reader.rewind()
+                run(reader.read(ENDS, take))
+            took, used = time.perf_counter() - begin, time.process_time() - cpu_begin
+    return {"per_second": sum(counts) / took, "client_cores": used / took}
+
+
+def consume_floor(turn: Turn) -> Figures:
+    """The same bytes, in responses of the same size, from processes that only call `sendfile`."""
+    total_mib, response_mib = PARTITIONS * PARTITION_MIB, PARTITIONS // reference.REPLICAS
+    with turn.timed():
+        rate = reference.transfer(turn.system.directory, total_mib, response_mib, turn.seconds)
+    return {"per_second": rate / LARGE}

@@ -1,0 +1,123 @@
+"""The table: what is measured, beside whom, and what is wanted."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from bench.goals import brokers, reading, stores
+from bench.goals.brokers import KAFKA, LARGE, SMALL
+from bench.goals.builds import EARLIER, build
+from bench.goals.stores import ETCD
+from bench.goals.systems import Start, System, Turn
+from bench.rounds import Figures
+from bench.store.meta import asked
+
+FLOOR = "floor"
+Measure = Callable[[Turn], Figures]
+
+
+class Line(NamedTuple):
+    """One figure of a row."""
+
+    title: str
+    figure: str
+    goal: float | None
+    """Our figure divided by the peer's: at least this for a rate, else at most."""
+    is_absolute: bool = False
+    """The goal is for the figure itself."""
+
+
+class Row(NamedTuple):
+    """One load."""
+
+    start: Start
+    peer: str
+    measure: Measure
+    floor: Measure | None
+    """It gives the floors of the lines, and what these are made of."""
+    lines: tuple[Line, ...]
+
+
+@contextmanager
+def _simulator(side: str, directory: Path) -> Iterator[System]:
+    code = build(side, directory.parent)
+    with asked([[*code.python, "bench.goals.simulating"]], code.environment) as process:
+        yield System(directory, process.pids, members=process)
+
+
+def _simulate(turn: Turn) -> Figures:
+    assert turn.system.members is not None
+    with turn.timed():
+        return turn.system.members.ask()
+
+
+def _produce(size: int, *lines: Line) -> Row:
+    measure, floor = partial(brokers.produce, size), partial(brokers.produce_floor, size)
+    return Row(brokers.start, KAFKA, measure, floor, lines)
+
+
+def _transactions(producers: int, line: Line) -> Row:
+    measure = partial(brokers.transactions, producers)
+    floor = partial(brokers.transactions_floor, producers)
+    return Row(brokers.start, EARLIER, measure, floor, (line,))
+
+
+def _store(mode: str, callers: int, title: str, *goals: float | None) -> Row:
+    figure = "p50_us" if callers == 1 else "per_second"
+    own, api = goals
+    lines = (
+        Line(f"Store, {title}", figure, own),
+        Line("The same through etcd's API", stores.API + figure, api),
+    )
+    measure, floor = partial(stores.load, mode, callers), partial(stores.floor, mode, callers)
+    return Row(stores.start, ETCD, measure, floor, lines)
+
+
+ROWS = {
+    "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.7)),
+    "produce-1k": _produce(
+        LARGE,
+        Line("Produce, 1 KiB", "per_second", 1.1),
+        Line("Memory of three brokers after that", "pss_mib", 0.15),
+    ),
+    "consume-1k": Row(
+        brokers.start,
+        KAFKA,
+        reading.consume,
+        reading.consume_floor,
+        (Line("Consume, 1 KiB", "per_second", 1.1),),
+    ),
+    "latency": Row(
+        brokers.start,
+        KAFKA,
+        brokers.latency,
+        brokers.latency_floor,
+        (Line("One record in flight, p50", "p50_us", 0.45), Line("The same, p99", "p99_us", 0.25)),
+    ),
+    "requests": Row(
+        brokers.start,
+        EARLIER,
+        brokers.requests,
+        brokers.requests_floor,
+        (Line("A request for each record, the brokers' time", "cpu_us", 0.5),),
+    ),
+    "transactions": _transactions(10, Line("Transactions, 10 producers", "per_second", 2)),
+    "transaction": _transactions(1, Line("Transactions, one producer", "per_second", None)),
+    "put": _store("put", 1, "one put, p50", 0.9, 1.0),
+    "puts": _store("put", 100, "100 puts at a time", 2, 1.2),
+    "get": _store("get", 1, "one get, p50", None, None),
+    "gets": _store("get", 100, "100 gets at a time", 6, 1.5),
+    "simulation": Row(
+        _simulator,
+        EARLIER,
+        _simulate,
+        None,
+        (Line("Simulation, in times real time", "simulated_per_second", 10, is_absolute=True),),
+    ),
+}
+"""Rows with the same systems are neighbours, so that few systems run at a time."""
+BY_DEFAULT = [name for name, row in ROWS.items() if row.lines[0].goal is not None]

@@ -1,0 +1,92 @@
+"""The table of `make bench` judges in the right direction, and says what it has not measured."""
+
+from __future__ import annotations
+
+import json
+from contextlib import closing, nullcontext
+
+import pytest
+
+from bench.goals import builds, report
+from bench.goals.report import Side
+from bench.goals.rows import ROWS, Line, Row
+from bench.goals.run import Options, Run
+from bench.goals.systems import System
+from jepsen.clients.client import Unsuitable
+
+
+def cells(name, figure, **rounds):
+    sides = {side: Side(rounds=[{figure: each} for each in all_]) for side, all_ in rounds.items()}
+    return report.lines(name, sides)[0].strip("| ").split(" | ")[1:]
+
+
+def test_a_rate_has_to_reach_its_goal_and_a_time_has_to_stay_below_it():
+    rates = {"compiled": [1, 180, 999], "plain": [150], "Kafka": [100], "floor": [360]}
+    assert cells("produce-100", "per_second", **rates) == [
+        *("Kafka: 100/s", "180/s", "1.80 x", "150/s", "1.50 x"),
+        *("at least 1.7 x", "yes, **no**", "360/s", "2.00 x, 2.40 x"),
+    ]
+    times = {"compiled": [800], "plain": [1000], "Kafka": [2000], "floor": [400]}
+    assert cells("latency", "p50_us", **times) == [
+        *("Kafka: 2.00 ms", "800 us", "0.40 x", "1.00 ms", "0.50 x"),
+        *("at most 0.45 x", "yes, **no**", "400 us", "2.00 x, 2.50 x"),
+    ]
+
+
+def test_a_failure_and_a_missing_peer_are_named_and_lose_nothing_else(monkeypatch, tmp_path):
+    starts = []
+
+    def start(side, directory):
+        starts.append(side)
+        if side == "peer":
+            raise Unsuitable("java is not installed")
+        return nullcontext(System(directory, address=side))
+
+    def works(turn):
+        return {"per_second": 500, "others_cores": 0.01, "began_idle": True}
+
+    def fails(turn):
+        if turn.system.address == "compiled":
+            raise SystemExit("the client failed")
+        return works(turn)
+
+    for name, load in (("first", fails), ("second", works)):
+        row = Row(start, "peer", load, None, (Line(name, "per_second", 1),))
+        monkeypatch.setitem(ROWS, name, row)
+    options = Options(report.BUILDS, peers=True, rounds=3, round_s=1, warm_up_s=1)
+    with closing(Run(["first", "second"], options, tmp_path)) as run:
+        run.measure("first")
+        run.measure("second")
+    report.save(tmp_path, "About.", run.results)
+
+    text = (tmp_path / "table.md").read_text()
+    assert "| first | peer: n/a | n/a | n/a | 500/s | n/a | at least 1 x | n/a, n/a |" in text
+    assert "| second | peer: n/a | 500/s | n/a | 500/s |" in text
+    assert "**compiled has failed:** SystemExit: the client failed (`first`)." in text
+    assert "**peer was not measured:** java is not installed (`first`, `second`)." in text
+    assert starts == ["compiled", "plain", "peer"]
+    rows = json.loads((tmp_path / "rounds.json").read_text())["rows"]
+    assert len(rows["second"]["compiled"]["rounds"]) == 3
+
+
+def test_a_commit_without_a_compiler_is_not_told_which_build_to_run(monkeypatch, tmp_path):
+    monkeypatch.setenv(builds.VARIABLE, "1")
+    monkeypatch.setattr(builds, "_COMPILER", tmp_path / "missing.py")
+    monkeypatch.setattr(builds, "check_out", lambda commit, directory: directory)
+    for name in (builds.PLAIN, builds.EARLIER):
+        assert builds.VARIABLE not in builds.build(name, tmp_path).environment
+    with pytest.raises(Unsuitable, match="no compiled build"):
+        builds.build(builds.COMPILED, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("prefix", "flags", "warns"),
+    [("/usr", "", False), ("/opt/own", "", True), ("/opt/own", "--enable-optimizations", False)],
+)
+def test_a_python_without_optimizations_is_warned_of_but_not_debians(
+    monkeypatch, prefix, flags, warns
+):
+    monkeypatch.setattr("sys.base_prefix", prefix)
+    monkeypatch.setattr("sysconfig.get_scheme_names", lambda: ("deb_system",))
+    monkeypatch.setattr("sysconfig.get_config_vars", lambda *names: [flags, None])
+    assert ("Warning" in builds.about_python()) == warns
