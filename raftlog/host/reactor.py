@@ -14,9 +14,10 @@ from random import Random, SystemRandom
 from typing import TypeVar
 
 import trio
-from trio.lowlevel import Abort, current_task, reschedule, wait_readable, wait_task_rescheduled
+from trio.lowlevel import Abort, current_task, reschedule, wait_task_rescheduled
 
 from raftlog import system
+from raftlog.host import poller
 
 ROUNDS_PER_PASS = 4
 """Callbacks that call `call_soon` again are run in the same pass, up to this depth."""
@@ -104,14 +105,12 @@ class _Lane:
                 self.results.append((done, None))
             self.event.set()
 
-    async def deliver(self) -> None:
-        """Run the `done` callbacks on the loop."""
-        while True:
-            await wait_readable(self.event.descriptor)
-            self.event.clear()
-            while self.results:
-                done, error = self.results.popleft()
-                done(error)
+    def deliver(self) -> None:
+        """Run the `done` callbacks on the loop, when the descriptor is readable."""
+        self.event.clear()
+        while self.results:
+            done, error = self.results.popleft()
+            done(error)
 
 
 class _Readers:
@@ -185,6 +184,7 @@ class TrioReactor:
         self._armed_us = 0
         self._lanes = (_Lane("storage"), _Lane("storage-background"))
         self._readers = _Readers(self._lanes[1])
+        self._poller: poller.Poller | None = None
 
     def now_us(self) -> int:
         """Monotonic microseconds."""
@@ -220,24 +220,44 @@ class TrioReactor:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. Exceptions of callbacks are raised here, whichever task ran them."""
+        self._poller = poller.current()
         with self._lanes[0].running(), self._lanes[1].running(), closing(self._readers):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._run_soon)
                 nursery.start_soon(self._run_timers)
                 for lane in self._lanes:
-                    nursery.start_soon(lane.deliver)
+                    nursery.start_soon(self._run_lane, lane)
                 task_status.started()
 
     def run_pass(self, handle: Callable[[memoryview], Result], view: memoryview) -> Result:
         """Handle a task's input, then run the callbacks that it deferred with `call_soon`.
 
-        This avoids the latency of waking another task.
+        This avoids the latency of waking another task. If the poller has more input, that is
+        handled first.
         """
         self._in_pass = True
         try:
             return handle(view)
         finally:
             self._in_pass = False
+            self._end_input()
+
+    def _deliver(self, lane: _Lane) -> bool:
+        self._in_pass = True
+        try:
+            lane.deliver()
+        finally:
+            self._in_pass = False
+        self._end_input()
+        return True
+
+    async def _run_lane(self, lane: _Lane) -> None:
+        await poller.current().serve(lane.event.descriptor, partial(self._deliver, lane))
+
+    def _end_input(self) -> None:
+        if self._poller is not None and self._poller.is_sharing:
+            self._poller.after_input(self.finish_pass)
+        else:
             self.finish_pass()
 
     def finish_pass(self) -> None:

@@ -1,7 +1,8 @@
 """A non-blocking socket with a framed reader and an ordered, inline writer.
 
-Reading: all streams of a thread share one receive buffer, because received data is handled before
-the next await. Only the rest of an incomplete frame is kept, in a buffer of its own into which the
+Reading: the `poller` calls a stream whenever its socket is readable. All streams of a thread share
+one receive buffer, because received data is handled before the next await.
+Only the rest of an incomplete frame is kept, in a buffer of its own into which the
 socket is then read directly. That buffer grows with the received data: the length field alone,
 which an attacker may forge, allocates nothing. These buffers come from a small pool, because
 touching fresh memory costs as much as receiving into it.
@@ -17,6 +18,7 @@ from __future__ import annotations
 import socket
 import threading
 from collections.abc import Callable
+from functools import partial
 from itertools import islice
 from typing import Final, Protocol
 
@@ -24,12 +26,14 @@ import trio
 from trio.lowlevel import wait_readable, wait_writable
 
 from raftlog import system
+from raftlog.host import poller
 from raftlog.host.reactor import Wake
 from raftlog.host.tls_socket import TlsSocket
 from raftlog.system import VECTORS_MAX
 from raftlog.types import Buffer
 
 RECEIVE_BYTES: Final = 256 * 1024
+_SHARED_BUFFER_BYTES: Final = poller.SHARED_BYTES + RECEIVE_BYTES
 SEND_BYTES = 1024 * 1024
 """After so much, other tasks run first, even if the socket would take more."""
 GROWTH = 8
@@ -96,7 +100,8 @@ _of_thread: Final = threading.local()
 def _buffers() -> tuple[memoryview, _Pool]:
     """The receive buffer and the pool of the loop in this thread. A program may run several."""
     if not hasattr(_of_thread, "pool"):
-        _of_thread.received, _of_thread.pool = memoryview(bytearray(RECEIVE_BYTES)), _Pool()
+        _of_thread.received = memoryview(bytearray(_SHARED_BUFFER_BYTES))
+        _of_thread.pool = _Pool()
     return _of_thread.received, _of_thread.pool
 
 
@@ -140,6 +145,9 @@ class Stream:
         self._repeats = False
         """Reading was paused: the buffered bytes are handled again before others are received."""
         self._ahead = ahead or FullReadAhead()
+        self._rest: tuple[memoryview, int, int] | None = None
+        """What `_take` has left: a buffer, the bytes in it, and the size of their frame."""
+        self._is_at_end = False
         self.kept_bytes = 0
         """Bytes received of a frame that is incomplete or not handled yet."""
         self._scope = trio.CancelScope()
@@ -246,24 +254,44 @@ class Stream:
                 return 0
 
     async def _read(self, consume: Consume) -> None:
-        received = self._received
-        while True:
-            count = await self._receive(received, self._ahead.read_bytes)
-            if not count:
-                return
-            view = received[:count]
-            consumed, needed = consume(view)
-            if consumed == count:
-                if self._repeats:
-                    await self._until_resumed()
-                continue
-            if not await self._read_rest(consume, view[consumed:], needed):
-                return
+        polling, tls = poller.current(), self._tls
+        take = partial(self._take, polling, consume)
+        while not self._is_at_end:
+            if tls is not None and tls.buffered:
+                take()
+            else:
+                await polling.serve(self._sock.fileno(), take)
+            rest, self._rest = self._rest, None
+            if rest is not None:
+                self._is_at_end = not await self._read_rest(consume, rest[0], rest[1], rest[2])
+            elif not self._is_at_end:
+                await self._until_resumed()
 
-    async def _read_rest(self, consume: Consume, rest: memoryview, needed: int) -> bool:
-        """Buffer `rest` until its frame is complete and handled; False at the end of the stream."""
-        have = len(rest)
-        held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
+    def _take(self, polling: poller.Poller, consume: Consume) -> bool:
+        """Receive once, and handle that. Returns False if the stream's task has to go on."""
+        into = self._received[polling.shared_bytes :]  # the pass may still use the bytes before
+        try:
+            count = self._sock.recv_into(into, self._ahead.read_bytes)
+        except BlockingIOError:
+            return True  # a part of a TLS record
+        except OSError:
+            count = 0
+        if not count:
+            self._is_at_end = True
+            return False
+        if polling.is_sharing:
+            polling.shared_bytes += count
+        consumed, needed = consume(into[:count])
+        if consumed < count:
+            rest = into[consumed:count]
+            held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
+            self._rest = held, len(rest), needed
+            self.kept_bytes = len(rest)
+            return False
+        return not self._repeats and (self._tls is None or not self._tls.buffered)
+
+    async def _read_rest(self, consume: Consume, held: memoryview, have: int, needed: int) -> bool:
+        """Add to `held` until its frame is complete and handled; False at the end of the stream."""
         try:
             while True:
                 count = await self._fill(held, have, needed)

@@ -1,0 +1,147 @@
+"""Serves the readable sockets of a loop in one pass, by callbacks instead of tasks.
+
+Trio wakes a task for each readable socket, and each would end a pass of its own: a round of the
+write-ahead log, a sync, and a send to each peer. Here the sockets stay registered with one
+`ReadWatch`, whose descriptor is all that trio waits for. What they have received at the same time
+shares a pass, and a busy loop reads again without a task switch.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextvars import copy_context
+from typing import Final
+
+from trio.lowlevel import (
+    Abort,
+    RunVar,
+    Task,
+    current_task,
+    reschedule,
+    spawn_system_task,
+    wait_readable,
+    wait_task_rescheduled,
+)
+
+from raftlog.system.readiness import ReadWatch
+
+SHARED_MAX: Final = 32
+SHARED_BYTES: Final = 256 * 1024
+"""A pass ends after so many sockets, or once it has received so much."""
+TURN_S: Final = 0.002
+"""After this time, other tasks run before the next sockets are chosen."""
+
+
+class _Reader:
+    """A task that has left its descriptor to the poller."""
+
+    __slots__ = ("error", "read", "task")
+
+    def __init__(self, read: Callable[[], bool], task: Task) -> None:
+        self.read = read
+        self.task = task
+        self.error: BaseException | None = None
+
+
+class Poller:
+    """There is one for each call of `trio.run`; see `current`."""
+
+    def __init__(self) -> None:
+        self._watch = ReadWatch()
+        self._readers: dict[int, _Reader] = {}
+        self._ends: list[Callable[[], None]] = []
+        self.is_sharing = False
+        """True within a callback whose pass others may join."""
+        self.shared_bytes = 0
+        """What the callbacks of this pass have received; they add to it."""
+
+    async def serve(self, descriptor: int, read: Callable[[], bool]) -> None:
+        """Call `read` whenever the descriptor is readable, until it returns False or raises."""
+        if self._watch.descriptor is None:
+            await wait_readable(descriptor)
+            while read():
+                await wait_readable(descriptor)
+            return
+        self._watch.add(descriptor)
+        reader = self._readers[descriptor] = _Reader(read, current_task())
+
+        def abort(_raise_cancel: object) -> Abort:
+            self._forget(descriptor)
+            return Abort.SUCCEEDED
+
+        try:
+            await wait_task_rescheduled(abort)
+        finally:
+            if reader.error is not None:  # also if `read` has cancelled its task before
+                raise reader.error
+
+    def after_input(self, end: Callable[[], None]) -> None:
+        """While `is_sharing`: call `end`, which must not raise, once at the end of the pass."""
+        if end not in self._ends:
+            self._ends.append(end)
+
+    def _forget(self, descriptor: int) -> None:
+        if self._readers.pop(descriptor, None) is not None:
+            self._watch.remove(descriptor)
+
+    async def run(self) -> None:
+        """Serve until the loop ends."""
+        descriptor = self._watch.descriptor
+        try:
+            while descriptor is not None:
+                await wait_readable(descriptor)
+                until = time.monotonic() + TURN_S
+                while self._read_all() and time.monotonic() < until:
+                    pass
+        finally:
+            self._readers.clear()
+            self._watch.close()
+
+    def _read_all(self) -> bool:
+        """Returns False if other tasks shall run now, or nothing was readable."""
+        readable = self._watch.readable(SHARED_MAX)
+        goes_on = bool(readable)
+        for descriptor, _ in readable:
+            reader = self._readers.get(descriptor)
+            if reader is not None and not self._read(descriptor, reader):
+                goes_on = False
+            if self.shared_bytes >= SHARED_BYTES:
+                self._end_pass()
+        self._end_pass()
+        return goes_on
+
+    def _read(self, descriptor: int, reader: _Reader) -> bool:
+        """Returns False if the reader's task goes on."""
+        self.is_sharing = True
+        try:
+            if reader.task.context.run(reader.read):
+                return True
+        except BaseException as error:
+            reader.error = error
+        finally:
+            self.is_sharing = False
+        if descriptor in self._readers:
+            self._forget(descriptor)
+            reschedule(reader.task)
+        return False
+
+    def _end_pass(self) -> None:
+        ends, self._ends = self._ends, []
+        for end in ends:
+            end()
+        self.shared_bytes = 0
+
+
+_CURRENT: Final[RunVar[Poller]] = RunVar("poller")
+
+
+def current() -> Poller:
+    """The poller of this loop, which starts with its first use."""
+    try:
+        return _CURRENT.get()
+    except LookupError:
+        poller = Poller()
+        _CURRENT.set(poller)
+        spawn_system_task(poller.run, name="poller", context=copy_context())
+        return poller
