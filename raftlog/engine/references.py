@@ -12,10 +12,11 @@ wait. So it is chosen where it saves more than it costs:
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import TypeGuard
 
 from raftlog.engine.group import Group
 from raftlog.ready import Ready
-from raftlog.storage import FileEnd, ReferableLog
+from raftlog.storage import FileEnd, GroupLog, ReferableLog
 from raftlog.types import Entry, EntryKind
 from raftlog.wal.wal import PART_BYTES, Wal
 
@@ -35,6 +36,7 @@ class References:
         """The least payload of a group in one pass that is worth a sync; 0: no references."""
         self._wal = wal
         self._checkpoint = checkpoint
+        self._referable: dict[type, bool] = {}
 
     def stage(self, group: Group, ready: Ready) -> None:
         """Stage the entries. For references they are first appended to the group's log, and
@@ -42,7 +44,7 @@ class References:
         entries, end = ready.entries, None
         if self.min_bytes and self._pays(group, ready):
             log = group.log
-            if isinstance(log, ReferableLog) and self._has_checkpoint(group):
+            if self._is_referable(log) and self._has_checkpoint(group):
                 log.append(entries)
                 group.appended = ready.number
                 end = log.pin_end()
@@ -50,6 +52,12 @@ class References:
             self._wal.stage_entries(group.id, entries)
         else:
             self._wal.stage_references(group.id, entries, end.file, self._positions(entries, end))
+
+    def _is_referable(self, log: GroupLog) -> TypeGuard[ReferableLog]:
+        """Once for each class: Python 3.11 takes as long for this check as for an append."""
+        if type(log) not in self._referable:
+            self._referable[type(log)] = isinstance(log, ReferableLog)
+        return self._referable[type(log)]
 
     def _pays(self, group: Group, ready: Ready) -> bool:
         size = 0
