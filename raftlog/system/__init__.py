@@ -459,6 +459,17 @@ def trim_heap() -> None:
         ctypes.CDLL(None).malloc_trim(0)
 
 
+def keep_heap(block_bytes: int, spare_bytes: int) -> bool:
+    """Let glibc's allocator take blocks up to `block_bytes` from the heap, and keep `spare_bytes`
+    of it when they are freed. Returns False for other allocators, which are left as they are."""
+    with suppress(ImportError, OSError, AttributeError):
+        import ctypes  # few processes need it
+
+        mallopt, trim_threshold, mmap_threshold = ctypes.CDLL(None).mallopt, -1, -3
+        return bool(mallopt(mmap_threshold, block_bytes) and mallopt(trim_threshold, spare_bytes))
+    return False
+
+
 def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
     """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2."""
     for line in _read(root / "proc/self/cgroup").splitlines():

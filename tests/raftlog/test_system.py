@@ -273,3 +273,23 @@ def test_who_listens_and_who_connects(tools):
         assert system.is_listening(address)
     assert not system.is_listening(address)
     assert system.describe(child.pid) is None
+
+
+KEEPS_HEAP = """
+import resource, sys
+from raftlog import system
+print(system.keep_heap(4 << 20, 16 << 20))
+def faults():
+    before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
+    blocks = [b"x" * (1 << 20) for _ in range(8)]
+    return resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
+faults()
+print(faults())
+"""
+
+
+def test_a_kept_heap_needs_no_fresh_pages_for_the_next_blocks():
+    kept, faults = subprocess.check_output([sys.executable, "-c", KEEPS_HEAP], cwd=ROOT).split()
+    if kept != b"True":
+        pytest.skip("the allocator is not glibc's")
+    assert int(faults) < 200  # of 2,048 pages

@@ -37,8 +37,7 @@ class Pump:
 
     def run_pass(self, handle: Consume, view: memoryview) -> tuple[int, int]:
         """Handle the received bytes and flush the engine at once: writes go to the disk and to
-        peers without a task switch. That saves a sixth of the latency with one request in flight;
-        under load, clients that send at the same moment do not share a round.
+        peers without a task switch. That saves a sixth of the latency with one request in flight.
         """
         return self._reactor.run_pass(handle, view)
 

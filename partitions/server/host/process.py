@@ -53,6 +53,7 @@ from partitions.server.host.tls import BrokerTls
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
+from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
@@ -70,6 +71,9 @@ READY_LOG_S = 5.0
 READY_LOG_MAX_S = 60.0
 """Interval between log lines while the broker waits for the quorum."""
 EXIT_BROKEN = 70
+HEAP_BLOCK_BYTES = 6 * 1024 * 1024
+HEAP_SPARE_BYTES = 12 * 1024 * 1024
+"""The largest read of a Fetch fits into the first, and a few of them into the second."""
 
 
 def run_broker(settings: BrokerSettings) -> None:
@@ -289,11 +293,12 @@ def _say_recovered(properties: Properties) -> None:
 
 
 def _tune_interpreter() -> None:
-    """Exclude permanent objects from garbage collection, and reduce the delay after an
-    fdatasync."""
+    """Exclude permanent objects from garbage collection, reduce the delay after an fdatasync, and
+    keep the memory of batches for the next ones: touching fresh pages costs more than a copy."""
     gc.collect()
     gc.freeze()
     sys.setswitchinterval(0.0005)
+    system.keep_heap(HEAP_BLOCK_BYTES, HEAP_SPARE_BYTES)
 
 
 def _sources(
