@@ -172,7 +172,7 @@ def _option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command
     "warm-up-s",
     "How long a new Kafka is loaded before its first row. 0: no side warms up at all.",
     type=click.FloatRange(0, 3600),
-    default=150.0,
+    default=240.0,
 )
 @_option(
     "results",
