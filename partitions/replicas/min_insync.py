@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
@@ -57,16 +58,16 @@ class InsyncGate:
     ) -> None:
         """Call `done` when `wanted` voters have the committed entry `index`, or when they
         cannot."""
-        late_us = self._reactor.now_us() + LAG_TIME_US
+        self._check(group, index, wanted, self._reactor.now_us() + LAG_TIME_US, done)
 
-        def check() -> None:
-            outcome = self._outcome(group, index, wanted, late_us)
-            if outcome is None:
-                group.when_heard(check)
-            else:
-                done(outcome)
-
-        check()
+    def _check(
+        self, group: Group, index: int, wanted: int, late_us: int, done: Callable[[ErrorCode], None]
+    ) -> None:
+        outcome = self._outcome(group, index, wanted, late_us)
+        if outcome is None:
+            group.when_heard(partial(self._check, group, index, wanted, late_us, done))
+        else:
+            done(outcome)
 
     def _outcome(self, group: Group, index: int, wanted: int, late_us: int) -> ErrorCode | None:
         """The result, or None while it is pending."""

@@ -320,13 +320,13 @@ class PartitionReplica:
         if result is not Outcome.DONE:
             self._appended(outcome, on_done, result)
             return
-
-        def settled(error: ErrorCode) -> None:
-            text = "the batch is committed, on fewer replicas than min.insync.replicas"
-            failed = AppendOutcome(error, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET, text)
-            on_done(failed if error else outcome)
-
+        settled = partial(self._settled, outcome, on_done)
         self._insync.wait(self.group_handle, index, wanted, settled)
+
+    def _settled(self, outcome: AppendOutcome, on_done: OnAppend, error: ErrorCode) -> None:
+        text = "the batch is committed, on fewer replicas than min.insync.replicas"
+        failed = AppendOutcome(error, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET, text)
+        on_done(failed if error else outcome)
 
     def _appended(self, outcome: AppendOutcome, on_done: OnAppend, result: Outcome) -> None:
         if result is Outcome.DONE:

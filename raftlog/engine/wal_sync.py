@@ -10,6 +10,7 @@ are not small. Not while a background job runs: the sync might have to queue beh
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 from raftlog.engine.callbacks import GuardedReactor
@@ -80,7 +81,7 @@ class WalSync:
         """Start the thread's sync of what was written, unless one is running."""
         if self._written and not self._syncing and not self._inline:
             self._take()
-            self._reactor.offload(self._timed(self._wal.sync_job()), self._done)
+            self._reactor.offload(partial(self._timed, self._wal.sync_job()), self._done)
 
     def finish(self) -> None:
         """Sync on the loop, if `begin` left that, now that the messages of the pass are sent."""
@@ -90,7 +91,7 @@ class WalSync:
         self._take()
         self.inline += 1
         try:
-            self._timed(self._wal.sync_job())()
+            self._timed(self._wal.sync_job())
         except BaseException as error:  # reported like an error of the thread: ends the process
             self._done(error)
         else:
@@ -99,17 +100,12 @@ class WalSync:
     def _take(self) -> None:
         self._syncing, self._written = self._written, []
 
-    def _timed(self, job: Callable[[], None]) -> Callable[[], None]:
-        now_us = self._reactor.now_us
-
-        def timed() -> None:
-            begin = now_us()
-            job()
-            took_us = now_us() - begin
-            self._average_us = (7 * self._average_us + took_us) // 8
-            self.took_us.add(took_us)
-
-        return timed
+    def _timed(self, job: Callable[[], None]) -> None:
+        begin = self._reactor.now_us()
+        job()
+        took_us = self._reactor.now_us() - begin
+        self._average_us = (7 * self._average_us + took_us) // 8
+        self.took_us.add(took_us)
 
     def _done(self, error: BaseException | None) -> None:
         if error is not None:

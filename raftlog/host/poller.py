@@ -11,6 +11,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextvars import copy_context
+from functools import partial
 from typing import Final
 
 from trio.lowlevel import (
@@ -65,13 +66,8 @@ class Poller:
             return
         self._watch.add(descriptor)
         reader = self._readers[descriptor] = _Reader(read, current_task())
-
-        def abort(_raise_cancel: object) -> Abort:
-            self._forget(descriptor)
-            return Abort.SUCCEEDED
-
         try:
-            await wait_task_rescheduled(abort)
+            await wait_task_rescheduled(partial(self._abort, descriptor))
         finally:
             if reader.error is not None:  # also if `read` has cancelled its task before
                 raise reader.error
@@ -80,6 +76,10 @@ class Poller:
         """While `is_sharing`: call `end`, which must not raise, once at the end of the pass."""
         if end not in self._ends:
             self._ends.append(end)
+
+    def _abort(self, descriptor: int, _raise_cancel: object) -> Abort:
+        self._forget(descriptor)
+        return Abort.SUCCEEDED
 
     def _forget(self, descriptor: int) -> None:
         if self._readers.pop(descriptor, None) is not None:

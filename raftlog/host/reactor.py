@@ -52,12 +52,11 @@ class Wake:
             await trio.lowlevel.checkpoint()
             return
         self._task = current_task()
+        await wait_task_rescheduled(self._abort)
 
-        def abort(_raise_cancel: object) -> Abort:
-            self._task = None
-            return Abort.SUCCEEDED
-
-        await wait_task_rescheduled(abort)
+    def _abort(self, _raise_cancel: object) -> Abort:
+        self._task = None
+        return Abort.SUCCEEDED
 
 
 class TrioTimer:

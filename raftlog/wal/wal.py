@@ -538,23 +538,22 @@ class Wal:
         return self._sync_job(self._last_round)
 
     def _sync_job(self, claim: int) -> Callable[[], None]:
-        target = self._last_round
         parts = [part for part in self._contents.parts if part.last_round > self._durable]
-        files = self.references.jobs()
+        return partial(self._sync, claim, self._last_round, parts, self.references.jobs())
 
-        def work() -> None:
-            self._check()
-            try:
-                if files:
-                    self.run_all([partial(make_durable, self._fs, self._directory, parts), *files])
-                else:
-                    make_durable(self._fs, self._directory, parts)
-                self._synced_rounds.record_sync(claim, parts)
-            except OSError as error:
-                raise self._refuse(error) from error
-            self._completed.append(target)
-
-        return work
+    def _sync(
+        self, claim: int, target: int, parts: list[Part], files: Sequence[Callable[[], None]]
+    ) -> None:
+        self._check()
+        try:
+            if files:
+                self.run_all([partial(make_durable, self._fs, self._directory, parts), *files])
+            else:
+                make_durable(self._fs, self._directory, parts)
+            self._synced_rounds.record_sync(claim, parts)
+        except OSError as error:
+            raise self._refuse(error) from error
+        self._completed.append(target)
 
     def synced(self, round_number: int) -> None:
         """Report that a sync job which was made after `round_number` was written has returned.

@@ -4,6 +4,7 @@ time-out."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sized
+from functools import partial
 from typing import Generic, Protocol, TypeVar
 
 from partitions.api.framework.byte_budget import ByteBudget
@@ -152,15 +153,14 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         """Run `go_on` when all doubtful leaders are confirmed or refused; at once if there are
         none."""
         doubtful = self._plan.doubtful(self._services.reactor.now_us())
-
-        def confirmed(lost: set[int]) -> None:
-            if not self.done:
-                self._plan.refuse(lost)
-                go_on()
-
         if doubtful:
-            confirm(doubtful, confirmed)
+            confirm(doubtful, partial(self._confirmed, go_on))
         else:
+            go_on()
+
+    def _confirmed(self, go_on: Callable[[], None], lost: set[int]) -> None:
+        if not self.done:
+            self._plan.refuse(lost)
             go_on()
 
     def _read(self) -> None:

@@ -12,6 +12,7 @@ the client then continues there at once, instead of retrying here after its back
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from metadata.cluster.image import Topic
 from partitions.api.data.recompression import recompressed
@@ -220,23 +221,30 @@ class _Produce(Gather[schema.ProduceResponse]):
         assert self.transactional is not None
         answer.error_code, answer.error_message = _OPEN_CODE, _OPEN_MESSAGE
         self.expect()
-
-        def go_on(error: ErrorCode) -> None:
-            if self.done:
-                self.note_refused(topic.name, replica.partition, header, ErrorCode(_OPEN_CODE))
-                return
-            try:
-                if error is not ErrorCode.NONE:
-                    text = "the batch does not belong to an open transaction of its producer"
-                    raise KafkaError(error, text)
-                view = memoryview(records)
-                self._append_checked(topic, replica, view, header, acks, answer)
-            except KafkaError as refusal:
-                self._refuse(topic, answer, refusal.code, refusal.message)
-                self.note_refused(topic.name, replica.partition, header, refusal.code)
-            self.arrived()
-
+        append = partial(self._append_checked, topic, replica, memoryview(records), header, acks)
+        go_on = partial(self._admitted, append, topic, header, answer)
         self.transactional.add(replica, header, go_on)
+
+    def _admitted(
+        self,
+        append: Callable[[_Part], None],
+        topic: Topic,
+        header: BatchHeader,
+        answer: _Part,
+        error: ErrorCode,
+    ) -> None:
+        if self.done:
+            self.note_refused(topic.name, answer.index, header, ErrorCode(_OPEN_CODE))
+            return
+        try:
+            if error is not ErrorCode.NONE:
+                text = "the batch does not belong to an open transaction of its producer"
+                raise KafkaError(error, text)
+            append(answer)
+        except KafkaError as refusal:
+            self._refuse(topic, answer, refusal.code, refusal.message)
+            self.note_refused(topic.name, answer.index, header, refusal.code)
+        self.arrived()
 
     def _append_checked(
         self,

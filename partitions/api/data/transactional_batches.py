@@ -141,19 +141,19 @@ class TransactionalBatches:
         """Ask the coordinator about all of them."""
         if self._producer is None or not self._waiting:
             return
-
-        def answered(error: ErrorCode) -> None:
-            if error in _RETRIED or (
-                error is ErrorCode.CONCURRENT_TRANSACTIONS and self._version < ADDS_VERSION
-            ):
-                error = ErrorCode.NOT_ENOUGH_REPLICAS  # as in Kafka: producers repeat the request
-            error = shown(error, self._version, ABORTABLE_VERSION)
-            for each in self._waiting:
-                self._all.answered(each, error)
-
         # a partition may have thousands of batches in a request
         places = {(each.replica.topic, each.replica.partition) for each in self._waiting}
         adds = self._version >= ADDS_VERSION
         self._admission.ask(
-            self._transactional_id, self._producer, sorted(places), adds=adds, done=answered
+            self._transactional_id, self._producer, sorted(places), adds=adds, done=self._answered
         )
+
+    def _answered(self, error: ErrorCode) -> None:
+        if error in _RETRIED or (
+            error is ErrorCode.CONCURRENT_TRANSACTIONS and self._version < ADDS_VERSION
+        ):
+            error = ErrorCode.NOT_ENOUGH_REPLICAS  # as in Kafka: producers repeat the request
+        error = shown(error, self._version, ABORTABLE_VERSION)
+        waiting, self._waiting = self._waiting, []  # they refer to the request, and have its bytes
+        for each in waiting:
+            self._all.answered(each, error)
