@@ -9,14 +9,18 @@ from __future__ import annotations
 import json
 import os
 import re
+import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 from urllib.parse import parse_qsl, unquote, urlsplit
+
+import trustme
 
 BUCKET, ACCESS_KEY, SECRET_KEY = "tiered", "AKIDOFTHETESTS", "secret/of+the/tests"
 PART_BYTES_MIN = 5 * 1024 * 1024
@@ -39,16 +43,29 @@ class S3Server(ThreadingHTTPServer):
 
     request_queue_size = 128
 
-    def __init__(self) -> None:
+    def __init__(self, authority: Path | None = None) -> None:
+        """With `authority` it speaks TLS, and writes the certificate to trust into that file."""
         super().__init__(("127.0.0.1", 0), _Handler)
-        self.endpoint = f"http://127.0.0.1:{self.server_port}"
+        self.endpoint = f"{'https' if authority else 'http'}://127.0.0.1:{self.server_port}"
+        self._authority = authority
+        if authority is not None:
+            issuer, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            issuer.cert_pem.write_to_path(authority)
+            issuer.issue_cert("127.0.0.1").configure_cert(context)
+            self.socket = context.wrap_socket(
+                self.socket, server_side=True, do_handshake_on_connect=False
+            )
         self.objects: dict[str, bytes] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
         """Those in parts that were neither completed nor aborted."""
         self.operations: list[str] = []
+        self.signed_bytes = 0
+        """Of the bodies that came with their SHA-256."""
         self.page_keys: Callable[[], int] = lambda: 1000
         self.delay_s = 0.0
         self.sent_bytes = 0
+        self.sends_empty_ranges = False
+        """As Azurite does, for one that begins at the end."""
         self.keeps_parts = True
         """Otherwise an object in parts is stored empty: for benchmarks that never read it."""
         self.fault: Callable[[str], tuple[int, str] | None] = lambda operation: None
@@ -58,21 +75,24 @@ class S3Server(ThreadingHTTPServer):
         """A broker's settings: fixed credentials, and this server."""
         account = {"gcs_base_url": self.endpoint, "disable_oauth": True}
         account |= dict.fromkeys(("client_email", "private_key", "private_key_id"), "")
-        return {
+        found = {
             "remote.log.storage.endpoint": self.endpoint,
             "remote.log.storage.access.key": ACCESS_KEY,
             "remote.log.storage.secret.key": json.dumps(account) if scheme == "gs" else SECRET_KEY,
         }
+        if self._authority is not None:
+            found["remote.log.storage.truststore.location"] = str(self._authority)
+        return found
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Clients that give up are part of the tests."""
-        with suppress(ConnectionError):
+        with suppress(ConnectionError, ssl.SSLError):
             raise  # noqa: PLE0704
 
 
 @contextmanager
-def serving() -> Iterator[S3Server]:
-    with without_cloud_variables(), S3Server() as server:
+def serving(authority: Path | None = None) -> Iterator[S3Server]:
+    with without_cloud_variables(), S3Server(authority) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:
@@ -103,6 +123,8 @@ class _Handler(BaseHTTPRequestHandler):
         self.body = self.rfile.read(length)
         if len(self.body) < length:
             raise ConnectionResetError
+        if self.headers.get("x-amz-content-sha256", "UNSIGNED-PAYLOAD") != "UNSIGNED-PAYLOAD":
+            self.server.signed_bytes += length
         self.source = self.headers.get("x-amz-copy-source") or self.headers["x-goog-copy-source"]
         operation = self._operation()
         self.server.operations.append(operation)
@@ -162,7 +184,7 @@ class _Handler(BaseHTTPRequestHandler):
         if data is None:
             return self._error(404, "NoSuchKey")
         first, last = map(int, re.findall(r"[0-9]+", self.headers["Range"]))
-        if first >= len(data):
+        if first >= len(data) + self.server.sends_empty_ranges:
             return self._error(416, "InvalidRange")
         last = min(last, len(data) - 1)
         return self._reply(206, memoryview(data)[first : last + 1], f"{first}-{last}/{len(data)}")

@@ -34,9 +34,11 @@ class Sizes(NamedTuple):
 
 
 @contextmanager
-def running(directory: Path, count: int) -> Iterator[tuple[Brokers, S3Server]]:
+def running(
+    directory: Path, count: int, *, tls: bool = False
+) -> Iterator[tuple[Brokers, S3Server]]:
     """Brokers with default settings, but for the store and how soon they look for work."""
-    with s3_server.serving() as server:
+    with s3_server.serving(directory / "store.pem" if tls else None) as server:
         settings = server.settings() | {
             "remote.log.storage.url": f"s3://{s3_server.BUCKET}",
             "remote.log.manager.task.interval.ms": "250",

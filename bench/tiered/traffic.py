@@ -16,7 +16,7 @@ from statistics import median
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from bench.cluster import client, delete_topics, topic_on
+from bench.cluster import client, cpu_of, delete_topics, topic_on
 from bench.large.brokers import Brokers
 from bench.large.report import GB, Report, progress
 from bench.rounds import Figures, in_turn
@@ -27,11 +27,13 @@ SEGMENT_BYTES = 16 * 1024 * 1024
 """Small, so that uploads go on throughout a short round."""
 REQUEST_S = 0.05
 OLD, NEW = "old", "new"
+USERS = ("loops", "threads", "store")
 
 
 def producing(directory: Path, sizes: Sizes, report: Report) -> None:
-    """Records of 1 KiB at full speed, three replicas, in turn with and without tiering."""
-    with running(directory, 3) as (cluster, server):
+    """Records of 1 KiB at full speed, three replicas, in turn with and without tiering. The
+    store has TLS, as those of the clouds do."""
+    with running(directory, 3, tls=True) as (cluster, server):
         server.keeps_parts = False
         bootstrap = cluster.bootstrap()
 
@@ -40,12 +42,15 @@ def producing(directory: Path, sizes: Sizes, report: Report) -> None:
             topic_on(bootstrap, topic, PARTITIONS, 3, {**own, "segment.bytes": str(SEGMENT_BYTES)})
             cluster.wait_until_led(topic)
             options = {"bootstrap": bootstrap, "topic": topic, "partitions": PARTITIONS}
+            before = _processor_s(cluster)
             made = client(mode="produce", size=1024, seconds=sizes.round_s, **options)
+            after, mb = _processor_s(cluster), max(1, made["delivered"]) * 1024 / 1e6
+            costs = {name: 1000 * (after[name] - before[name]) / mb for name in USERS}
             uploaded = sum([each["remote_bytes"] for each in tiers(cluster, topic)]) if own else 0
             delete_topics(bootstrap, [topic])
-            share = uploaded / max(1, made["delivered"] * 1024)
-            progress(f"round {number}, {side}", mb_per_second=made["mb_per_second"], uploaded=share)
-            return {"mb_per_second": made["mb_per_second"], "uploaded": share}
+            figures = {"mb_per_second": made["mb_per_second"], "uploaded": uploaded / 1e6 / mb}
+            progress(f"round {number}, {side}", **figures, **costs)
+            return figures | costs
 
         found = in_turn(("local", "tiered"), one_round, sizes.rounds, 1)
     rates = found["mb_per_second"]
@@ -58,8 +63,19 @@ def producing(directory: Path, sizes: Sizes, report: Report) -> None:
         without=rates["local"],
         share_uploaded=found["uploaded"]["tiered"],
     )
+    for side in ("local", "tiered"):
+        used = [f"{name} {found[name][side]:.1f}" for name in USERS]
+        report.note(f"  ms of processor for each MB, {side}: {', '.join(used)}")
     if found["uploaded"]["tiered"] < 0.5:
         report.note("  NOT COMPARABLE: most records were not uploaded in the round; raise ROUND_S")
+
+
+def _processor_s(cluster: Brokers) -> dict[str, float]:
+    """Of each of USERS so far. `threads` are the brokers' other than those of their loops."""
+    loops_ns = [Path(f"/proc/{pid}/schedstat").read_text().split()[0] for pid in cluster.pids]
+    loops = sum(map(int, loops_ns)) / 1e9
+    times = loops, sum(map(cpu_of, cluster.pids)) - loops, time.process_time()
+    return dict(zip(USERS, times, strict=True))
 
 
 def replaying(directory: Path, sizes: Sizes, report: Report) -> None:

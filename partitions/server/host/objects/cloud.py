@@ -20,7 +20,7 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from metadata.input import files
 from metadata.settings.tiering.url import StoreUrl, plain_endpoint
-from partitions.server.host.objects.cloud_errors import PAST_THE_END, explained, status_of
+from partitions.server.host.objects.cloud_errors import explained, is_past_the_end
 from partitions.storage.remote.store import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
@@ -76,7 +76,7 @@ class Cloud:
             try:
                 data = self._store.get_range(self._start + key, start=position, length=length or 1)
             except BaseError as error:
-                if status_of(error) != PAST_THE_END:
+                if not is_past_the_end(error):
                     raise
                 return b""
         return data.to_bytes()[:length]
@@ -133,10 +133,18 @@ class Cloud:
             raise explained(error, self._server, key) from None
 
 
+def _variable(name: str) -> str:
+    """Without the line end that a file has left, which the library would send, or panic at."""
+    value = os.environ.get(name, "").strip()
+    if not value.isprintable():
+        raise StoreDenied(f"{name} has a line break, or another character that is not printable")
+    return value
+
+
 def _endpoint_of_environment(scheme: str) -> str:
     for variable in _ENDPOINT_VARIABLES[scheme]:
         try:
-            if endpoint := plain_endpoint(os.environ.get(variable, "")):
+            if endpoint := plain_endpoint(os.environ.get(variable, "").strip()):
                 return endpoint
         except ValueError:
             raise StoreDenied(f"{variable} is not an address like https://HOST:PORT") from None
@@ -150,7 +158,7 @@ def _connect(url: StoreUrl, given: Mapping[str, str], endpoint: str, timeout: ti
         "timeout": timeout,
         "user_agent": "quorate",
     }
-    of_aws = os.environ.get("AWS_CA_BUNDLE") if url.scheme == "s3" else None
+    of_aws = _variable("AWS_CA_BUNDLE") if url.scheme == "s3" else None
     if trusted := given["truststore.location"] or of_aws:
         client["root_certificate"] = _authorities(trusted)
     pauses = timedelta(milliseconds=100), timedelta(seconds=1)
@@ -193,15 +201,21 @@ def _authorities(path: str) -> str:
 
 
 def _s3(given: Mapping[str, str], endpoint: str) -> S3Config:
+    """Over TLS, bodies are not signed, as by Amazon's SDK for Java: their SHA-256 would be most of
+    an upload's processor time. Without TLS, it is what protects them on their way."""
     config: S3Config = {}
+    if not endpoint.startswith("http://") and "AWS_UNSIGNED_PAYLOAD" not in os.environ:
+        config["unsigned_payload"] = True
     if endpoint:
         config["aws_endpoint_url_s3"] = endpoint  # of all names, this one takes precedence
-    if given["region"]:
-        config["region"] = given["region"]
-    if given["access.key"]:
-        config["access_key_id"] = given["access.key"]
-    if given["secret.key"]:
-        config["secret_access_key"] = given["secret.key"]
+    if region := given["region"] or _variable("AWS_REGION") or _variable("AWS_DEFAULT_REGION"):
+        config["region"] = region
+    if key := given["access.key"] or _variable("AWS_ACCESS_KEY_ID"):
+        config["access_key_id"] = key
+    if secret := given["secret.key"] or _variable("AWS_SECRET_ACCESS_KEY"):
+        config["secret_access_key"] = secret
+    if token := _variable("AWS_SESSION_TOKEN"):
+        config["session_token"] = token
     return config
 
 
@@ -211,6 +225,8 @@ def _gcs(given: Mapping[str, str], endpoint: str) -> GCSConfig:
         config["base_url"] = endpoint
     if given["secret.key"]:
         config["service_account_key"] = given["secret.key"]
+    elif path := _variable("GOOGLE_APPLICATION_CREDENTIALS"):
+        config["application_credentials"] = path
     return config
 
 
@@ -218,8 +234,10 @@ def _azure(given: Mapping[str, str], endpoint: str) -> AzureConfig:
     config: AzureConfig = {}
     if endpoint:
         config["endpoint"] = endpoint
-    if given["access.key"]:
-        config["account_name"] = given["access.key"]
-    if given["secret.key"]:
-        config["account_key"] = given["secret.key"]
+    if name := given["access.key"] or _variable("AZURE_STORAGE_ACCOUNT_NAME"):
+        config["account_name"] = name
+    if key := given["secret.key"] or _variable("AZURE_STORAGE_ACCOUNT_KEY"):
+        config["account_key"] = key
+    if token := _variable("AZURE_STORAGE_SAS_TOKEN"):
+        config["sas_key"] = token
     return config

@@ -17,12 +17,12 @@ from partitions.storage.remote.store import (
     StoreUnavailable,
 )
 
-PAST_THE_END = 416
 _STATUS = re.compile(r"status code: ([0-9]{3})")
 _CODE = re.compile(r"(?:<Code>|\(code: )([A-Z][a-z][A-Za-z]{2,48})[<)]")
 _OF_CREDENTIALS = re.compile(
     r"token request|/latest/api/token|/latest/meta-data|/metadata/identity|/computeMetadata/"
 )
+_EMPTY_RANGE = re.compile(r'StartTooLarge|"bytes 0--1/0"')
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 _REGION = "the bucket is in another region: set remote.log.storage.region"
 _MEANINGS = {
@@ -48,15 +48,22 @@ _CAUSES = (
 _PASSING = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
-def status_of(error: Exception) -> int:
+def _status_of(error: Exception) -> int:
     """The status of the response, or 0."""
     found = _STATUS.search(str(error))
     return int(found[1]) if found else 404 if isinstance(error, FileNotFoundError) else 0
 
 
+def is_past_the_end(error: Exception) -> bool:
+    """Does the range begin where the object ends, or later? For the first, Azurite sends an empty
+    range, which the library refuses."""
+    is_refused = _status_of(error) == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE
+    return is_refused or _EMPTY_RANGE.search(str(error)) is not None
+
+
 def explained(error: Exception, server: str, key: str = "") -> StoreError:
     """`server` is how a sentence names the store, and `key` the object that had to exist."""
-    text, status = str(error), status_of(error)
+    text, status = str(error), _status_of(error)
     found = _CODE.search(text)
     code = found[1] if found else ""
     said = f"({' '.join(filter(None, [str(status or ''), code]))})"
@@ -72,7 +79,8 @@ def explained(error: Exception, server: str, key: str = "") -> StoreError:
     if status == HTTPStatus.NOT_FOUND and key:
         return ObjectMissing(f"the object {key} does not exist")
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) or code == "AccessDenied":
-        return StoreDenied(f"{server} denies access {said}: check the credentials and their rights")
+        advice = "check the credentials, their rights, and the bucket's name"
+        return StoreDenied(f"{server} denies access {said}: {advice}")
     if status == HTTPStatus.TOO_MANY_REQUESTS or code in ("SlowDown", "ServerBusy"):
         return StoreUnavailable(f"{server} throttles requests {said}")
     is_passing = status in _PASSING or code in ("RequestTimeout", "NoSuchUpload")

@@ -7,10 +7,12 @@ a store that hangs takes a bounded number. Nobody waits for these threads when t
 
 from __future__ import annotations
 
+import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from queue import SimpleQueue
 from typing import Generic, TypeVar
 
@@ -176,11 +178,18 @@ class StoreThreads:
             for name in ("endpoint", "region", "access.key", "secret.key", "truststore.location")
         }
         if url.scheme == "file":
-            connect: Callable[[], Backend] = partial(Folder, url.path, sync=self._sync)
+            data = live.optional_text("log.dirs")
+            connect: Callable[[], Backend] = partial(_folder, url.path, data, self._sync)
         else:
             connect = partial(_cloud, url, given, timeout_ms)
         readers = partial(live.integer, "remote.log.reader.threads")
         return ThreadedStore(reactor, self, connect, timeout_ms * 1000, readers)
+
+
+def _folder(path: str, data: str | None, sync: bool) -> Backend:
+    if data and Path(os.path.realpath(path)).is_relative_to(os.path.realpath(data)):
+        raise StoreDenied(f"the folder {path} is inside log.dirs, and would be lost with it")
+    return Folder(path, sync=sync)
 
 
 def _cloud(url: StoreUrl, given: dict[str, str], timeout_ms: int) -> Backend:

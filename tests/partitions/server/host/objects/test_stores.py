@@ -44,12 +44,12 @@ def server() -> Iterator[S3Server]:
 
 
 @pytest.fixture
-async def open_store(server: S3Server, nursery: trio.Nursery) -> Open:
+async def open_store(server: S3Server, nursery: trio.Nursery, tmp_path: Path) -> Open:
     reactor, lanes = TrioReactor(), StoreThreads()
     await nursery.start(reactor.run)
 
     def opened(url: str = f"s3://{BUCKET}/in/here", **changed: str) -> ObjectStore:
-        settings = server.settings(url[:2])
+        settings = server.settings(url[:2]) | {"log.dirs": str(tmp_path / "data")}
         settings |= {f"remote.log.storage.{k.replace('_', '.')}": v for k, v in changed.items()}
         return lanes.open(parse_url(url), LiveSettings(settings, 1, MetadataImage), reactor)
 
@@ -118,6 +118,13 @@ async def test_ranges_copies_and_removals(store: ObjectStore) -> None:
     assert isinstance(await ask(store.copy, "c/t/a", "d/t/c"), ObjectMissing)
     assert await ask(store.folders, "") == ("d",)
     assert isinstance(await ask(store.get, "d/../../outside", 0, 1), StoreDenied)
+
+
+async def test_an_empty_range_is_the_end_of_the_object(open_store: Open, server: S3Server) -> None:
+    store, server.sends_empty_ranges = open_store(), True
+    for data in (b"", b"0123"):
+        await put(store, "k", data=data)
+        assert await ask(store.get, "k", len(data), 1) == b""
 
 
 async def test_listings_follow_short_and_empty_pages(
@@ -236,16 +243,38 @@ async def test_a_server_that_is_down_and_a_missing_package(
     assert "pip install obstore" in str(await ask(open_store().get, "k", 0, 1))
 
 
+@pytest.mark.parametrize("end", ["", "\r", "\n"])
 async def test_the_usual_variables_name_endpoint_and_credentials(
-    open_store: Open, server: S3Server
+    open_store: Open, server: S3Server, end: str
 ) -> None:
     os.environ.update(  # until the server ends
-        AWS_ENDPOINT_URL=server.endpoint,
-        AWS_ACCESS_KEY_ID=ACCESS_KEY,
-        AWS_SECRET_ACCESS_KEY=SECRET_KEY,
+        AWS_ENDPOINT_URL=server.endpoint + end,
+        AWS_ACCESS_KEY_ID=ACCESS_KEY + end,
+        AWS_SECRET_ACCESS_KEY=SECRET_KEY + end,
+        AWS_SESSION_TOKEN="token" + end,
+        AWS_DEFAULT_REGION="eu-west-1" + end,
     )
     await put(open_store(endpoint="", access_key="", secret_key=""), "k")
     assert list(server.objects) == ["in/here/k"]
+    os.environ["AWS_SESSION_TOKEN"] = "two\nlines"
+    assert "AWS_SESSION_TOKEN has a line break" in str(await ask(open_store().get, "k", 0, 1))
+
+
+async def test_tls_needs_a_trusted_authority_and_spares_the_signature_of_bodies(
+    open_store: Open, server: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cloud, "RETRIES", 0)
+    await put(open_store(), "k")
+    assert server.signed_bytes == 10
+    with s3_server.serving(authority := tmp_path / "ca.pem") as secure:
+        error = await ask(open_store(endpoint=secure.endpoint).get, "k", 0, 1)
+        assert "its certificate is not trusted" in str(error)
+        trusting = {"endpoint": secure.endpoint, "truststore_location": str(authority)}
+        await put(open_store(**trusting), "k")
+        assert secure.objects == server.objects and not secure.signed_bytes
+        os.environ["AWS_UNSIGNED_PAYLOAD"] = "false"  # until the server ends
+        await put(open_store(**trusting), "k")
+        assert secure.signed_bytes == 10
 
 
 async def test_requests_that_hang_end_in_time_and_do_not_delay_consumers(
@@ -270,6 +299,16 @@ async def test_requests_that_hang_end_in_time_and_do_not_delay_consumers(
     finally:
         released.set()
     assert await ask(store.get, "c/a", 0, 1, background=True) == b"0"
+
+
+@pytest.mark.parametrize("name", ["data", "data/inner", "link"])
+async def test_a_folder_in_the_data_directory_is_refused(
+    open_store: Open, tmp_path: Path, name: str
+) -> None:
+    (tmp_path / "data/inner").mkdir(parents=True)
+    (tmp_path / "link").symlink_to("data/inner")
+    error = await ask(open_store(f"file://{tmp_path}/{name}").put, "k", BytesContent(b""))
+    assert isinstance(error, StoreDenied) and "log.dirs" in str(error)
 
 
 def test_a_file_and_its_directories_are_synced_before_it_counts(
