@@ -30,6 +30,7 @@ from partitions.testing.tiers import BucketWatch, check_deleted, check_objects
 SETTINGS: Final = {
     "remote.log.storage.url": "s3://simulated",
     "remote.log.manager.task.interval.ms": "100",
+    "remote.log.storage.request.timeout.ms": "100",  # only shortens the watch of deleted topics
     "remote.log.manager.copier.thread.pool.size": "3",
 }
 CONFIGS: Final = {

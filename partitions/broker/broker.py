@@ -117,7 +117,6 @@ class Broker:
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
         live = self.live = LiveSettings(live_static(settings, properties), me.node, self._image)
         self.objects = ClusterObjects(reactor, live, properties.cluster_id, open_store)
-        serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node)
         notices = self.leader_notices = LeaderNotices(reactor, rpc, me, self._image)
         self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._drain_if_wanted)
         self.draining = Draining(reactor, rpc, engine, me)
@@ -132,6 +131,8 @@ class Broker:
         self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
         logs = fs, compactor, manager, self.objects
         self.upkeep = LogUpkeep(settings, live, reactor, *logs, control, self._image)
+        newest = self.upkeep.tiering.newest_segments
+        serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, newest)
         configs = ConfigAccess(live, self._image, self.upkeep.tiering, self.objects)
         self.partitions = PartitionAccess(engine, rpc, notices, manager, transport.refuses)
         local = self.partitions, self.store_copy, configs

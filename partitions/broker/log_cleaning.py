@@ -168,6 +168,7 @@ def _tiering_limits(live: LiveSettings) -> Limits:
         live.integer("remote.log.manager.task.interval.ms") * 1000,
         min(live.integer("remote.log.manager.copier.thread.pool.size"), UPLOADS_MAX),
         live.integer("remote.log.manager.copy.max.bytes.per.second"),
+        live.integer("remote.log.storage.request.timeout.ms") * 1000,
     )
 
 

@@ -11,11 +11,15 @@ the topic is only forgotten when its folder has stayed empty for a while, with n
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 from partitions.storage.remote.calls import page_of
 from partitions.storage.remote.store import ObjectStore
 from partitions.tiering.turns import Turns, grace_us
 from raftlog.seams import Reactor
+
+LISTING_INTERVALS: Final = 30
+"""Between two listings of a folder that was empty."""
 
 
 class DeletedTopic:
@@ -39,14 +43,15 @@ class DeletedTopic:
         self._turns = turns
         self._forget = forget
         self._due_us = 0
-        self._is_quiet = False
-        """The folder was empty at the last look, and all brokers have been heard since."""
+        self._quiet_us: int | None = None
+        """Since then the folder was empty at each listing, and all brokers have been heard."""
         self._all_heard = False
 
     def look(self, all_heard: bool) -> None:
         """To be called periodically. `all_heard`: no broker is fenced."""
         self._all_heard = all_heard
-        self._is_quiet &= all_heard
+        if not all_heard:
+            self._quiet_us = None
         if self._reactor.now_us() >= self._due_us:
             self._turns.add(self)
 
@@ -54,12 +59,14 @@ class DeletedTopic:
         """Remove a page of objects."""
         keys, _ = await page_of(self._store, self._prefix, "")
         if keys:
-            self._is_quiet = False
+            self._quiet_us = None
             await self._turns.remove(self._store, keys)
             return True
-        if self._is_quiet:
+        now_us, limits = self._reactor.now_us(), self._turns.limits()
+        if self._quiet_us is None and self._all_heard:
+            self._quiet_us = now_us
+        if self._quiet_us is not None and now_us >= self._quiet_us + grace_us(limits):
             self._forget()
         else:
-            self._is_quiet = self._all_heard
-            self._due_us = self._reactor.now_us() + grace_us(self._turns.limits())
+            self._due_us = now_us + LISTING_INTERVALS * limits.interval_us
         return False

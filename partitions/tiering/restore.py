@@ -39,14 +39,14 @@ class Restore:
         try:
             sources = await self._next()
             copies = [each._replace(prefix=self._prefix, term=TERM) for each in sources]
-            await Call[None](partial(self._copy_all, sources, copies))
+            count = await Call[int](partial(self._copy_all, sources, copies))
         except ObjectMissing as error:
             self._segments = None
             raise ObjectMissing(
                 f"the restore cannot go on: {error}. `quorate topic trim` gives up the records "
                 "before an offset"
             ) from None
-        return copies
+        return copies[:count]
 
     async def _next(self) -> list[RemoteSegment]:
         if self._segments is None:
@@ -65,19 +65,22 @@ class Restore:
         self,
         sources: list[RemoteSegment],
         copies: list[RemoteSegment],
-        done: Callable[[StoreError | None], None],
+        done: Callable[[int | StoreError], None],
     ) -> None:
-        results: list[StoreError | None] = []
+        """The result is the number of copies before the first failure, or that failure if there are
+        none: the records before a missing object can be read."""
+        results: dict[int, StoreError | None] = {}
 
-        def copied(result: StoreError | None) -> None:
-            results.append(result)
+        def copied(at: int, result: StoreError | None) -> None:
+            results[at] = result
             if len(results) == len(sources):
-                done(next(filter(None, results), None))
+                failed = [number for number, error in results.items() if error is not None]
+                done(results[0] or min(failed, default=len(sources)))
 
-        for source, copy in zip(sources, copies, strict=True):
-            run(self._copy(source, copy), copied)
+        for at, (source, copy) in enumerate(zip(sources, copies, strict=True)):
+            run(self._copy(source, copy), partial(copied, at))
         if not sources:
-            done(None)
+            done(0)
 
     async def _copy(self, source: RemoteSegment, copy: RemoteSegment) -> None:
         try:

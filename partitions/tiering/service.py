@@ -10,8 +10,9 @@ from typing import Final, NamedTuple
 from metadata.cluster.image import MetadataImage, Topic
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.folders import partition_prefix, topic_prefix
+from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
 from partitions.storage.remote.manifest import TopicFacts
+from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.deleted_topics import DeletedTopic
 from partitions.tiering.leader import Surroundings, TierLeader
 from partitions.tiering.turns import Job
@@ -43,6 +44,8 @@ class PartitionTiers(NamedTuple):
     lag_bytes: int
     restoring: bool
     problem: str | None
+    open_transaction: int | None
+    """The first offset of one for whose end the next upload waits."""
 
 
 class Tiering:
@@ -91,6 +94,7 @@ class Tiering:
         self._look_at_deleted(image)
         for topic_id in sorted(image.remote_topics.keys() & image.topics.keys()):
             yield from self._look_at_topic(image, image.topics[topic_id])
+        self._with_damage()
         if not self._failing():
             self.turns.all_is_well()
 
@@ -161,6 +165,29 @@ class Tiering:
         jobs: list[Job] = [each for each in self.leaders.values() if each.leads]
         return [job for job in (*jobs, *self.deleted.values()) if job.problem]
 
+    def _with_damage(self) -> list[PartitionReplica]:
+        """The replicas in which a read has met a bad object. Forgets those that are not needed."""
+        damage, found = self._manager.remote.damage, []
+        for folder in sorted(damage):
+            replica = self._manager.replica(*partition_of(folder))
+            if replica is not None and self._damage_of(replica):
+                found.append(replica)
+            else:
+                del damage[folder]
+        return found
+
+    def _damage_of(self, replica: PartitionReplica) -> str:
+        folder = partition_prefix(self._cluster.cluster_id, replica.topic_id, replica.partition)
+        found = self._manager.remote.damage.get(folder)
+        if found is None or not replica.log.tier.segments.names(found.segment.data_key):
+            return ""
+        end = found.segment.end
+        return (
+            f"offsets {found.segment.base} to {end - 1} cannot be read: {found.text}. Put it back, "
+            f"or give up all records before {end}: `quorate topic trim {replica.topic} --partition "
+            f"{replica.partition} --before {end}`"
+        )
+
     def problem(self) -> str:
         """A sentence about what fails on this broker; empty if nothing does."""
         failing = self._failing()
@@ -168,24 +195,39 @@ class Tiering:
             more = f" and {len(failing) - 1} more" if len(failing) > 1 else ""
             work = f"{failing[0].name}{more}"
             return f"tiered storage fails for {work}, and local data is kept: {failing[0].problem}"
-        unread = self._manager.remote.last_error
-        return f"the last read from tiered storage has failed: {unread}" if unread else ""
+        if unread := self._manager.remote.last_error:
+            return f"the last read from tiered storage has failed: {unread}"
+        for first in (damaged := self._with_damage())[:1]:
+            name = f"{first.topic}-{first.partition}"
+            more = f" (and {len(damaged) - 1} more)" if len(damaged) > 1 else ""
+            return f"tiered storage has a bad object of {name}{more}: {self._damage_of(first)}"
+        return ""
 
     def tiers_of(self, replica: PartitionReplica) -> PartitionTiers:
         """The state of a replica that leads."""
         log, leader = replica.log, self.leaders.get(replica.group)
         config, remote = replica.config, log.tier.segments
         copies = config.remote_storage_enable and not config.remote_log_copy_disable
+        lag, stable = log.upload_lag() if copies else (0, 0), replica.last_stable_offset
+        is_held = lag[0] and stable < replica.high_watermark and log.next_sealed(stable) is None
+        problem = leader.problem if leader is not None and leader.leads else ""
         return PartitionTiers(
             log.local_start_offset,
             log.size_bytes,
             log.tier.end,
             remote.size_bytes,
             len(remote),
-            *(log.upload_lag() if copies else (0, 0)),
+            *lag,
             replica.is_restoring,
-            leader.problem or None if leader is not None and leader.leads else None,
+            problem or self._damage_of(replica) or None,
+            stable if is_held else None,
         )
+
+    def newest_segments(self) -> Iterator[RemoteSegment]:
+        """The last remote segment of each partition that is led here."""
+        for leader in self.leaders.values():
+            if leader.leads and (segments := leader.replica.log.tier.segments):
+                yield segments[-1]
 
     def led(self, topic_id: bytes) -> list[PartitionReplica]:
         """The replicas of a topic that lead here, if it is tiered or ever was."""

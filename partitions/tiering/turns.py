@@ -25,11 +25,12 @@ WARNING_US: Final = 60_000_000
 
 
 class Limits(NamedTuple):
-    """The broker's settings `remote.log.manager.*`."""
+    """The broker's settings `remote.log.manager.*`, and the time limit of a request."""
 
     interval_us: int
     at_once: int
     bytes_per_second: int
+    request_us: int
 
 
 @dataclass(slots=True)
@@ -161,5 +162,6 @@ class Turns:
 
 
 def grace_us(limits: Limits) -> int:
-    """A time after which a request that has failed is not expected to take effect any more."""
-    return 30 * limits.interval_us
+    """A time after which a request that has failed is not expected to take effect any more.
+    It is longer than the time limit of a copy."""
+    return 30 * max(limits.interval_us, limits.request_us)

@@ -131,14 +131,16 @@ def check_store(
     wanted = plain_url(changed.get(URL) or "")
     if URL not in changed or former in (None, wanted):
         return
-    names = sorted(set(image.remote_topics.values()))
+    had_objects = image.remote_topics.items()
+    names = sorted({name + " (deleted)" * (key not in image.topics) for key, name in had_objects})
     if not names or (wanted and plain_url(changed.get(MOVED_FROM) or "") == former):
         return
     more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
     raise _invalid(
         f"{URL} cannot be {'changed' if wanted else 'removed'}: {former} has the data of "
         f"{', '.join(names[:_NAMES_SHOWN])}{more}. If you have copied all objects to another URL, "
-        f"set that together with {MOVED_FROM}={former}"
+        f"set that together with {MOVED_FROM}={former}. A deleted topic counts until its folder "
+        "has stayed empty, by default for 15 minutes"
     )
 
 

@@ -110,6 +110,8 @@ def _sort(name: str, text: str, result: Translation) -> None:
     except InvalidConfig as error:
         if _SECURITY.search(name) and not _AS_A_CLIENT.fullmatch(name):
             why = error.message if definition else "quorate has no such setting"
+            if name.startswith("rsm.config."):
+                why = "tiered storage needs no plug-in here; use remote.log.storage.* instead"
             result.refused[name] = f"this is about security, and cannot be honoured: {why}"
         elif definition is None or _is_a_missing_feature(definition, text):
             result.ignored.append(name)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from typing import NamedTuple
+from urllib.parse import unquote
 
 SCHEMES = ("s3", "gs", "az", "file")
 PATH_CHARACTERS_MAX = 200
@@ -17,6 +18,7 @@ _ENDPOINT = re.compile(
     r"https?://([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(:[0-9]{1,5})?(/[\w./-]{0,200})?",
     re.ASCII,
 )
+_ESCAPES = {ord(each): f"%{ord(each):X}" for each in "%?#"}
 _CREDENTIALS = (
     "credentials belong into remote.log.storage.access.key and remote.log.storage.secret.key, or "
     "into the brokers' environment"
@@ -34,7 +36,7 @@ class StoreUrl(NamedTuple):
 
     def __str__(self) -> str:
         if self.scheme == "file":
-            return f"file://{self.path}"
+            return re.sub(" $", "%20", f"file://{self.path.translate(_ESCAPES)}")
         return f"{self.scheme}://{self.bucket}/{self.path}".rstrip("/")
 
 
@@ -47,22 +49,26 @@ def parse_url(text: str) -> StoreUrl:
     if not found or scheme not in SCHEMES:
         raise ValueError("it must begin with s3://, gs://, az:// or file://")
     if "?" in rest or "#" in rest or ("@" in rest and not rest.startswith("/")):
-        raise ValueError(f"it has no user and no parameters; {_CREDENTIALS}")
+        raise ValueError(f"it must have no user and no parameters; {_CREDENTIALS}")
     bucket, _, path = rest.partition("/")
+    if scheme == "file":
+        path = unquote(path, errors="surrogateescape")
     parts = [part for part in path.split("/") if part]
     if {".", ".."} & set(parts):
-        raise ValueError("its path has no parts `.` and `..`")
+        raise ValueError("its path must have no parts `.` and `..`")
     if scheme == "file":
         if bucket or not parts or not path.isprintable():
             raise ValueError("a folder is given by its absolute path, as in file:///mnt/tiered")
         return StoreUrl(scheme, "", "/" + "/".join(parts))
     if not _BUCKET.fullmatch(bucket):
         raise ValueError(
-            "it begins with the name of a bucket; a server and its port belong into "
+            "it must begin with the name of a bucket; a server and its port belong into "
             "remote.log.storage.endpoint"
         )
     if len(path) > PATH_CHARACTERS_MAX or not all(map(_PART.fullmatch, parts)):
-        raise ValueError(f"its path has up to {PATH_CHARACTERS_MAX} of a-z A-Z 0-9 . _ = + - /")
+        raise ValueError(
+            f"its path may only have a-z A-Z 0-9 . _ = + - /, and {PATH_CHARACTERS_MAX} of them"
+        )
     return StoreUrl(scheme, bucket, "/".join(parts))
 
 

@@ -43,6 +43,9 @@ from raftlog.seams import Timer
 from raftlog.types import Buffer
 
 LEADER_HINT_VERSION = 12
+STORAGE_ERROR_VERSION = 6
+"""Earlier clients do not know KAFKA_STORAGE_ERROR, and would give up. They get an error that they
+retry, as from Kafka."""
 RACK_CHARACTERS_MAX = 255
 """Limit of `broker.rack`: no replica is in a rack with a longer name."""
 READ_BYTES_MAX = 4 * 1024 * 1024
@@ -378,9 +381,13 @@ class FetchPlan:
 
     def failed(self, target: Target, error: KafkaError) -> _Part:
         """The answer with an error."""
+        code = error.code
+        if code is ErrorCode.KAFKA_STORAGE_ERROR:
+            if self._context.api_version < STORAGE_ERROR_VERSION:
+                code = ErrorCode.NOT_LEADER_OR_FOLLOWER
         answer = _Part(
             partition_index=target.index,
-            error_code=error.code.value,
+            error_code=code.value,
             high_watermark=NO_OFFSET,
             last_stable_offset=NO_OFFSET,
             log_start_offset=NO_OFFSET,

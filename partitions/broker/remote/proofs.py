@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import islice
 from typing import Any
 
 from metadata.cluster.errors import ErrorCode
@@ -9,6 +12,7 @@ from metadata.quorum.store_proofs import ARGUMENTS, PROVE_STORE, STEP_US, Step
 from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.broker.remote.objects import ClusterObjects
 from partitions.storage.remote.folders import cluster_prefix, mark_key
+from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.store import (
     BytesContent,
     Listing,
@@ -19,13 +23,20 @@ from partitions.storage.remote.store import (
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
+SAMPLES_MAX = 8
+"""Partitions of a broker whose objects are looked for when the store has moved."""
 _MARK = b"The brokers of this cluster upload only where they see this object. Do not delete it.\n"
 
 
 def serve_proofs(
-    rpc: Rpc, reactor: Reactor, objects: ClusterObjects, cluster_id: str, node: int
+    rpc: Rpc,
+    reactor: Reactor,
+    objects: ClusterObjects,
+    cluster_id: str,
+    node: int,
+    newest: Callable[[], Iterable[RemoteSegment]],
 ) -> None:
-    """Answer the controller, on every broker."""
+    """Answer the controller, on every broker. `newest`: segments that another URL must have."""
 
     def take(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         step, url, token, other = arguments
@@ -37,7 +48,10 @@ def serve_proofs(
         folder = f"{cluster_prefix(cluster_id)}/proofs"
         own, others = (f"{folder}/{token.hex()}-{each}" for each in (node, other))
         reply = _Reply(reactor, on_answer)
-        if step is Step.WRITE:
+        if step is Step.WRITE and url != objects.url:
+            write = partial(store.put, own, BytesContent(token), reply.wrote)
+            _find(store, [*islice(newest(), SAMPLES_MAX)], write, reply)
+        elif step is Step.WRITE:
             store.put(own, BytesContent(token), reply.wrote)
         elif step is Step.READ:
             _read(store, others, token, other, reply)
@@ -68,6 +82,29 @@ class _Reply:
         self._timer.cancel()
         if on_answer is not None:
             on_answer(Answer(None, ErrorCode.INVALID_CONFIG.value if problem else None, problem))
+
+
+def _find(
+    store: ObjectStore, segments: list[RemoteSegment], then: Callable[[], object], reply: _Reply
+) -> None:
+    """Go on if the store has the last bytes of these segments."""
+    if not segments:
+        then()
+        return
+    segment = segments.pop()
+
+    def got(data: bytes | StoreError) -> None:
+        if isinstance(data, ObjectMissing) or data == b"":
+            reply.tell(
+                f"does not find all of {segment.data_key} there: stop the uploads, and copy every "
+                "object with its key"
+            )
+        elif isinstance(data, StoreError):
+            reply.tell(f"cannot read: {data}")
+        else:
+            _find(store, segments, then, reply)
+
+    store.get(segment.data_key, segment.size - 1, 1, got, background=True)
 
 
 def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply) -> None:

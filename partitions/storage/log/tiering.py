@@ -19,12 +19,17 @@ class TieredLog(TrimmedLog):
 
     __slots__ = ()
 
+    def next_sealed(self, stable_offset: int) -> BatchFile | None:
+        """The file in which the remote tier ends, if it is sealed and below this offset."""
+        file = self.file_at(max(self.tier.end, self.log_start_offset))
+        return None if file is self._segments[-1] or file.end_offset > stable_offset else file
+
     def next_upload(self, stable_offset: int) -> Upload | None:
         """The rest of the sealed file in which the remote tier ends, if it is below the last stable
         offset. Another leader may have rolled elsewhere. A read like any other under `nowait`."""
         tiered_end, start = self.tier.end, max(self.tier.end, self.log_start_offset)
-        file = self.file_at(start)
-        if self.is_restoring or file is self._segments[-1] or file.end_offset > stable_offset:
+        file = self.next_sealed(stable_offset)
+        if self.is_restoring or file is None:
             return None
         base = start if start == tiered_end else max(tiered_end, file.place_before(start).offset)
         scan = self._find_aborted(base, file)

@@ -29,6 +29,12 @@ def partition_prefix(cluster_id: str, topic_id: bytes, partition: int) -> str:
     return f"{topic_prefix(cluster_id, topic_id)}/{partition}"
 
 
+def partition_of(prefix: str) -> tuple[bytes, int]:
+    """The topic's id and the number in a partition's folder."""
+    _, topic_id, partition = prefix.split("/")
+    return bytes.fromhex(topic_id), int(partition)
+
+
 def mark_key(cluster_id: str) -> str:
     """The object which says that the brokers have proven to share this store."""
     return f"{cluster_prefix(cluster_id)}/cluster"

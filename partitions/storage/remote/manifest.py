@@ -171,17 +171,6 @@ def read_manifest(
     run(_whole(store, prefix), done)
 
 
-def read_summary(
-    store: ObjectStore, prefix: str, done: Callable[[Manifest | StoreError], None]
-) -> None:
-    """The same from the head alone, without `segments`."""
-
-    async def summary() -> Manifest:
-        return (await newest_head(store, prefix))[0]
-
-    run(summary(), done)
-
-
 async def _whole(store: ObjectStore, prefix: str) -> Manifest:
     manifest, page = await newest_head(store, prefix)
     pages = [page]

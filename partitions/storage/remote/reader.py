@@ -39,6 +39,8 @@ IDLE_US = 30_000_000
 """A piece that is not used for this time is freed."""
 SWEEP_US = 250_000
 WARNING_US = 60_000_000
+ERROR_US = 300_000_000
+"""A failure of the store is reported for this time, unless a request succeeds."""
 
 
 class RemoteLimits(NamedTuple):
@@ -58,6 +60,14 @@ class RemoteCounters:
     """Waits that ended with an error."""
     damaged: int = 0
     """Requests whose object was missing, or not as it was uploaded."""
+
+
+class Damage(NamedTuple):
+    """A piece whose object was missing, or not as it was uploaded."""
+
+    segment: RemoteSegment
+    number: int
+    text: str
 
 
 class RemoteWouldBlock(WouldBlock):
@@ -88,8 +98,9 @@ class RemoteReader:
         self.store: ObjectStore | None = None
         self.limits = limits or RemoteLimits()
         self.counters = RemoteCounters()
-        self.last_error = ""
-        """Why the last request has failed; empty after a success."""
+        self.damage: dict[str, Damage] = {}
+        """The first in each partition's folder, until that piece is read. Its reporter removes
+        what the logs no longer name."""
         self.running = 0
         self._reactor = reactor
         self._turns = turns
@@ -99,6 +110,7 @@ class RemoteReader:
         self._waits: OrderedDict[Wait, None] = OrderedDict()
         self._woken = 0
         """Waits that have ended, and still hold their pieces."""
+        self._error, self._error_us = "", 0
         self._quiet_until_us = 0
         self._sweeps = False
 
@@ -106,6 +118,11 @@ class RemoteReader:
     def size_bytes(self) -> int:
         """The memory in use."""
         return self._cache.size
+
+    @property
+    def last_error(self) -> str:
+        """Why the store has failed the last request, if that was lately."""
+        return self._error if self._reactor.now_us() < self._error_us + ERROR_US else ""
 
     # --- reading
 
@@ -138,7 +155,9 @@ class RemoteReader:
     def _checked(self, piece: Piece, index: RemoteIndex) -> bytes | None:
         if piece.data is not None and not piece.is_checked:
             piece.is_checked = index.has_chunk(piece.number, piece.data)
-            if not piece.is_checked:
+            if piece.is_checked:
+                self._is_sound(piece)
+            else:
                 self._cache.empty(piece)
                 self._damaged(piece, f"the checksum of the bytes from {piece.position} on is wrong")
         return piece.data
@@ -297,8 +316,11 @@ class RemoteReader:
 
     def _finished(self, piece: Piece, result: bytes | StoreError) -> None:
         self.running -= 1
-        if isinstance(result, StoreError):
-            self.counters.damaged += isinstance(result, ObjectMissing)
+        self._error = ""
+        if isinstance(result, ObjectMissing):
+            self._lost(piece, str(result))
+        elif isinstance(result, StoreError):
+            self._error, self._error_us = str(result), self._reactor.now_us()
             self._fail(piece, str(result))
         else:
             self.counters.read_bytes += len(result)
@@ -313,6 +335,7 @@ class RemoteReader:
         try:
             if piece.number == INDEX:
                 piece.index = RemoteIndex(piece.segment, data)
+                self._is_sound(piece)
             elif len(data) == piece.length:
                 piece.data = data
             else:
@@ -320,15 +343,25 @@ class RemoteReader:
         except ValueError as error:
             self._damaged(piece, str(error))
             return
-        self.last_error = ""
         self._cache.use(piece, self._reactor.now_us())
 
     def _damaged(self, piece: Piece, text: str) -> None:
+        self._lost(piece, f"the object {piece.key} is damaged: {text}")
+
+    def _lost(self, piece: Piece, text: str) -> None:
         self.counters.damaged += 1
-        self._fail(piece, f"the object {piece.key} is damaged: {text}")
+        found = Damage(piece.segment, piece.number, text)
+        folder = piece.segment.prefix
+        self.damage[folder] = min(found, self.damage.get(folder, found))
+        self._fail(piece, text)
+
+    def _is_sound(self, piece: Piece) -> None:
+        known = self.damage.get(piece.segment.prefix)
+        if known is not None and (known.segment, known.number) == (piece.segment, piece.number):
+            del self.damage[piece.segment.prefix]
 
     def _fail(self, piece: Piece, text: str) -> None:
-        self.last_error = piece.failure = text
+        piece.failure = text
         piece.asked_us = self._reactor.now_us()
         self._failed[piece] = None
         self._warn(text)

@@ -110,6 +110,11 @@ def test_what_cannot_be_honoured_is_refused(name, text):
     assert "hidden-word" not in "".join(found.problems())
 
 
+def test_the_keys_of_a_plug_in_for_tiered_storage_point_to_ours():
+    name = "rsm.config.storage.aws.secret.access.key"
+    assert "remote.log.storage.*" in translate(COMBINED | {name: "word"}).refused[name]
+
+
 def test_the_rest_is_named_in_one_warning():
     rest = {
         "num.network.threads": "8",

@@ -13,81 +13,22 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from cli.kafka import health, survey
 from jepsen.mutants import MUTANTS
 from partitions.client import configs
 from partitions.client.configs import ResourceType
 from partitions.ops import tiers
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
-from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.manifest import Manifest
-from partitions.storage.remote.store import StoreDenied, StoreUnavailable
+from partitions.storage.remote.store import StoreDenied
 from partitions.testing.bucket import Fate
-from partitions.testing.cluster import SimCluster
-from partitions.testing.consumer import Consumer, visible
+from partitions.testing.consumer import visible
 from partitions.testing.copies import Violation
-from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US, address_of
-from partitions.testing.tiers import check_deleted, check_objects, folder_of, stored_manifest
+from partitions.testing.tiers import check_deleted, check_objects, stored_manifest
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
-
-TOPIC = "t"
-ON = {"remote.storage.enable": "true", "segment.bytes": "1024", "local.retention.bytes": "1"}
-OFF = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
-GONE = StoreUnavailable("the store does not respond")
-
-
-class Rig:
-    """Each record fills a segment."""
-
-    def __init__(self, nodes: int = 1, **more: str) -> None:
-        settings = {
-            "remote.log.storage.url": "s3://bucket",
-            "remote.log.manager.task.interval.ms": "100",
-            **{name.replace("_", "."): value for name, value in more.items()},
-        }
-        self.cluster = SimCluster(1, nodes, settings=settings, whole_trace=False)
-        self.bucket = self.cluster.world.bucket
-        self.client = self.cluster.client()
-        self.cluster.start()
-
-    def run(self, story: Coroutine[Any, Any, None]) -> None:
-        with quiet_logs():
-            self.cluster.run(story)
-
-    async def create(self, own: dict[str, str] = ON, partitions: int = 1) -> None:
-        await self.client.create_topic(TOPIC, partitions, len(self.cluster.brokers), own)
-        self.folder = folder_of(self.cluster, TOPIC)
-
-    async def write(self, count: int, partition: int = 0) -> None:
-        for _ in range(count):
-            now_ms = self.cluster.reactor.wall_ms()
-            batch = build_batch([Record(value=bytes(1000))], base_timestamp=now_ms)
-            await self.client.produce(TOPIC, partition, bytes(batch))
-
-    async def alter(self, changes: dict[str, str]) -> None:
-        await configs.alter(self.client, ResourceType.TOPIC, {TOPIC: changes})
-
-    async def until(self, is_done: Callable[[], object]) -> None:
-        while not is_done():
-            await self.cluster.sleep(US // 50)
-
-    async def offsets(self) -> list[int]:
-        consumer = Consumer(self.client, TOPIC, 1)
-        await consumer.read_to_end()
-        return [offset for offset, value in enumerate(consumer.values[0]) if value is not None]
-
-    @property
-    def leader(self) -> PartitionReplica:
-        broker = self.cluster.leader(TOPIC, 0)
-        assert broker is not None
-        return self.cluster.replicas(TOPIC, 0)[broker.node]
-
-    def keys(self, suffix: str = "") -> list[str]:
-        found = [key for key in self.bucket.objects if key.startswith(self.folder)]
-        return sorted(key for key in found if key.endswith(suffix))
+from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig
 
 
 def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> None:
@@ -140,9 +81,6 @@ def test_the_newest_segment_of_an_idle_log_is_uploaded_when_it_is_old() -> None:
 def test_without_the_store_data_stays_health_says_why_and_requests_and_lines_are_few() -> None:
     rig = Rig(remote_log_manager_copier_thread_pool_size="1")
 
-    async def reasons() -> list[str]:
-        return list(health.summarize(await survey.survey(rig.client))["reasons"])
-
     async def story() -> None:
         await rig.create(partitions=8)
         await check_objects(rig.cluster, TOPIC, 8)
@@ -154,14 +92,14 @@ def test_without_the_store_data_stays_health_says_why_and_requests_and_lines_are
         turns = 2 * 2 * 10 + 1  # a pause is at least half an interval
         assert rig.bucket.requests.total() - before <= 2 * turns
         assert rig.leader.local_start_offset == 0 and await rig.offsets() == [0, 1, 2]
-        assert await reasons() == [
+        assert await rig.reasons() == [
             f"broker 1: tiered storage fails for t-0 and 7 more, and local data is kept: {GONE}"
         ]
         rig.bucket.fail(None)
         await check_objects(rig.cluster, TOPIC, 8)
         await rig.until(lambda: rig.leader.local_start_offset == 2)
         await rig.cluster.sleep(US // 5)
-        assert await reasons() == []
+        assert await rig.reasons() == []
 
     with capture_logs() as lines:
         rig.cluster.run(story())
@@ -267,6 +205,56 @@ def test_a_deleted_topics_objects_go_after_an_outage_of_the_store_and_of_the_con
         await check_objects(rig.cluster, TOPIC, 1)
 
     rig.run(story())
+
+
+@pytest.mark.soak
+def test_a_deleted_topics_folder_is_watched_for_longer_than_a_request_takes() -> None:
+    rig = Rig(remote_log_storage_request_timeout_ms="500")
+
+    async def story() -> None:
+        await rig.create()
+        await rig.client.delete_topic(TOPIC)
+        await rig.cluster.sleep(20 * US // 2)  # the time limit of a copy
+        rig.bucket.objects[f"{rig.folder}/0/late.log"] = b"late"
+        await rig.cluster.sleep(4 * US)
+        assert not rig.keys()
+        await check_deleted(rig.cluster)
+
+    rig.run(story())
+
+
+@pytest.mark.soak
+def test_an_hour_without_the_store_only_delays_the_uploads() -> None:
+    rig = Rig(remote_log_manager_task_interval_ms="30000")
+    now_us, minutes = rig.cluster.reactor.now_us, 60
+
+    async def time_of_a_record(offset: int) -> int:
+        begin_us = now_us()
+        await rig.write(1)
+        assert (await rig.client.fetch(TOPIC, 0, offset)).records
+        return now_us() - begin_us
+
+    async def story() -> None:
+        await rig.create()
+        usual_us = max([await time_of_a_record(offset) for offset in range(3)])
+        await rig.until(lambda: rig.leader.local_start_offset == 2)
+        rig.bucket.fate = lambda what, key, random: Fate(30 * US, None, GONE)
+        before = rig.bucket.requests.total()
+        for minute in range(minutes):
+            assert await time_of_a_record(3 + minute) <= 2 * usual_us
+            await rig.cluster.sleep(60 * US)
+        assert rig.bucket.requests.total() - before <= 2 * minutes
+        assert (rig.leader.local_start_offset, rig.leader.log.upload_lag()[0]) == (2, minutes)
+        assert await rig.reasons() == [
+            f"broker 1: tiered storage fails for t-0, and local data is kept: {GONE}"
+        ]
+        rig.bucket.fail(None)
+        await rig.cluster.sleep(4 * 30 * US)  # a request that hangs, a pause, two looks
+        assert rig.leader.local_start_offset == 2 + minutes and await rig.reasons() == []
+        await check_objects(rig.cluster, TOPIC, 1)
+        assert await rig.offsets() == [*range(3 + minutes)]
+
+    rig.run(story(), limit_us=2 * minutes * 60 * US)
 
 
 @pytest.mark.soak

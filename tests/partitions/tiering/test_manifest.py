@@ -13,7 +13,6 @@ from partitions.storage.remote.manifest import (
     head_key,
     page_key,
     read_manifest,
-    read_summary,
 )
 from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSegment
 from partitions.storage.remote.store import ObjectMissing, StoreError
@@ -50,10 +49,9 @@ class Rig:
         assert self.reactor.run_until(lambda: bool(ended), limit_us=1 << 40)
         assert ended == [None]
 
-    def read(self, how: object = read_manifest) -> Manifest | StoreError:
+    def read(self) -> Manifest | StoreError:
         found: list[Manifest | StoreError] = []
-        assert callable(how)
-        how(self.store, PREFIX, found.append)
+        read_manifest(self.store, PREFIX, found.append)
         assert self.reactor.run_until(lambda: bool(found), limit_us=1 << 40)
         return found[0]
 
@@ -72,7 +70,6 @@ def test_each_change_is_read_back_and_costs_the_same_at_any_length() -> None:
         sizes.append(sum(map(len, rig.objects.values())) - before)
         assert rig.read() == manifest(0, 10 * count, segments(0, count))
     assert sizes[-PAGE:] == sizes[-2 * PAGE : -PAGE]
-    assert rig.read(read_summary) == manifest(0, 190, NO_SEGMENTS)
 
 
 def test_a_new_leader_keeps_the_pages_and_a_deposed_one_never_wins() -> None:

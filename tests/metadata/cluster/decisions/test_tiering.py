@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import PurePosixPath
+
 import pytest
 
 from metadata.cluster import records as r
@@ -19,6 +21,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.settings import BrokerLayers, broker_definition, topic_config
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.tiering import ENABLE, MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS, URL
+from metadata.settings.tiering.url import parse_url
 from tests.metadata.cluster.samples import after, cluster, uuid
 
 TOPIC = r.ConfigResource(r.ResourceType.TOPIC, "t")
@@ -104,6 +107,8 @@ def test_the_url_stays_under_the_data_unless_that_was_moved() -> None:
         changed(image, r.ConfigResource(r.ResourceType.BROKER, "0"), {URL: "s3://new"})
     moved = changed(image, ALL, {URL: "s3://new", MOVED_FROM: "s3://bucket"})
     assert moved.config(ALL)[URL] == "s3://new"
+    with pytest.raises(MetadataError, match=r"has the data of t \(deleted\)"):
+        changed(after(image, [r.TopicDeleted(uuid(1))]), ALL, {URL: "s3://new"})
 
 
 def test_what_a_topic_is_restored_from_never_changes() -> None:
@@ -132,6 +137,9 @@ def test_what_a_topic_is_restored_from_never_changes() -> None:
         (URL, "https://sesame.example/bucket", "belongs into remote.log.storage.endpoint"),
         (URL, "file://sesame/folder", "absolute path"),
         (URL, "file:///a/../sesame", "no parts"),
+        (URL, "file:///a/%2E%2e%2Fsesame", "no parts"),
+        (URL, "file:///sesame%00", "absolute path"),
+        (URL, "s3://bucket/sesame%20", "may only have"),
         (URL, "sesame", "must begin with"),
         ("remote.log.storage.endpoint", "http://id:sesame@host", "credentials belong into"),
         ("remote.log.storage.endpoint", "sesame:9000", "an address like"),
@@ -141,3 +149,9 @@ def test_a_refused_address_is_not_repeated(name: str, text: str, says: str) -> N
     with pytest.raises(InvalidConfig, match=says) as refused:
         broker_definition(name).parse(text)
     assert "sesame" not in refused.value.message
+
+
+@pytest.mark.parametrize("path", ["/my bücket", "/100%", "/%20", "/a#b?c", "/ends with "])
+def test_the_url_of_a_folder_may_have_escapes(path: str) -> None:
+    url = parse_url(PurePosixPath(path).as_uri())
+    assert url.path == path and parse_url(str(url)) == url

@@ -87,9 +87,10 @@ def test_a_bad_object_is_an_error_for_its_range_until_it_is_put_back(suffix, cha
     assert text in str(failure)
     assert end_of(model.read(4)) == 6
     assert model.reader.counters.damaged == 1
+    assert [each.text for each in model.reader.damage.values()] == [str(failure)]
     objects[key] = good
     model.sleep(reader.RETRY_US + reader.SWEEP_US)
-    assert model.replay() == model.written()
+    assert model.replay() == model.written() and not model.reader.damage
 
 
 def test_a_store_that_fails_is_asked_once_a_second():
@@ -98,6 +99,8 @@ def test_a_store_that_fails_is_asked_once_a_second():
     for _ in range(20):
         assert str(model.read(0)) == model.reader.last_error == "the store throttles"
     assert model.bucket.requests["get"] == 2
+    model.sleep(reader.ERROR_US)
+    assert not model.reader.last_error
 
 
 def test_a_wait_ends_in_time_and_its_request_serves_the_next_attempt():

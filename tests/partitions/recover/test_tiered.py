@@ -1,0 +1,68 @@
+"""Forced recovery of a partition that has a remote tier."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.recover.copies import AHEAD_OF_ITS_LOG
+from partitions.testing.network import US
+from partitions.testing.tiers import check_objects
+from raftlog.errors import Misconfigured
+from tests.partitions.recover.kit import force, look, named, plan_of
+from tests.partitions.tiering.rig import TOPIC, Rig
+
+pytestmark = pytest.mark.soak
+NAME = f"{TOPIC}:0"
+
+
+async def left_behind(rig: Rig) -> int:
+    """A follower that has crashed with 3 of 8 records. All but the last are only in the store."""
+    await rig.create()
+    await rig.write(3)
+    replicas = rig.cluster.replicas(TOPIC, 0)
+    await rig.until(lambda: all(each.local_start_offset == 2 for each in replicas.values()))
+    node = next(node for node, replica in replicas.items() if not replica.is_leader)
+    rig.cluster.brokers[node].crash()
+    await rig.write(5)
+    await rig.until(lambda: rig.leader.local_start_offset == 7)
+    return node
+
+
+def test_a_replica_with_the_list_and_without_its_entries_is_not_forced() -> None:
+    rig = Rig(3)
+
+    async def story() -> None:
+        node = await left_behind(rig)
+        survivor = rig.cluster.brokers[node]
+        survivor.start()
+
+        def has_the_list() -> bool:
+            replica = rig.cluster.replicas(TOPIC, 0).get(node)
+            return replica is not None and replica.log.tier.end == 7
+
+        while not has_the_list():
+            await rig.cluster.sleep(50)
+        rig.cluster.cut_off(node)
+        await rig.cluster.sleep(US)
+        survivor.crash()
+        assert named(look(survivor.disk), NAME)[0].offline == AHEAD_OF_ITS_LOG
+        with pytest.raises(Misconfigured, match="quorate topic restore"):
+            plan_of(survivor.disk, NAME)
+
+    rig.run(story())
+
+
+def test_a_forced_replica_keeps_its_objects_and_removes_those_of_records_that_it_lacks() -> None:
+    rig = Rig(3)
+
+    async def story() -> None:
+        survivor = rig.cluster.brokers[await left_behind(rig)]
+        for broker in rig.cluster.running():
+            broker.crash()
+        force(survivor.disk, plan_of(survivor.disk))
+        survivor.start()
+        await rig.write(2)
+        await check_objects(rig.cluster, TOPIC, 1)
+        assert await rig.offsets() == [*range(5)] and len(rig.keys(".log")) == 4
+
+    rig.run(story())
