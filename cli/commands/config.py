@@ -138,7 +138,11 @@ def get(
     if output == "json":
         emit_json(rows)
     for row in rows if output == "table" else ():
-        given = [f"{each['value']} ({each['source']}: {each['name']})" for each in row["given"]]
+        given = [
+            f"{'hidden' if each['value'] is None else each['value']} "
+            f"({each['source']}: {each['name']})"
+            for each in row["given"]
+        ]
         emit_record(output, {**row, "given": "; ".join(given)})
         echo()
     missing = [name for name in names if name not in found]

@@ -454,7 +454,7 @@ def batches(
             )
         elif ends and silent_s > SILENT_S and not told:
             told = True
-            note(f"quorate: waiting for the leaders of partition {behind}")
+            note(f"quorate: waiting for the records of partition {behind}")
         before = set(ends or ())
         yield [event for event in events if is_record(event, ends, target)]
         if ends and len(ends) < len(before):  # or the rest of them would be fetched for nothing

@@ -38,10 +38,11 @@ async def describe(
     accept: Container[int] = (),
     *,
     in_detail: bool = False,
+    wait_s: float = 0,
 ) -> dict[str, dict[str, wire.describe_configs.DescribeConfigsResourceResult]]:
     """These settings, or all, by resource and key. A broker only describes its own.
 
-    `in_detail`: with synonyms and documentation.
+    `in_detail`: with synonyms and documentation. `wait_s`: see `Client.request`.
     """
     resources = [
         wire.describe_configs.DescribeConfigsResource(
@@ -54,7 +55,7 @@ async def describe(
     )
     return {
         result.resource_name: {each.name: each for each in result.configs}
-        for result in (await client.request(to, request, accept=accept)).results
+        for result in (await client.request(to, request, accept=accept, wait_s=wait_s)).results
     }
 
 

@@ -161,17 +161,27 @@ def describe(
     if offsets:
         failures = run(target, add_offsets, rows)
         columns |= {"first_offset": "FIRST", "next_offset": "NEXT"}
-    problems = {(row.get("tiers") or {}).get("problem"): row for row in reversed(rows)}
+    delays = _delays_of_uploads(rows)
     if output != "json" and any("tiers" in row for row in rows):
         rows, columns = [_with_tiers(row) for row in rows], columns | TIER_COLUMNS
     emit_rows(output, rows, columns)
-    for problem, row in problems.items():
-        if problem:
-            note(f"quorate: tiered storage fails for {row['topic']} {row['partition']}: {problem}")
-    for text in failures:
+    for text in (*delays, *failures):
         note(f"quorate: {text}")
     if failures:
         ctx.exit(ExitCode.FAILED)
+
+
+def _delays_of_uploads(rows: list[dict[str, Any]]) -> list[str]:
+    """A sentence for each cause, about its first partition."""
+    found: dict[str, str] = {}
+    for row in rows:
+        tiers, name = row.get("tiers") or {}, f"{row['topic']} {row['partition']}"
+        if problem := tiers.get("problem"):
+            found.setdefault(problem, f"tiered storage fails for {name}: {problem}")
+        if (offset := tiers.get("open_transaction")) is not None:
+            text = f"uploads of {name} wait for the transaction that is open since offset {offset}"
+            found.setdefault("", f"{text}; see `quorate txn list`")
+    return [*found.values()]
 
 
 def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:

@@ -21,6 +21,7 @@ LIST_COLUMNS = {
     "topic": "TOPIC",
     "partitions": "PARTITIONS",
     "newest": "NEWEST RECORD",
+    "own": "THIS CLUSTER",
     "folder": "FOLDER",
 }
 COLUMNS = {
@@ -81,8 +82,9 @@ def restore(
     store, and never changed. Records that were not uploaded are not there: NEXT says where each
     partition ends, and where producers go on. It takes the right ALTER on the cluster.
 
-    Exits with 0 when all partitions are restored, with 1 when they cannot be, and with 4 when they
-    are not after --wait. The brokers continue then, and the same command waits again.
+    Exits with 0 when all partitions are restored, with 1 when one cannot be, or begins empty for
+    lack of its manifest, and with 4 when they are not after --wait. The brokers continue then, and
+    the same command waits again.
     """
     from cli.kafka.configs import TOPIC, plain_value
     from cli.kafka.connecting import run
@@ -100,13 +102,16 @@ def restore(
 async def show_list(client: Client, name: str | None, output: str) -> None:
     """Print the topics in the store."""
     from cli.kafka.tiers.stored import listed
+    from partitions.storage.remote.folders import cluster_prefix
 
+    own = cluster_prefix((await client.metadata([])).cluster_id or "")
     found = await listed(client, name)
     rows = [
         {
             "topic": each.name or None,
             "partitions": each.partition_count if each.name else None,
             "newest": _time(each.newest_ms),
+            "own": each.folder.partition("/")[0] == own,
             "folder": each.folder,
         }
         for each in found
@@ -141,8 +146,6 @@ async def bring_back(
         offsets = restoring.offsets_of(topic)
         new = name, replication_factor, given
         await restoring.create(client, topic, *new, validate_only=wait_s is None)
-        if {**topic.settings, **given}.get("retention.ms") != "-1":
-            note("quorate: retention.ms also applies to restored records, by their own times")
     known: dict[int, State] = {}
     failure = None
     if wait_s is not None:
@@ -158,6 +161,12 @@ async def bring_back(
     emit_rows(output, rows, COLUMNS)
     if failure is not None:
         raise failure
+    if empty := [number for number in range(len(offsets)) if number not in topic.partitions]:
+        why = topic.problems[0] if topic.problems else "they are missing"
+        raise CommandFailed(
+            f"{len(empty)} of {len(offsets)} partitions begin empty, whatever segments the store "
+            f"has of them, for lack of their manifests: {why}. Keep {topic.folder}"
+        )
 
 
 def _time(ms: int | None) -> str | None:

@@ -5,6 +5,7 @@ All that the brokers need is in the new topic's settings, so the work goes on wi
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -14,10 +15,13 @@ from cli.kafka.tiers.states import State, states
 from cli.kafka.tiers.stored import StoredTopic
 from cli.kafka.topics import partition_rows
 from cli.terminal.output import note
+from metadata.settings.definition import VALUE_CHARACTERS_MAX
 from metadata.settings.tiering import ENABLE, RESTORE_FROM, RESTORE_OFFSETS, restored_offsets
-from partitions.client import ALL_ERRORS, Client, TopicPartition, configs, topics
+from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, topics
 from partitions.client.configs import ResourceType
+from partitions.errors import ErrorCode
 
+RETENTION: Final = "retention.ms"
 POLL_S: Final = 0.25
 PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
@@ -58,10 +62,44 @@ async def create(
     """Create the topic with the source's own settings, and those `given`."""
     settings = {key: value for key, value in source.settings.items() if key not in _OF_THE_SOURCE}
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
-    settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets_of(source)])
+    offsets = offsets_of(source)
+    settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets])
+    if (length := len(settings[RESTORE_OFFSETS])) > VALUE_CHARACTERS_MAX:
+        raise CommandFailed(
+            f"{source.name} has too many partitions for a restore: the offsets of its "
+            f"{len(offsets):,} partitions take {length:,} characters, and the limit is "
+            f"{VALUE_CHARACTERS_MAX:,}. Nothing was changed"
+        )
     sizes = source.partition_count, replication_factor
     with doing(f"creating topic {name!r}"):
-        await topics.create(client, name, *sizes, settings, validate_only=validate_only)
+        try:
+            await topics.create(client, name, *sizes, settings, validate_only=validate_only)
+        except ClientError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+            raise CommandFailed(f"topic {name!r} exists: give another name with --as") from None
+    if RETENTION not in settings and not validate_only:
+        found = await configs.describe(
+            client, ResourceType.TOPIC, [name], [RETENTION], accept=ALL_ERRORS
+        )
+        settings |= {key: each.value for key, each in found.get(name, {}).items() if each.value}
+    _warn_of_retention(source, settings.get(RETENTION))
+
+
+def _warn_of_retention(source: StoredTopic, retention: str | None) -> None:
+    """`retention` is None if the cluster's default applies, and is not known."""
+    retention_ms = None if retention is None else int(retention)
+    if retention_ms is not None and retention_ms < 0:
+        return
+    oldest_ms = 0 if retention_ms is None else time.time() * 1000 - retention_ms
+    count = sum([0 <= (each.newest_ms or -1) < oldest_ms for each in source.partitions.values()])
+    if count:
+        note(
+            f"quorate: all records of {count} of the partitions are older than {RETENTION}, so "
+            f"their copies are deleted at once; -c {RETENTION}=-1 keeps them"
+        )
+    else:
+        note(f"quorate: {RETENTION} also applies to restored records, by their own times")
 
 
 async def wait(

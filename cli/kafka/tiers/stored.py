@@ -15,6 +15,8 @@ from partitions.client.configs import ResourceType
 
 AT_ONCE: Final = 32
 """Partitions that a broker describes in one response."""
+WAIT_S: Final = 20.0
+"""A broker waits so long for the store, and then says so."""
 _TAKES: Final = "the object store"
 
 
@@ -49,7 +51,7 @@ async def _entries(
     client: Client, folder: str, numbers: Iterable[int] = ()
 ) -> dict[str, str | None]:
     keys = [str(number) for number in numbers]
-    found = await configs.describe(client, ResourceType.STORED, [folder], keys)
+    found = await configs.describe(client, ResourceType.STORED, [folder], keys, wait_s=WAIT_S)
     return {name: entry.value for name, entry in found[folder].items()}
 
 
@@ -101,9 +103,10 @@ async def chosen(client: Client, source: str) -> StoredTopic:
     if len(found) > 1:
         raise CommandFailed(
             f"the object store has {len(found)} topics called {source}: name one by its folder, "
-            f"{' or '.join([each.folder for each in found])}. With --list you see their times",
+            f"{' or '.join([each.folder for each in found])}. With --list you see their times, "
+            "and which are this cluster's",
             ExitCode.USAGE,
         )
-    if found[0].problems:
+    if not found[0].partitions:
         raise CommandFailed(f"{source} cannot be restored: {found[0].problems[0]}")
     return found[0]

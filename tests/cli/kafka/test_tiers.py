@@ -7,6 +7,7 @@ import json
 import pytest
 
 from cli.exits import ExitCode
+from cli.kafka.tiers import restoring
 from cli.security.access_rules import AUTHORIZER, STANDARD
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS
@@ -32,8 +33,8 @@ def until(cluster, condition):
     cluster.run(wait())
 
 
-def batch(number):
-    return bytes(build_batch([Record(value=b"%600d" % number)], base_timestamp=EPOCH_MS))
+def batch(number, **fields):
+    return bytes(build_batch([Record(value=b"%600d" % number)], base_timestamp=EPOCH_MS, **fields))
 
 
 def lost_cluster(name):
@@ -112,9 +113,21 @@ def test_two_topics_of_one_name_are_told_apart(ask, quorate, simulated, lost):
     result = quorate("topic", "restore", "t")
     assert result.code == ExitCode.USAGE and f"{one['folder']} or {other['folder']}" in result.err
     assert ask(f"topic restore {other['folder']} --as copy")[0]["topic"] == "copy"
+    assert (
+        "another name with --as" in quorate("topic", "restore", one["folder"], "--as", "copy").err
+    )
+    assert [row["own"] for row in ask("topic restore --list")] == [True, False, False]
     assert "has no topic" in quorate("topic", "restore", "other").err
     simulated.world.bucket.fail(StoreUnavailable("the store is away"))
     assert "the store is away" in quorate("topic", "restore", "--list").err
+    simulated.world.bucket.fate = lambda operation, key, random: Fate(60_000_000)
+    assert "the object store did not respond" in quorate("topic", "restore", "--list").err
+
+
+@pytest.mark.parametrize(("retention", "count"), [("-1", 0), ("36500d", 0), ("1d", 1)])
+def test_a_restore_warns_of_records_that_retention_deletes_at_once(ask, quorate, retention, count):
+    said = quorate("topic", "restore", "t", "--dry-run", "-c", f"retention.ms={retention}").err
+    assert said.count("all records of 1 of the partitions are older than retention.ms") == count
 
 
 def test_a_missing_object_stops_a_restore_until_it_is_given_up(ask, quorate, simulated, lost):
@@ -122,9 +135,24 @@ def test_a_missing_object_stops_a_restore_until_it_is_given_up(ask, quorate, sim
     result = quorate("topic", "restore", "t", "--wait", "2")
     assert result.code == ExitCode.FAILED and "for the offsets before 9" in result.err
     assert "offsets before 9" in quorate("topic", "describe", "t").err
+    assert read(simulated, "t", FIRST, 8) == [(n, n) for n in range(FIRST, 8)]
     ask("topic trim t -p 0 --before 9")
     assert ask("topic restore t")[0]["state"] == "restored"
     assert read(simulated, "t", 9, RECORDS) == [(n, n) for n in range(9, RECORDS)]
+
+
+@pytest.mark.parametrize("says", ["they are missing", "is not a manifest"])
+def test_a_partition_without_a_manifest_fails_the_command_and_not_the_others(
+    ask, quorate, simulated, lost, says
+):
+    objects = simulated.world.bucket.objects
+    (key,) = [key for key in lost if "/1/manifest" in key]
+    objects[key] = b"damaged"
+    if "missing" in says:
+        del objects[key]
+    result = quorate("topic", "restore", "t")
+    assert result.code == ExitCode.FAILED and "1 of 2 partitions begin empty" in result.err
+    assert says in result.err and read(simulated, "t", FIRST, FIRST + 1) == [(FIRST, FIRST)]
 
 
 def test_clients_name_only_topics_folders_and_need_the_right(ask, simulated, lost):
@@ -154,3 +182,26 @@ def allow_only_creation(cluster):
     controller = cluster.brokers[1].broker.control.access
     controller.call(CREATE_ACLS, {"items": [{"acl": list(create)}]}, replies.append)
     until(cluster, lambda: replies)
+
+
+def test_too_many_partitions_are_refused_with_the_limit(quorate, simulated, monkeypatch, ask):
+    monkeypatch.setattr(restoring, "offsets_of", lambda source: ((10**8, 10**8),) * 1639)
+    result = quorate("topic", "restore", "t", "--dry-run")
+    assert result.code == ExitCode.FAILED
+    assert "its 1,639 partitions take 32,779 characters, and the limit is 32,768" in result.err
+
+
+def test_describe_says_that_uploads_wait_for_a_transaction(quorate, simulated):
+    client, producer = simulated.client(), simulated.transactional_producer("id")
+    simulated.run(client.create_topic("t", 1, 1, TIERED))
+    simulated.run(producer.start())
+    simulated.run(producer.add([("t", 0)]))
+    who = {"producer_id": producer.identity.producer_id, "producer_epoch": producer.identity.epoch}
+    who |= {"base_sequence": 0, "transactional": True}
+    simulated.run(producer.produce("t", 0, batch(0, **who)))
+    assert not quorate("topic", "describe", "t").err
+    simulated.run(client.produce("t", 0, batch(1)))
+    assert "the transaction that is open since offset 0" in quorate("topic", "describe", "t").err
+    simulated.run(producer.end(commits=True))
+    until(simulated, lambda: any(r.tiered_end_offset for r in simulated.replicas("t", 0).values()))
+    assert not quorate("topic", "describe", "t").err
