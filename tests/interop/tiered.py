@@ -1,6 +1,6 @@
-"""Tiered storage in SeaweedFS, a real S3 server, driven by Kafka's own tools.
+"""Tiered storage in SeaweedFS, a real S3 server, driven by Kafka's own tools; and in Azurite.
 
-The server listens on loopback only, with its telemetry off, and the brokers get fixed credentials.
+The servers listen on loopback only, without telemetry, and the brokers get fixed credentials.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from unittest.mock import patch
 from jepsen.systems import kafka_jars as jars
 from metadata.settings.loading import environment_name
 from raftlog import free_ports
-from tests.interop import conda
+from tests.interop import azurite, conda
 from tests.interop.results import FAILED, PASSED, Result
 from tests.interop.tools import CONFIGS, CONSUMER, TOPICS
 from tests.live.cluster import running
@@ -31,12 +31,14 @@ PATIENCE_S = 120.0
 RECORDS = 2600
 """Of 10 kB: two closed segments, each of two parts."""
 URL = "remote.log.storage.url"
+OWN = ("remote.storage.enable=true", "segment.bytes=10000000", "local.retention.bytes=1")
 _PORTS = ("master.port", "volume.port", "filer.port", "s3.port")
 
 
 def install() -> None:
     jars.install()
     conda.program("seaweedfs", "weed")
+    azurite.install()
 
 
 @contextmanager
@@ -78,9 +80,11 @@ def seaweed(directory: Path) -> Iterator[str]:
 
 
 @contextmanager
-def cluster_of(directory: Path, endpoint: str, secret: str, nodes: int) -> Iterator[str]:
+def cluster_of(
+    directory: Path, endpoint: str, secret: str, nodes: int, access: str = ACCESS_KEY
+) -> Iterator[str]:
     """The bootstrap address."""
-    settings = {"endpoint": endpoint, "access.key": ACCESS_KEY, "secret.key": secret}
+    settings = {"endpoint": endpoint, "access.key": access, "secret.key": secret}
     variables = {environment_name(f"remote.log.storage.{k}"): v for k, v in settings.items()}
     variables[environment_name("remote.log.manager.task.interval.ms")] = "500"
     with patch.dict(os.environ, variables), running(directory, nodes=nodes) as cluster:
@@ -92,11 +96,17 @@ def run() -> Iterator[tuple[str, list[Result]]]:
     with (
         without_cloud_variables(),
         tempfile.TemporaryDirectory(prefix="quorate-interop-") as name,
-        seaweed(Path(name)) as endpoint,
     ):
-        for what, output, pattern in _steps(Path(name), endpoint):
-            passed = re.search(pattern, output) is not None and SECRET_KEY not in output
-            yield f"{PREFIX} {what}", [Result(PASSED if passed else FAILED, output)]
+        with seaweed(Path(name)) as endpoint:
+            yield from _judged(_steps(Path(name), endpoint), SECRET_KEY)
+        with azurite.serving(Path(name), BUCKET) as endpoint:
+            yield from _judged(_steps_in_azure(Path(name), endpoint), azurite.KEY)
+
+
+def _judged(steps: Iterator[tuple[str, str, str]], key: str) -> Iterator[tuple[str, list[Result]]]:
+    for what, output, pattern in steps:
+        passed = re.search(pattern, output) is not None and key not in output
+        yield f"{PREFIX} {what}", [Result(PASSED if passed else FAILED, output)]
 
 
 def _tool(bootstrap: str, tool: str, arguments: str) -> str:
@@ -121,6 +131,22 @@ def _consumed(bootstrap: str, count: int) -> str:
     return "all in order" if count and found == list(map(str, range(count))) else output[-1000:]
 
 
+def _lines(count: int) -> str:
+    return "".join(f"{number}-{'x' * 9990}\n" for number in range(count))
+
+
+def _filled(bootstrap: str) -> int:
+    """Write the records; returns the end of those that are only in the store."""
+    _quorate(bootstrap, "produce old", _lines(RECORDS))
+
+    def uploaded() -> int:
+        tiers = json.loads(_quorate(bootstrap, "topic describe old -o json"))[0]["tiers"] or {}
+        is_done = tiers.get("remote_segments") == 2 and tiers["local_start"] == tiers["remote_end"]
+        return tiers["remote_end"] if is_done else 0
+
+    return wait_for(uploaded, PATIENCE_S, "the uploads")
+
+
 def _steps(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:
     """The name of each row, what was printed, and the pattern that it must have."""
     with cluster_of(directory / "wrong", endpoint, "another", 1) as at:
@@ -128,21 +154,9 @@ def _steps(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:
     with cluster_of(directory / "first", endpoint, SECRET_KEY, 3) as at:
         yield "a missing bucket is refused", _set_url(at, "missing"), "cannot be used: broker"
         yield "kafka-configs sets the URL", _set_url(at, BUCKET), "Completed updating"
-        own = "remote.storage.enable=true segment.bytes=10000000 local.retention.bytes=1"
-        options = "".join(f" --config {each}" for each in own.split())
+        options = "".join(f" --config {each}" for each in OWN)
         yield "kafka-topics", _tool(at, TOPICS, f"--create --topic old{options}"), "Created topic"
-        _quorate(at, "produce old", "".join(f"{n}-{'x' * 9990}\n" for n in range(RECORDS)))
-
-        def uploaded() -> int:
-            tiers = json.loads(_quorate(at, "topic describe old -o json"))[0]["tiers"] or {}
-            is_done = tiers.get("remote_segments") == 2
-            return (
-                tiers["remote_end"]
-                if is_done and tiers["local_start"] == tiers["remote_end"]
-                else 0
-            )
-
-        end = wait_for(uploaded, PATIENCE_S, "the uploads")
+        end = _filled(at)
         for time, offset in (("earliest", 0), ("earliest-local", end), ("latest-tiered", end - 1)):
             said = _tool(at, "GetOffsetShell", f"--topic old --time {time}")
             yield f"kafka-get-offsets, {time}", said, rf"(?m)^old:0:{offset}$"
@@ -157,3 +171,31 @@ def _steps(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:
         _quorate(at, f"config set --cluster {URL}=s3://{BUCKET}/a/b")
         yield "a new cluster restores", _quorate(at, "topic restore old"), rf" 0 +{end} .* restored"
         yield "the console consumer reads that", _consumed(at, end), "^all in order$"
+
+
+def _steps_in_azure(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:
+    """The same with quorate's commands."""
+    with cluster_of(directory / "azure", endpoint, azurite.KEY, 2, azurite.ACCOUNT) as at:
+
+        def consumed(topic: str, count: int) -> str:
+            output = _quorate(at, f"consume {topic} --until-end")
+            return (
+                "all in order" if output == f"{_lines(count)}{count} records\n" else output[-1000:]
+            )
+
+        set_url = f"config set --cluster {URL}=az://"
+        yield "Azure, a missing container", _quorate(at, f"{set_url}missing"), "does not exist"
+        _quorate(at, f"{set_url}{BUCKET}/a/b")
+        _quorate(at, "topic create old" + "".join(f" -c {each}" for each in OWN))
+        end = _filled(at)
+        yield "Azure, both tiers are read", consumed("old", RECORDS), "^all in order$"
+        _quorate(at, "topic restore old --as new")
+        _quorate(at, "topic delete old")
+
+        def left() -> str:
+            listed = _quorate(at, "topic restore --list -o json")
+            names = [row["topic"] for row in json.loads(listed)]
+            return str(names) if len(names) < 2 else ""
+
+        yield "Azure, a deleted topic goes", wait_for(left, PATIENCE_S, "the removal"), "'new'"
+        yield "Azure, its restored copy is read", consumed("new", end), "^all in order$"
