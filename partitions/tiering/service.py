@@ -8,6 +8,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from metadata.cluster.image import MetadataImage, Topic
+from metadata.input.text import hint
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
@@ -182,10 +183,11 @@ class Tiering:
         if found is None or not replica.log.tier.segments.names(found.segment.data_key):
             return ""
         end = found.segment.end
+        options = f"--partition {replica.partition} --before {end}"
+        trim = hint("quorate topic trim", replica.topic, options=options)
         return (
             f"offsets {found.segment.base} to {end - 1} cannot be read: {found.text}. Put it back, "
-            f"or give up all records before {end}: `quorate topic trim {replica.topic} --partition "
-            f"{replica.partition} --before {end}`"
+            f"or give up all records before {end}: {trim}"
         )
 
     def problem(self) -> str:

@@ -68,10 +68,6 @@ def test_records_outlive_their_leader_and_their_cluster(store, tmp_path):
         cluster.kill(row["leader"])
         assert quorate.succeeds("consume", "old", "--until-end") == LINES
         told = quorate.succeeds("config", "list", "--broker", str(row["leader"] % 3 + 1))
-        told += quorate.succeeds(
-            "config", "get", "--broker", str(row["leader"] % 3 + 1), "remote.log.storage.secret.key"
-        )
-        assert "hidden (" in told
         told += "".join(each.log.read_text() for each in cluster.brokers.values())
         assert "remote.log.storage.secret.key" in told
         assert s3_server.SECRET_KEY not in told and s3_server.ACCESS_KEY not in told

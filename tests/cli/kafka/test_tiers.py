@@ -20,6 +20,7 @@ from partitions.testing.bucket import Fate
 from raftlog.testing.reactor import EPOCH_MS
 
 SETTINGS = {"remote.log.storage.url": "s3://b", "remote.log.manager.task.interval.ms": "200"}
+SETTINGS["remote.log.storage.secret.key"] = "sesame"
 TIERED = {"remote.storage.enable": "true", "segment.bytes": "1024", "retention.ms": "-1"}
 RECORDS, FIRST = 20, 3
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
@@ -205,3 +206,9 @@ def test_describe_says_that_uploads_wait_for_a_transaction(quorate, simulated):
     simulated.run(producer.end(commits=True))
     until(simulated, lambda: any(r.tiered_end_offset for r in simulated.replicas("t", 0).values()))
     assert not quorate("topic", "describe", "t").err
+
+
+def test_config_get_tells_a_secret_from_a_missing_value(quorate, simulated):
+    names = "remote.log.storage.secret.key", "remote.log.storage.region"
+    said = quorate("config", "get", "--broker", "1", *names).out
+    assert f"hidden (file: {names[0]})" in said and said.count("hidden") == 1
