@@ -39,9 +39,6 @@ _WRITES: Final = Items(
 )
 BATCH_BYTES_MAX: Final = 1024 * 1024
 """Maximum size of writes in one entry; a larger write has a separate entry."""
-GATHER_US: Final = 5_000
-"""While earlier writes are under way, new ones wait for their answers, or up to this long. Then
-they share one entry, which costs the members far more than a write in it."""
 RETRY_US: Final = 20_000
 FORWARD_TIMEOUT_US: Final = 2_000_000
 TAKEN_US: Final = 100_000
@@ -90,7 +87,6 @@ class Writes:
         self._held: dict[Key, _PendingWrite] = {}
         """Writes that wait for a higher feature level."""
         self._scheduled = False
-        self._gathering: Timer | None = None
         self.given_up = 0
         self._led_by: tuple[int, int] | None = None
         """Term and node of the leader that has got all pending writes."""
@@ -111,8 +107,7 @@ class Writes:
             self._hold(key, _PendingWrite(write, on_answer), needed)
             return
         self._waiting[key] = self._unsent[key] = _PendingWrite(write, on_answer)
-        if self._gathering is None:
-            self._send_soon()
+        self._send_soon()
 
     def _hold(self, key: Key, held: _PendingWrite, level: int) -> None:
         """Submit the write once the store has that level, or refuse it."""
@@ -141,8 +136,6 @@ class Writes:
         asked = self._waiting.pop((session, number), None)
         if asked is not None:
             self._unsent.pop((session, number), None)
-            if self._gathering is not None and len(self._waiting) == len(self._unsent):
-                self._send_soon()
             asked.on_answer(answer, asked.sent > 1)
 
     def _find_answers(self) -> None:
@@ -178,19 +171,10 @@ class Writes:
     def _send_soon(self) -> None:
         if not self._scheduled and self._unsent:
             self._scheduled = True
-            self._reactor.call_soon(self._send_or_gather)
-
-    def _send_or_gather(self) -> None:
-        self._scheduled = False
-        if len(self._waiting) == len(self._unsent):
-            self._send()
-        elif self._gathering is None:
-            self._gathering = self._reactor.call_at(self._reactor.now_us() + GATHER_US, self._send)
+            self._reactor.call_soon(self._send)
 
     def _send(self) -> None:
-        if self._gathering is not None:
-            self._gathering.cancel()
-            self._gathering = None
+        self._scheduled = False
         leader = self._leader()
         if leader is None or not self._unsent:
             return  # sent when there is a new leader

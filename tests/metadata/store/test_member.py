@@ -81,28 +81,7 @@ def test_a_write_that_is_long_on_its_way_is_not_sent_again(
     assert waiting.sent == 1
 
 
-@pytest.mark.parametrize("leads", [True, False])
-def test_writes_that_arrive_behind_another_share_an_entry(
-    leads: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """They are sent at its answer: no timer would end this wait."""
-    monkeypatch.setattr("metadata.store.writes.GATHER_US", 10**12)
-    store = VirtualStore(6)
-    leader = store.leader()
-    number = next(each for each in store.members if (each == leader) == leads)
-    store.do(number, Put(b"key", b""))
-    store.service.run(0.5)
-    replica, asked = store.members[number].replica, []
-    before = replica.applied
-    for _ in range(5):
-        asked.append(store.ask(number, Put(b"key", b"")))
-        store.service.run(0.00001)
-    store.run_until(lambda: asked[-1].ended)
-    assert [each.result[0] for each in asked] == [3, 4, 5, 6, 7]
-    assert replica.applied == before + 2
-
-
-def test_a_write_does_not_wait_long_for_one_that_was_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_write_does_not_wait_for_one_that_was_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     store = VirtualStore(6)
     leader = store.leader()
     other = next(number for number in store.members if number != leader)
