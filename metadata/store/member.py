@@ -43,8 +43,9 @@ from raftlog.ready import SoftState
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
-COMPACT_AFTER: Final = 100
-"""Compact when the history is too long by this many revisions, or by a tenth."""
+COMPACT_AFTER: Final = 1_000
+"""Compact when the history is too long by this many revisions, or by a tenth. Each compaction is an
+entry, which costs the members as much as dozens of writes in one."""
 COMPACT_VERSIONS: Final = 2_000
 """Maximum versions to remove in one compaction, which takes about 3 ms."""
 NEARLY_FULL: Final = 0.9
