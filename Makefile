@@ -19,7 +19,7 @@ compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 
 compiled-test: $(VENV)/.installed-dev ## compile; then the same traces in both builds, subclasses, the live tests and hostile frames
 	@$(COMPILE)
-	@QUORATE_COMPILED=1 $(BIN)/python -m pytest -q tests/installation/compiled_build.py
+	@QUORATE_COMPILED=1 $(BIN)/python -m pytest -q tests/installation/compiled_build.py tests/installation/compiled_store.py
 	@$(BIN)/python -m pytest -q -p tests.installation.compiled_first tests/partitions/sim/test_garbage.py
 	@$(BIN)/python .ci/checks.py live live2 live3 live4
 	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))

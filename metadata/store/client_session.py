@@ -91,24 +91,36 @@ class Session:
         self._last = number = self._last + 1
         unanswered, session = self._unanswered, self._id
         unanswered[number] = None
-
-        def answered(answer: Answer, again: bool) -> None:
-            unanswered.pop(number, None)
-            self._bytes -= self._sent.pop(on_result)[2]
-            revision, error, value = answer
-            if error is None:
-                on_result((revision, value), None)
-            else:
-                self._refused(errors.decode(error), again, session, asked, on_result)
-            self._send()
-
         operation, actor = asked
         if session < RANDOM_IDS:
             actor = None  # the store is at feature level 1
         write = encode_write(session, number, next(iter(unanswered)), operation, actor)
         self._sent[on_result] = (session, number, len(write))
         self._bytes += len(write)
-        self._sender.submit((session, number), write, answered)
+        self._sender.submit(
+            (session, number),
+            write,
+            lambda answer, again: self._answered(answer, again, asked, on_result),
+        )
+
+    def _answered(
+        self, answer: Answer, again: bool, asked: tuple[Operation, Actor], on_result: OnResult
+    ) -> None:
+        session, _ = self._end(on_result)
+        revision, error, value = answer
+        if error is None:
+            on_result((revision, value), None)
+        else:
+            self._refused(errors.decode(error), again, session, asked, on_result)
+        self._send()
+
+    def _end(self, on_result: OnResult) -> tuple[int, int]:
+        """A sent write is no longer waited for. Returns its session and number."""
+        session, number, size = self._sent.pop(on_result)
+        self._bytes -= size
+        if session == self._id:
+            self._unanswered.pop(number, None)
+        return session, number
 
     def _refused(
         self,
@@ -140,11 +152,7 @@ class Session:
             asked = self._queued.pop(on_result, None) or self._refused_before.pop(on_result, None)
             self.given_up += asked is not None
             return False
-        session, number, size = self._sent.pop(on_result)
-        self._bytes -= size
-        if session == self._id:
-            self._unanswered.pop(number, None)
-        sent = self._sender.forget((session, number))
+        sent = self._sender.forget(self._end(on_result))
         self._send()
         return sent
 

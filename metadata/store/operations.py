@@ -70,9 +70,9 @@ class Range(NamedTuple):
     count_only: bool = False
     sort_by: int = KEY
     descending: bool = False
-    modified: tuple[int, int] = (0, 0)
-    """Only keys modified within these revisions; 0: no limit."""
-    created: tuple[int, int] = (0, 0)
+    modified: Sequence[int] = (0, 0)
+    """Only keys modified within these two revisions; 0: no limit."""
+    created: Sequence[int] = (0, 0)
 
 
 class Put(NamedTuple):
@@ -271,6 +271,11 @@ def encode(operation: Operation) -> list[Any]:
         branches = (operation.then, operation.otherwise)
         return [number, conditions, *[[encode(each) for each in branch] for branch in branches]]
     return [number, *operation]
+
+
+def as_lists(value: Any) -> Any:
+    """The value with tuples as lists, as CBOR returns it."""
+    return [as_lists(each) for each in value] if isinstance(value, list | tuple) else value
 
 
 def decode(fields: Sequence[Any]) -> Operation:

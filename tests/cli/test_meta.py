@@ -40,7 +40,7 @@ def served(directory: Path, address: str, *options: str) -> Iterator[subprocess.
     with subprocess.Popen(command, stdout=subprocess.PIPE) as member:
         try:
             assert member.stdout is not None
-            assert json.loads(member.stdout.readline()) == {"address": address}
+            assert json.loads(member.stdout.readline())["address"] == address
             yield member
             member.terminate()
             assert member.wait(30) == ExitCode.OK

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import runpy
 import shutil
@@ -172,6 +173,24 @@ def test_the_listed_modules_exist_and_have_no_logger():
     """Levels go by the module of the calling frame, and compiled code has no frames."""
     for name in listed():
         assert "get_logger" not in (ROOT / f"{name.replace('.', '/')}.py").read_text(), name
+
+
+def test_no_variable_for_a_compiled_exception_takes_another():
+    """It has the type of its first `except`, so the second would raise TypeError."""
+    trees = [ast.parse((ROOT / f"{name.replace('.', '/')}.py").read_text()) for name in listed()]
+    nodes = [node for tree in trees for node in ast.walk(tree)]
+    classes = {node.name for node in nodes if isinstance(node, ast.ClassDef)}
+    for function in nodes:
+        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            first = {}
+            handlers = [
+                n for n in ast.walk(function) if isinstance(n, ast.ExceptHandler) and n.name
+            ]
+            for handler in sorted(handlers, key=lambda each: each.lineno):
+                caught = ast.unparse(handler.type)
+                earlier = first.setdefault(handler.name, caught) if handler.name else caught
+                is_compiled = earlier.rpartition(".")[2] in classes
+                assert caught == earlier or not is_compiled, function.name
 
 
 def test_every_way_installs_the_same_compiler():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -15,6 +15,7 @@ from metadata.store.auth.rights import Need
 from metadata.store.errors import Refused, StoreError
 from metadata.store.member import Member
 from metadata.store.operations import Operation
+from metadata.store.pending import PendingRequests
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.members import etcd_cluster_id, etcd_member_id
 from raftlog.time_slices import TimeSlices
@@ -64,6 +65,47 @@ class _Work(TimeSlices):
             self._replica.when_applied(0, partial(self.later, callback))
         else:
             callback()
+
+
+class _Waiting:
+    """A call that waits for a majority, and is then continued by `then`."""
+
+    __slots__ = ("_call", "_number", "_pending", "_then")
+
+    def __init__(self, pending: PendingRequests, call: Call, then: Callable[..., None]) -> None:
+        self._pending = pending
+        self._call = call
+        self._then = then
+        self._number = 0
+
+    def begin(self, give_up: Callable[[], object], size: int) -> None:
+        """The member has the request. The arguments are those of `PendingRequests.add`."""
+        self._number = self._pending.add(self._call, REQUEST_US, give_up, self._late, size)
+
+    def _late(self) -> None:
+        self._call.end(TIMED_OUT)
+
+    def written(self, result: Any, error: StoreError | None) -> None:
+        """The write has its result."""
+        if not self._pending.end(self._number):
+            return
+        if error is None:
+            self._continue(result)
+        else:
+            self._call.end(status_of(error))
+
+    def current(self) -> None:
+        """The read is confirmed."""
+        if self._pending.end(self._number) and not self._call.ended:
+            self._continue(())
+
+    def _continue(self, arguments: Sequence[Any]) -> None:
+        try:
+            self._then(*arguments)
+        except Rejected as rejected:
+            self._call.end(rejected.status)
+        except Refused as error:
+            self._call.end(status_of(error))
 
 
 class Backend:
@@ -128,59 +170,32 @@ class Backend:
         size: int = 0,
     ) -> None:
         """As `write`, with the rights of this actor."""
-        pending, session = self.member.pending, self.member.session
-
-        def done(result: Any, error: StoreError | None) -> None:
-            if not pending.end(number):
-                return
-            if error is not None:
-                call.end(status_of(error))
-                return
-            try:
-                then(*result)
-            except Rejected as rejected:
-                call.end(rejected.status)
-            except Refused as refusal:
-                call.end(status_of(refusal))
-
         self._refuse_if_full()
         if (refusal := self.alarms.refusal(operation)) is not None:
             raise Rejected(refusal)
-        self.member.write(operation, done, actor)
-        number = pending.add(
-            call, REQUEST_US, lambda: session.give_up(done), lambda: call.end(TIMED_OUT), size
-        )
+        waiting, session = _Waiting(self.member.pending, call, then), self.member.session
+        written = waiting.written
+        self.member.write(operation, written, actor)
+        waiting.begin(lambda: session.give_up(written), size)
 
     def confirmed(self, call: Call, serve: Serve, request: Any) -> None:
         """Serve the request once this member has applied all writes acknowledged before, if the
         client still has what the method needs."""
+        self.when_current(call, lambda: self._serve_if_admitted(call, serve, request))
 
-        def current() -> None:
-            if self.auth.enabled:
-                self.admit(call)
-            serve(call, request)
-
-        self.when_current(call, current)
+    def _serve_if_admitted(self, call: Call, serve: Serve, request: Any) -> None:
+        if self.auth.enabled:
+            self.admit(call)
+        serve(call, request)
 
     def when_current(self, call: Call, then: Callable[[], None]) -> None:
         """Call `then` once this member has applied all writes acknowledged before. An error ends
         the call."""
-        pending, reads = self.member.pending, self.member.reads
-
-        def current() -> None:
-            if pending.end(number) and not call.ended:
-                try:
-                    then()
-                except Rejected as rejected:
-                    call.end(rejected.status)
-                except Refused as error:
-                    call.end(status_of(error))
-
         self._refuse_if_full()
+        waiting, reads = _Waiting(self.member.pending, call, then), self.member.reads
+        current = waiting.current
         reads.confirm(current)
-        number = pending.add(
-            call, REQUEST_US, lambda: reads.forget(current), lambda: call.end(TIMED_OUT)
-        )
+        waiting.begin(lambda: reads.forget(current), 0)
 
     # --- rights: these raise Refused
 

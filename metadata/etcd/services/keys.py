@@ -96,14 +96,18 @@ class KeyService:
         """Write a key."""
         if request.prev_kv:
             self._write(call, request, put_of(request), put_response)
-            return
+        else:
+            self._backend.write(
+                call,
+                put_of(request),
+                lambda revision, _: self._written(call, revision),
+                size_of(request),
+            )
 
-        def written(revision: int, previous: None) -> None:
-            response = PutResponse()  # this takes half the time of a header for the constructor
-            self._backend.fill_header(response.header, revision)
-            call.reply(response)
-
-        self._backend.write(call, put_of(request), written, size_of(request))
+    def _written(self, call: Call, revision: int) -> None:
+        response = PutResponse()  # this takes half the time of a header for the constructor
+        self._backend.fill_header(response.header, revision)
+        call.reply(response)
 
     def delete(self, call: Call, request: Any) -> None:
         """Delete keys."""
@@ -114,16 +118,15 @@ class KeyService:
         operation, respond = txn_of(request), partial(txn_response, request)
         refuse_invalid(operation)
         self._backend.member.check_ranges(operation)
-
-        def read_only(call: Call, request: Any) -> None:
-            backend = self._backend
-            backend.rights.check_operation(backend.actor(call), operation, backend.keys.leases)
-            self._answer(call, respond, 0, perform(self._backend.keys, operation))
-
         if writes(operation):
             self._write(call, request, operation, respond)
         else:
-            self._backend.confirmed(call, read_only, request)
+            self._backend.confirmed(call, partial(self._read_only, respond), operation)
+
+    def _read_only(self, respond: Respond, call: Call, operation: Operation) -> None:
+        backend = self._backend
+        backend.rights.check_operation(backend.actor(call), operation, backend.keys.leases)
+        self._answer(call, respond, 0, perform(backend.keys, operation))
 
     def compact(self, call: Call, request: Any) -> None:
         """Delete the history before a revision."""

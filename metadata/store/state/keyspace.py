@@ -14,12 +14,12 @@ import gc
 from array import array
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from heapq import merge
 from itertools import chain
-from typing import Final
+from typing import Any, Final
 
 from metadata.store.errors import Compacted, FutureRevision
 from metadata.store.state.index import Batch, Index
@@ -45,6 +45,9 @@ COLLECTED_EVERY: Final = 512
 not trigger it, so it is called after so many versions: else it would scan all of them at once."""
 RUN_BYTES: Final = 2**30
 """The size that a `Run` is taken to have: it is not measured."""
+
+StoredRows = Iterable[Sequence[Any]]
+"""The fields of each `Row`. Those from CBOR are lists."""
 
 
 @dataclass(slots=True)
@@ -167,8 +170,7 @@ class Keyspace:
         newest = slices(merge(chain.from_iterable(live), chain.from_iterable(gone)), STEP_ROWS)
         if len(live) + len(gone) <= 4:
             return [_as_of(self._versions, some, revision) for some in newest]
-        versions = self._versions.frozen()
-        return (_as_of(versions, some, revision) for some in newest)
+        return map(partial(_as_of, self._versions.frozen(), revision=revision), newest)
 
     def count(self, key: bytes, end: bytes | None, revision: int = 0) -> int:
         """The number of keys that `rows` would return."""
@@ -312,7 +314,7 @@ class Keyspace:
                 self._delete(name, revision)
             return
         self._runs.setdefault(revision, []).append(range(first, first + count))
-        self._work = slices((self._delete(name, revision) for name in names), STEP_ROWS)
+        self._work = slices(map(partial(self._delete, revision=revision), names), STEP_ROWS)
 
     def _delete(self, name: bytes, revision: int) -> bytes:
         chunk, at, old = self._live.find(name)
@@ -397,15 +399,15 @@ class Keyspace:
         """
         self._finish()
         batches = deque(self._versions.between(1, self._versions.next))
-        return map(row_of, chain.from_iterable(batches.popleft() for _ in range(len(batches))))
+        return map(row_of, chain.from_iterable(_drained(batches)))
 
-    def restore(self, revision: int, compacted: int, rows: Iterable[Row]) -> None:
+    def restore(self, revision: int, compacted: int, rows: StoredRows) -> None:
         """Restore an empty keyspace from `captured` rows, at these revisions. ValueError."""
         self.begin_restore(revision, compacted, [rows], Keyspace())
         self._finish()
 
     def begin_restore(
-        self, revision: int, compacted: int, parts: Iterable[Iterable[Row]], replaced: Keyspace
+        self, revision: int, compacted: int, parts: Iterable[StoredRows], replaced: Keyspace
     ) -> None:
         """Like `restore`, with a step for each part. The memory of `replaced` is freed first."""
         self.revision, self.compacted = revision, compacted
@@ -421,7 +423,7 @@ class Keyspace:
             yield
         self._bytes = 0
 
-    def _restore(self, parts: Iterable[Iterable[Row]]) -> Iterator[None]:
+    def _restore(self, parts: Iterable[StoredRows]) -> Iterator[None]:
         oldest, firsts = self.compacted or 1, array("Q")
         for rows in parts:
             for key, value, created, modified, version, lease in rows:
@@ -446,6 +448,11 @@ def _names(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
     if end is None:
         return low, low[:-1] + b"\1"
     return low, name_of(end) if end else None
+
+
+def _drained(batches: deque[Batch]) -> Iterator[Batch]:
+    while batches:
+        yield batches.popleft()
 
 
 def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:

@@ -48,6 +48,7 @@ from metadata.store.operations import (
     Revoke,
     Txn,
     UpdateMember,
+    as_lists,
     checked,
     decode,
     encode,
@@ -55,7 +56,7 @@ from metadata.store.operations import (
     level_of,
 )
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_level
-from metadata.store.state.keyspace import STEP_ROWS, Keyspace
+from metadata.store.state.keyspace import STEP_ROWS, Keyspace, StoredRows
 from metadata.store.state.members import Members
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.sessions import RANDOM_IDS, Sessions, size
@@ -124,15 +125,10 @@ def refuse_invalid(operation: Operation) -> None:
     """Validate an operation before it is sent, as `checked_write` does. Raises Refused."""
     if type(operation) is Put and is_plain_put(operation):
         return
-    fields = _as_lists(encode(operation))
+    fields = as_lists(encode(operation))
     checked(fields)
     if type(operation) is Txn or level_of(operation) > LEVEL_MIN:  # the others are smaller
         refuse_if_large(len(cbor2.dumps(fields)))
-
-
-def _as_lists(value: Any) -> Any:
-    """The value with tuples as lists, as after decoding."""
-    return [_as_lists(each) for each in value] if isinstance(value, list | tuple) else value
 
 
 def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, int], Operation]:
@@ -143,8 +139,8 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
     refuse_if_large(len(write) - WRITE_HEAD_BYTES_MAX - forwarded * ACTOR_BYTES_MAX)
     try:
         fields = decode_plain(write, items_max=WRITE_ITEMS_MAX, depth_max=WRITE_DEPTH_MAX)
-    except InvalidCbor as error:
-        raise InvalidRequest(f"a write is {error}") from error
+    except InvalidCbor as invalid:
+        raise InvalidRequest(f"a write is {invalid}") from invalid
     try:
         if forwarded and write.startswith(_FIVE) and (actor := fields.pop()) is not MEMBER:
             USER.unpack(actor)
@@ -294,6 +290,7 @@ class StoreMachine:
         return self._write(session, number, arrived, operation, actor)
 
     def _answer(self, operation: Operation, number: int, actor: Actor) -> Answer:
+        value: Any
         try:
             if actor is not None:
                 self.rights.check_operation(actor, operation, self.keys.leases)
@@ -403,28 +400,31 @@ class StoreMachine:
         if level not in range(LEVEL_MIN, LEVEL_MAX + 1):
             raise ValueError(unknown_level("the snapshot", level))
         revision, compacted, sessions, members = header
-        keys, answers, objects, auth = Keyspace(), list[Any](), list[Any](), list[Any]()
-
-        def work() -> Iterator[None]:
-            while keys.step():
-                yield
-            if objects:
-                self._objects().restore(objects)
-            self.sessions.restore(sessions, answers)
-            self.members.restore(members)
-            self.auth.restore(auth)
-            self.level, self._restoring = level, False
-            self.on_restored()
-
-        tables = {_ANSWERS: answers, _OBJECTS: objects, _AUTH: auth}
+        keys = Keyspace()
+        tables: dict[int, list[Any]] = {_ANSWERS: [], _OBJECTS: [], _AUTH: []}
         keys.operations = self.keys.operations
         keys.begin_restore(revision, compacted, _rows(parts, keys, tables), replaced)
-        self.keys, self._work, self._restoring = keys, work(), True
+        self.keys, self._restoring = keys, True
+        self._work = self._restore(level, sessions, members, tables)
+
+    def _restore(
+        self, level: int, sessions: Any, members: Any, tables: dict[int, list[Any]]
+    ) -> Iterator[None]:
+        """Reading the keys fills the `tables`."""
+        while self.keys.step():
+            yield
+        if tables[_OBJECTS]:
+            self._objects().restore(tables[_OBJECTS])
+        self.sessions.restore(sessions, tables[_ANSWERS])
+        self.members.restore(members)
+        self.auth.restore(tables[_AUTH])
+        self.level, self._restoring = level, False
+        self.on_restored()
 
 
 def _rows(
     parts: Iterator[Any], keys: Keyspace, tables: dict[int, list[Any]]
-) -> Iterator[Iterable[Row]]:
+) -> Iterator[StoredRows]:
     """The rows of each part. Leases go to `keys`, and the items of other tables to their lists."""
     for table, items in parts:
         if table == _LEASES:

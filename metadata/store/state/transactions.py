@@ -29,6 +29,7 @@ from metadata.store.operations import (
     Txn,
     shown,
 )
+from metadata.store.state.index import Batch
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.packing import bare_row_of, row_of
 from metadata.store.state.ranges import finished, select
@@ -163,10 +164,11 @@ def is_plain_key(wanted: Range) -> bool:
 def holds(keys: Keyspace, condition: Compare) -> bool:
     """Whether the condition is true. A missing key has 0 in all fields, but no value."""
     field = condition.field
+    batches: list[Batch]
     if condition.end is None:
         batches = [() if (packed := keys.packed(condition.key)) is None else (packed,)]
     else:
-        batches = list(keys.batches(condition.key, condition.end))  # type: ignore[arg-type]
+        batches = list(keys.batches(condition.key, condition.end))
     if not any(batches):
         return field != VALUE and _compare(deleted(condition.key, 0)[field], condition)
     rows = map(row_of if field == VALUE else bare_row_of, chain.from_iterable(batches))
