@@ -28,7 +28,7 @@ from metadata.store.state.machine import (
 )
 from metadata.store.upgrades import Upgrades
 from raftlog.cbor_schema import Bytes, Items
-from raftlog.engine import MachineReplica, Outcome
+from raftlog.engine import MachineReplica
 from raftlog.errors import GroupOffline, NotLeader, Overloaded, PeerFault
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
@@ -39,6 +39,10 @@ _WRITES: Final = Items(
 )
 BATCH_BYTES_MAX: Final = 1024 * 1024
 """Maximum size of writes in one entry; a larger write has a separate entry."""
+CROWDED_WRITES: Final = 16
+CROWDED_US: Final = 10_000
+"""While the leader has so many uncommitted writes, further ones wait for their commit, or up to
+this long. Then they share one entry and its syncs, which cost far more than a write."""
 RETRY_US: Final = 20_000
 FORWARD_TIMEOUT_US: Final = 2_000_000
 TAKEN_US: Final = 100_000
@@ -50,13 +54,9 @@ Key = tuple[int, int]
 """Session and number."""
 OnAnswer = Callable[[Answer, bool], None]
 """Called with the answer, and whether the write was sent more than once."""
-
-
-OnDone = Callable[[Outcome, None], None]
-
-
-def _ignore(outcome: Outcome, result: None) -> None:
-    """Nothing to do at the commit: answers are found when the write is applied."""
+OnTaken = Callable[[bool], None]
+"""Called with False if the leader cannot propose writes, and with True at the end of each entry
+that may have some of them. Their answers are found when they are applied."""
 
 
 class _PendingWrite:
@@ -68,6 +68,61 @@ class _PendingWrite:
         self.write = write
         self.on_answer = on_answer
         self.sent = 0
+
+
+class _Proposals:
+    """The leader's side: it makes entries of the writes of all members."""
+
+    def __init__(
+        self, reactor: Reactor, replica: MachineReplica[None], machine: StoreMachine
+    ) -> None:
+        self._reactor = reactor
+        self._replica = replica
+        self._machine = machine
+        self._uncommitted = 0
+        self._writes: list[bytes] = []
+        """Those that wait for the next entry."""
+        self._senders: list[OnTaken] = []
+        self._timer: Timer | None = None
+
+    def add(self, writes: Sequence[bytes], on_taken: OnTaken) -> None:
+        """Propose writes after those that were added before."""
+        self._writes += writes
+        self._senders.append(on_taken)
+        if self._uncommitted < CROWDED_WRITES:
+            self._flush()
+        elif self._timer is None:
+            self._timer = self._reactor.call_at(self._reactor.now_us() + CROWDED_US, self._flush)
+
+    def _flush(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        writes, senders, self._writes, self._senders = self._writes, self._senders, [], []
+        if not self.propose(writes, senders):
+            for on_taken in senders:
+                on_taken(False)
+
+    def propose(self, writes: list[bytes], senders: list[OnTaken]) -> bool:
+        """Propose writes at once; False when this member cannot."""
+        try:
+            for batch in _batches(writes):
+                self._propose_entry(writes[batch], senders)
+        except (NotLeader, Overloaded, GroupOffline):
+            return False
+        return True
+
+    def _propose_entry(self, writes: list[bytes], senders: list[OnTaken]) -> None:
+        entry, count = encode_entry(writes, self._machine.level), len(writes)
+        self._replica.propose(entry, lambda outcome, result: self._ended(count, senders))
+        self._uncommitted += count
+
+    def _ended(self, count: int, senders: list[OnTaken]) -> None:
+        self._uncommitted -= count
+        for on_taken in senders:
+            on_taken(True)
+        if self._senders and self._uncommitted < CROWDED_WRITES:
+            self._reactor.call_soon(self._flush)
 
 
 class Writes:
@@ -92,6 +147,7 @@ class Writes:
         """Term and node of the leader that has got all pending writes."""
         machine: StoreMachine = replica.machine  # type: ignore[assignment]
         self._machine = machine
+        self._proposals = _Proposals(reactor, replica, machine)
         machine.on_answer = self._answered
         machine.on_restored = self._find_answers
         replica.watch_leadership(lambda state: self._leader_changed())
@@ -185,8 +241,8 @@ class Writes:
         if leader[1] != self._me:
             for batch in _batches(writes):
                 self._forward(leader[1], keys[batch], writes[batch])
-        elif not self._propose(writes):
-            self._retry(keys)
+        else:
+            self._proposals.add(writes, lambda taken: None if taken else self._retry(keys))
 
     def _forward(self, node: int, keys: list[Key], writes: list[bytes]) -> None:
         def replied(reply: Reply) -> None:
@@ -203,15 +259,7 @@ class Writes:
 
     def propose(self, write: bytes) -> bool:
         """Propose a write of the leader itself; False when this member cannot propose it now."""
-        return self._propose([write])
-
-    def _propose(self, writes: Sequence[bytes], on_done: OnDone = _ignore) -> bool:
-        try:
-            for batch in _batches(writes):
-                self._replica.propose(encode_entry(writes[batch], self._machine.level), on_done)
-        except (NotLeader, Overloaded, GroupOffline):
-            return False
-        return True
+        return self._proposals.propose([write], [])
 
     def _forwarded(self, sender: ReplicaId, writes: Sequence[bytes], on_reply: OnReply) -> None:
         """Propose writes that another member forwarded; that member finds the answers itself."""
@@ -220,19 +268,23 @@ class Writes:
                 checked_write(write, forwarded=True)
         except Refused as error:
             raise PeerFault(f"{WRITE}: {error}") from error
-        timer: Timer | None = None
+        self._proposals.add(writes, _Receipt(self._reactor, on_reply).send)
 
-        def taken(*done: object) -> None:
-            nonlocal timer
-            if timer is not None:
-                timer.cancel()
-                timer = None
-                on_reply(Reply())
 
-        if self._propose(writes, taken):
-            timer = self._reactor.call_at(self._reactor.now_us() + TAKEN_US, taken)
-        else:
-            on_reply(Reply(error=NOT_LEADER, message="this member does not lead"))
+class _Receipt:
+    """The one reply to forwarded writes."""
+
+    def __init__(self, reactor: Reactor, on_reply: OnReply) -> None:
+        self._on_reply = on_reply
+        self._timer: Timer | None = reactor.call_at(reactor.now_us() + TAKEN_US, self.send)
+
+    def send(self, taken: bool = True) -> None:
+        """Reply, unless that is done."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            refusal = Reply(error=NOT_LEADER, message="this member does not lead")
+            self._on_reply(Reply() if taken else refusal)
 
 
 def _batches(writes: Sequence[bytes]) -> list[slice]:

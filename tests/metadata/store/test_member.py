@@ -10,12 +10,14 @@ from metadata.rpc import Answer
 from metadata.store import member as module
 from metadata.store.errors import LeaseNotFound, NoSpace
 from metadata.store.lessor import GONE
-from metadata.store.member import HISTORY_MIN, StoreLimits
+from metadata.store.member import HISTORY_MIN, Member, StoreLimits
 from metadata.store.operations import Delete, Grant, Put, Range, Txn
 from metadata.store.reads import POSITION, TIMEOUT_US
 from metadata.store.state.keyspace import Keyspace
+from metadata.store.writes import CROWDED_US, CROWDED_WRITES
 from raftlog.engine import Outcome
-from tests.metadata.store.virtual import VirtualStore
+from raftlog.errors import Overloaded
+from tests.metadata.store.virtual import Asked, VirtualStore
 
 
 def test_any_member_writes_and_reads() -> None:
@@ -79,6 +81,51 @@ def test_a_write_that_is_long_on_its_way_is_not_sent_again(
     (waiting,) = store.members[other].writes._waiting.values()
     store.run_until(lambda: asked.ended)
     assert waiting.sent == 1
+
+
+class TestCrowdedLeader:
+    def crowd(self, first: int) -> tuple[VirtualStore, Member, list[Asked]]:
+        """`first` writes are uncommitted, and five more arrive one by one."""
+        store = VirtualStore(6)
+        leader = store.leader()
+        store.do(leader, Put(b"key", b""))
+        asked = [store.ask(leader, Put(b"key", b"")) for _ in range(first)]
+        for _ in range(5):
+            store.service.run(0.00001)
+            asked.append(store.ask(leader, Put(b"key", b"")))
+        store.service.run(0.00001)
+        return store, store.members[leader], asked
+
+    @pytest.mark.parametrize(("first", "entries"), [(1, 6), (CROWDED_WRITES, 2)])
+    def test_only_writes_behind_many_share_an_entry(
+        self, first: int, entries: int, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        """They are proposed at the commit: no timer would end this wait."""
+        monkeypatch.setattr("metadata.store.writes.CROWDED_US", 10**12)
+        store, leader, asked = self.crowd(first)
+        before = leader.replica.applied
+        store.run_until(lambda: asked[-1].ended)
+        assert [each.result[0] for each in asked] == list(range(3, 3 + len(asked)))
+        assert leader.replica.applied == before + entries
+
+    def test_they_do_not_wait_for_a_slow_commit(self) -> None:
+        store, leader, asked = self.crowd(CROWDED_WRITES)
+        store.service.network.isolate(leader.me.node, store.service.nodes)
+        before = leader.replica.log.last().index
+        store.service.run(CROWDED_US / 1e6)
+        assert not asked[0].ended
+        assert leader.replica.log.last().index == before + 1
+
+    def test_they_are_sent_again_if_it_refuses_them(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        store, leader, asked = self.crowd(CROWDED_WRITES)
+
+        def refuse(*_: object) -> None:
+            monkeypatch.undo()
+            raise Overloaded("too much is uncommitted")
+
+        monkeypatch.setattr(leader.replica, "propose", refuse)
+        store.run_until(lambda: all(each.ended for each in asked))
+        assert sorted(each.result[0] for each in asked) == list(range(3, 3 + len(asked)))
 
 
 def test_a_write_does_not_wait_for_one_that_was_lost(monkeypatch: pytest.MonkeyPatch) -> None:
