@@ -45,7 +45,12 @@ def _refuse_tag(*_: object) -> NoReturn:
 class _NoTags(Mapping[int, Any]):
     """Replaces cbor2's table of tag decoders, and refuses each tag before its content is read."""
 
+    def __init__(self, *allowed: int) -> None:
+        self._allowed = allowed
+
     def __getitem__(self, tag: int) -> Any:
+        if tag in self._allowed:
+            raise KeyError(tag)  # cbor2 takes its own decoder
         return _refuse_tag
 
     def __iter__(self) -> Iterator[int]:
@@ -56,6 +61,8 @@ class _NoTags(Mapping[int, Any]):
 
 
 _NO_TAGS: Final = _NoTags()
+ONLY_BIGNUMS: Final = _NoTags(2, 3)
+"""`tags` that allow whole numbers of any size."""
 
 
 def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO_TAGS) -> Any:
@@ -72,7 +79,7 @@ def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO
             max_depth=depth_max,
             allow_indefinite=False,
             allow_duplicate_keys=False,
-            strict_hashable_types=tags is _NO_TAGS,
+            strict_hashable_types=tags is _NO_TAGS or tags is ONLY_BIGNUMS,
         )
     except (cbor2.CBORError, TypeError, ValueError, OverflowError) as error:
         raise InvalidCbor(f"malformed: {error}") from error

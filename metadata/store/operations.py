@@ -372,6 +372,8 @@ def _checked_condition(fields: Any) -> Compare:
     condition: Compare = _unpack(_CONDITION, fields, "condition")
     if type(condition.operand) is not (bytes if condition.field == VALUE else int):
         raise InvalidRequest(f"a condition compares with {type(condition.operand).__name__}")
+    if type(condition.operand) is int and not -(2**63) <= condition.operand < 2**63:
+        raise InvalidRequest("a condition compares with a number of more than 64 bits")
     return condition
 
 

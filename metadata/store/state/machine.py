@@ -64,7 +64,7 @@ from metadata.store.state.transactions import perform
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
 from raftlog.types import Buffer, LogPosition
-from raftlog.untrusted_cbor import InvalidCbor, decode_plain, decode_stored
+from raftlog.untrusted_cbor import ONLY_BIGNUMS, InvalidCbor, decode_plain, decode_stored
 
 GROUP: Final = 1
 """Id of a store's Raft group."""
@@ -140,7 +140,7 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
     try:
         fields = decode_plain(write, items_max=WRITE_ITEMS_MAX, depth_max=WRITE_DEPTH_MAX)
     except InvalidCbor as invalid:
-        raise InvalidRequest(f"a write is {invalid}") from invalid
+        raise InvalidRequest(f"a write cannot be read: {invalid}") from invalid
     try:
         if forwarded and write.startswith(_FIVE) and (actor := fields.pop()) is not MEMBER:
             USER.unpack(actor)
@@ -151,8 +151,9 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
 
 
 def _stored(data: Buffer) -> Any:
-    """A write that was checked, an entry of such writes, or a part of a snapshot."""
-    return decode_stored(data, depth_max=2 * WRITE_DEPTH_MAX)
+    """A write that was checked, an entry of such writes, or a part of a snapshot. Earlier releases
+    let a member's own conditions compare with numbers of any size."""
+    return decode_stored(data, depth_max=2 * WRITE_DEPTH_MAX, tags=ONLY_BIGNUMS)
 
 
 def level_of_write(write: bytes) -> int:

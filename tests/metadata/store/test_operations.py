@@ -15,12 +15,14 @@ from metadata.store.operations import (
     KEY_BYTES_MAX,
     KINDS,
     NESTED_MAX,
+    NOT_EQUAL,
     OPERATIONS_MAX,
     PARTS_MAX,
     REQUEST_BYTES_MAX,
     TTL_SECONDS_MAX,
     VALUE_BYTES_MAX,
     AddMember,
+    Compare,
     Delete,
     FoundMembers,
     Grant,
@@ -33,7 +35,14 @@ from metadata.store.operations import (
     checked,
     encode,
 )
-from metadata.store.state.machine import StoreMachine, checked_write, encode_entry, encode_write
+from metadata.store.state.machine import (
+    StoreMachine,
+    checked_write,
+    encode_entry,
+    encode_write,
+    refuse_invalid,
+)
+from metadata.store.state.rows import VERSION
 from raftlog.types import ZERO_POSITION
 from tests.metadata.store.histories import Histories, dated
 
@@ -214,3 +223,14 @@ def test_a_write_is_one_list_of_three_numbers_and_an_operation() -> None:
 def test_what_no_member_could_be_reached_at_is_no_address(text: str) -> None:
     with pytest.raises(InvalidRequest):
         checked([*encode(AddMember("node4:7001"))[:1], text])
+
+
+@pytest.mark.parametrize("number", [2**63, 2**64, -(2**63) - 1, 2**70])
+def test_conditions_compare_with_numbers_of_64_bits(number: int) -> None:
+    """A log that has a larger one is applied all the same."""
+    txn = Txn((Compare(b"a", None, VERSION, NOT_EQUAL, number),), (Put(b"a", b"1"),), ())
+    with pytest.raises(InvalidRequest, match="more than 64 bits"):
+        refuse_invalid(txn)
+    machine = StoreMachine()
+    machine.apply(encode_entry([encode_write(0, 1, 0, txn)]), ZERO_POSITION)
+    assert machine.keys.packed(b"a") is not None
