@@ -171,6 +171,7 @@ def build(folder: Path) -> None:
         index = translate(work)
         say(f"  translated to C in {time.monotonic() - began:.0f} s")
         link(work / "tree/c", work / index.library)
+        index = index._replace(content=compiled.digest(name, [index.library]))
         (work / compiled.INDEX).write_text(index.text(), encoding="utf-8")
         for each in (index.library, compiled.INDEX):
             os.replace(work / each, folder / each)

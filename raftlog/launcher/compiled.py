@@ -40,6 +40,8 @@ class Index(NamedTuple):
     modules: Sequence[str]
     sources: Sequence[str]
     """Paths of the modules, and of all that they import: their constants and types are built in."""
+    content: str = ""
+    """The `digest` of the library. Loading one that is cut short would end the process."""
 
     @property
     def library(self) -> str:
@@ -48,7 +50,8 @@ class Index(NamedTuple):
 
     def text(self) -> str:
         """The content of the index's file."""
-        return "\n".join([self.key, self.recipe, " ".join(self.modules), " ".join(self.sources)])
+        lists = " ".join(self.modules), " ".join(self.sources)
+        return "\n".join([self.key, self.recipe, *lists, self.content])
 
 
 def digest(root: str, paths: Iterable[str]) -> str:
@@ -61,13 +64,13 @@ def digest(root: str, paths: Iterable[str]) -> str:
 
 
 def current(folder: str = FOLDER, root: str = ROOT) -> Index | None:
-    """The index in `folder`, if its library was made from the sources as they are now."""
+    """The index in `folder`, if its library is intact, and made from the present sources."""
     try:
         with open(os.path.join(folder, INDEX), encoding="utf-8") as file:
-            key, recipe, modules, sources = file.read().split("\n")
-        index = Index(key, recipe, modules.split(), sources.split())
-        is_there = os.path.exists(os.path.join(folder, index.library))
-        return index if is_there and digest(root, index.sources) == key else None
+            key, recipe, modules, sources, content = file.read().split("\n")
+        index = Index(key, recipe, modules.split(), sources.split(), content)
+        is_intact = digest(folder, [index.library]) == content
+        return index if is_intact and digest(root, index.sources) == key else None
     except (OSError, ValueError):
         return None
 
@@ -86,11 +89,14 @@ def use() -> bool:
     """Import the compiled modules from now on, if there is a current build. Returns `active()`.
 
     Call it first: a process that has imported the source of one of them stays plain Python.
-    Raises NotCompiled if QUORATE_COMPILED is 1 and the process would stay plain Python.
+    Raises NotCompiled if QUORATE_COMPILED is 1 and the process would stay plain Python, or if it
+    is neither 0 nor 1.
     """
+    if not choice() and (value := os.environ.get(VARIABLE)):
+        raise NotCompiled(f"{VARIABLE} is {value!r}: set it to 0 or 1, or leave it out")
     if active() or choice() == "0":
         return active()
-    index, problem = current(), "there is no build of these sources for this Python"
+    index, problem = current(), "there is no intact build of these sources for this Python"
     if index is not None:
         if early := [name for name in index.modules if name in sys.modules]:
             if choice() == "1":
@@ -98,8 +104,8 @@ def use() -> bool:
             return False
         try:
             sys.meta_path.insert(0, _Finder(index, os.path.join(FOLDER, index.library)))
-        except ImportError as error:  # made on another system, or damaged
-            problem = f"the build cannot be loaded ({error})"
+        except ImportError as error:  # made on another system
+            problem = f"the build cannot be loaded ({error}). Remove {FOLDER}"
         else:
             return True
     if choice() == "1":

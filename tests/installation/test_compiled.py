@@ -102,8 +102,9 @@ def pretend_to_build(tree: Path) -> str:
     index = compiled.Index(compiled.digest(str(tree), sources), "0", ["raftlog.small"], sources)
     folder = tree / "build/compiled"
     folder.mkdir(parents=True)
+    (folder / index.library).write_text("of another system")
+    index = index._replace(content=compiled.digest(str(folder), [index.library]))
     (folder / compiled.INDEX).write_text(index.text())
-    (folder / index.library).write_text("damaged")
     return str(folder)
 
 
@@ -125,6 +126,16 @@ def test_a_damaged_index_is_no_build(tree, content):
     folder = pretend_to_build(tree)
     Path(folder, compiled.INDEX).write_bytes(content)
     assert compiled.current(folder, str(tree)) is None
+
+
+def test_a_library_that_is_cut_short_is_no_build(tree):
+    folder = pretend_to_build(tree)
+    os.truncate(Path(folder, compiled.current(folder, str(tree)).library), 3)
+    assert compiled.current(folder, str(tree)) is None
+
+
+def test_the_variable_is_0_or_1(tree):
+    assert "is 'off': set it to 0 or 1" in python(tree, "-c", USE, QUORATE_COMPILED="off").stderr
 
 
 def test_a_library_that_does_not_load_is_an_error_only_if_it_is_demanded(tree):
