@@ -89,8 +89,14 @@ class Run:
             for side in order[number % len(order) :] + order[: number % len(order)]:
                 if not (sides[side].missing or sides[side].failure):
                     with self._guarded(name, side):
+                        self._lead_in(row, keys[side])
                         sides[side].rounds.append(found := self._counted(row, keys[side]))
                         self._tell(f"{name}, round {number + 1}, {side}", row, found)
+
+    def _lead_in(self, row: Row, key: Key | None) -> None:
+        """After the turns of the others, Kafka's first round has less than half its rate."""
+        if key is not None and key[1] == KAFKA and self._options.warm_up_s:
+            self._round(row.measure, key, self._options.round_s, False)
 
     def _counted(self, row: Row, key: Key | None) -> Figures:
         if key is None and row.floor is not None:
