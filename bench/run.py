@@ -6,13 +6,14 @@ groups, connections, sessions; members, commits, load and assignments of groups;
 starves the machine for up to four minutes; compaction-load: what compaction costs producers;
 registry (SUBJECTS).
 
-These only run when they are named. queues: share groups beside those of Apache Kafka and RabbitMQ's
-queues; meta: watchers of the embeddable store and of etcd (needs Go); store-memory: members of a
-full store (QUOTA_MIB, VALUE_BYTES); syncobj: programs for PySyncObj on both engines; histories and
-cycles: how fast runs are judged; workers: one machine with several brokers; scale: thousands of
-partitions; tls and rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and
-10 GB; large: terabytes and slow disks (`python -m bench.large --help`); tiered: object storage
-(`python -m bench.tiered --help`); console: its pages and a search.
+These only run when they are named. produce, consume, latency, kafka and transactions: some rows of
+goals; queues: share groups beside those of Apache Kafka and RabbitMQ's queues; meta: watchers of
+the embeddable store and of etcd (needs Go); store-memory: members of a full store (QUOTA_MIB,
+VALUE_BYTES); syncobj: programs for PySyncObj on both engines; histories and cycles: how fast runs
+are judged; workers: one machine with several brokers; scale: thousands of partitions; tls and
+rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10 GB; large:
+terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
+bench.tiered --help`); console: its pages and a search.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import click
@@ -171,6 +173,11 @@ BY_DEFAULT = ["goals", "start", "compaction", *(part for part in PARTS if part !
 SIZED = {"histories": bench_histories, "cycles": bench_cycles}
 WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "goals": bench_goals,
+    "produce": partial(bench_goals, "produce-100", "produce-1k"),
+    "consume": partial(bench_goals, "consume-1k"),
+    "latency": partial(bench_goals, "latency"),
+    "kafka": partial(bench_goals, "produce-100", "produce-1k", "consume-1k", "latency"),
+    "transactions": partial(bench_goals, "transactions", "transaction"),
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,

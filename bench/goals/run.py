@@ -94,7 +94,7 @@ class Run:
                         self._tell(f"{name}, round {number + 1}, {side}", row, found)
 
     def _lead_in(self, row: Row, key: Key | None) -> None:
-        """After the turns of the others, Kafka's first round has less than half its rate."""
+        """After the turns of the others, Kafka's first round may have half its rate."""
         if key is not None and key[1] == KAFKA and self._options.warm_up_s:
             self._round(row.measure, key, self._options.round_s, False)
 
@@ -217,6 +217,6 @@ def main(rows: tuple[str, ...], results: Path, **given: Any) -> None:
         sys.exit(1)
 
 
-def bench_goals() -> None:
+def bench_goals(*rows: str) -> None:
     """As a part of `bench.run`: the environment has the options."""
-    main.main([], "python -m bench.goals", standalone_mode=False)
+    main.main([*rows], "python -m bench.goals", standalone_mode=False)
