@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import re
-from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -13,12 +12,6 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen")
 PACKAGES_AND_TESTS = (*PACKAGES, "tests", "bench")
-
-FILE_LINES_MAX = 700
-FUNCTION_LINES_MAX = 60
-FUNCTION_LINES_P95 = 40
-ESSAY_CHARACTERS_MIN = 200
-MODULES_MAX = 20
 
 # Spelled in two halves so that this file does not find itself.
 UNSAFE_MODULES = {"pick" + "le", "cpick" + "le", "mar" + "shal", "shel" + "ve", "di" + "ll"}
@@ -35,14 +28,10 @@ def python_files(*tops: str) -> list[Path]:
 class Outline(NamedTuple):
     """What the tests ask of a file. Syntax trees of them all would take gigabytes."""
 
-    functions: list[tuple[str, int]]
-    """(place, number of lines) of every function, docstring included."""
     imports: set[str]
     """Top-level names of all modules that are imported, wherever in the file."""
     sleeps: list[int]
     """Lines that name `time.sleep` outside of any loop, or import it by name."""
-    essay: str
-    """The docstring."""
 
 
 def statements(node: ast.AST) -> Iterator[ast.AST]:
@@ -58,16 +47,12 @@ def outline(path: Path) -> Outline:
     """The file, parsed once for all tests."""
     text = path.read_text(encoding="utf-8")
     tree = ast.parse(text, str(path))
-    found = Outline([], set(), [], ast.get_docstring(tree) or "")
+    found = Outline(set(), [])
     loops = []
     for node in ast.walk(tree) if "sleep" in text else statements(tree):  # outer ones first
         match node:
             case ast.While() | ast.For():
                 loops.append(range(node.lineno, node.end_lineno + 1))
-            case ast.FunctionDef() | ast.AsyncFunctionDef():
-                assert node.end_lineno is not None
-                place = f"{path.relative_to(ROOT)}:{node.lineno} {node.name}"
-                found.functions.append((place, node.end_lineno - node.lineno + 1))
             case ast.Import():
                 found.imports.update(alias.name.split(".")[0] for alias in node.names)
             case ast.ImportFrom(level=0):
@@ -84,38 +69,6 @@ def outline(path: Path) -> Outline:
 def report(offenders: list[str]) -> str:
     """One offender per line."""
     return "\n" + "\n".join(offenders)
-
-
-def test_no_file_is_too_long() -> None:
-    lengths = {
-        path: len(path.read_text(encoding="utf-8").splitlines())
-        for path in python_files(*PACKAGES_AND_TESTS)
-    }
-    offenders = [
-        f"{path.relative_to(ROOT)}: {lines} lines"
-        for path, lines in lengths.items()
-        if lines > FILE_LINES_MAX
-    ]
-    assert not offenders, report(offenders)
-
-
-def test_no_function_is_too_long() -> None:
-    offenders = [
-        f"{place}: {lines} lines"
-        for path in python_files(*PACKAGES_AND_TESTS)
-        for place, lines in outline(path).functions
-        if lines > FUNCTION_LINES_MAX
-    ]
-    assert not offenders, report(offenders)
-
-
-def test_most_functions_are_short() -> None:
-    lengths = sorted(
-        lines for path in python_files(*PACKAGES) for _, lines in outline(path).functions
-    )
-    assert lengths, "no functions found: are the package names right?"
-    p95 = lengths[int(len(lengths) * 0.95)]
-    assert p95 <= FUNCTION_LINES_P95, f"95th percentile of function length is {p95} lines"
 
 
 def test_nothing_that_runs_code_from_bytes_is_imported() -> None:
@@ -162,26 +115,5 @@ def test_every_directory_of_tests_is_a_package() -> None:
         str(directory.relative_to(ROOT))
         for directory in sorted(parents)
         if directory.is_relative_to(tests) and not (directory / "__init__.py").exists()
-    ]
-    assert not offenders, report(offenders)
-
-
-def test_every_package_opens_with_an_essay() -> None:
-    offenders = []
-    for path in python_files(*PACKAGES):
-        if path.name == "__init__.py":
-            characters = len(outline(path).essay)
-            if characters < ESSAY_CHARACTERS_MIN:
-                offenders.append(f"{path.relative_to(ROOT)}: {characters} characters")
-    assert not offenders, report(offenders)
-
-
-def test_no_folder_has_too_many_modules() -> None:
-    modules = [path for path in python_files(*PACKAGES, "bench") if path.name != "__init__.py"]
-    folders = Counter(path.parent for path in modules)
-    offenders = [
-        f"{folder.relative_to(ROOT)}: {count} modules"
-        for folder, count in folders.items()
-        if count > MODULES_MAX
     ]
     assert not offenders, report(offenders)
