@@ -15,6 +15,7 @@ Until then, brokers only write what the release of the present level reads.
 | 7 | tiered storage: its settings, and entries and snapshots that name objects |
 | | commit indexes in the heartbeats between brokers |
 | | `RemoteTopicSet`, manifests in the object store |
+| 8 | `format.version=5` in `meta.properties` |
 
 A new format belongs to a new level, unless the newest level was never in use.
 """
@@ -30,7 +31,7 @@ from metadata.cluster.records import FeatureRange
 LEVEL_FEATURE: Final = "quorate.version"
 """The feature whose level is the cluster's feature level."""
 LEVEL_MIN: Final = 1
-LEVEL_MAX: Final = 7
+LEVEL_MAX: Final = 8
 """The level of new clusters."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What this release supports."""
