@@ -25,7 +25,7 @@ from partitions.testing.bucket import Fate
 from partitions.testing.consumer import visible
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
-from partitions.testing.tiers import check_deleted, check_objects, stored_manifest
+from partitions.testing.tiers import BucketWatch, check_deleted, check_objects, stored_manifest
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
 from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig
@@ -158,7 +158,6 @@ def test_turning_off_removes_all_and_a_late_removal_spares_new_uploads() -> None
     rig.run(story())
 
 
-@pytest.mark.soak
 def test_a_leader_without_a_controller_does_not_believe_that_tiering_is_off() -> None:
     rig = Rig(3)
 
@@ -175,7 +174,6 @@ def test_a_leader_without_a_controller_does_not_believe_that_tiering_is_off() ->
     rig.run(story())
 
 
-@pytest.mark.soak
 def test_a_deleted_topics_objects_go_after_an_outage_of_the_store_and_of_the_controller() -> None:
     rig = Rig(3)
 
@@ -207,7 +205,6 @@ def test_a_deleted_topics_objects_go_after_an_outage_of_the_store_and_of_the_con
     rig.run(story())
 
 
-@pytest.mark.soak
 def test_a_deleted_topics_folder_is_watched_for_longer_than_a_request_takes() -> None:
     rig = Rig(remote_log_storage_request_timeout_ms="500")
 
@@ -257,7 +254,6 @@ def test_an_hour_without_the_store_only_delays_the_uploads() -> None:
     rig.run(story(), limit_us=2 * minutes * 60 * US)
 
 
-@pytest.mark.soak
 def test_a_damaged_segment_is_not_uploaded_and_another_replica_takes_over() -> None:
     rig = Rig(3)
 
@@ -277,7 +273,6 @@ def test_a_damaged_segment_is_not_uploaded_and_another_replica_takes_over() -> N
     rig.run(story())
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("is_uploaded", [True, False])
 def test_a_follower_with_a_full_disk_removes_just_what_is_uploaded(is_uploaded: bool) -> None:
     rig = Rig(3, log_dirs_free_bytes_min="1000000")
@@ -344,7 +339,41 @@ async def deleted_during_a_late_upload(rig: Rig) -> None:
     await rig.client.delete_topic(TOPIC)
 
 
-@pytest.mark.soak
+async def trimmed_while_no_manifest_is_stored(rig: Rig) -> None:
+    await rig.write(3)
+    await check_objects(rig.cluster, TOPIC, 1)
+    BucketWatch(rig.cluster, TOPIC)
+    rig.bucket.fate = lambda what, key, random: Fate(1000, None, GONE) if what == "put" else Fate()
+    await rig.client.delete_records(TOPIC, 0, 2)
+    await rig.cluster.sleep(US)
+    rig.bucket.fail(None)
+
+
+async def written_while_uploads_fail(rig: Rig) -> None:
+    rig.bucket.fate = lambda what, key, random: Fate(1000, None, GONE) if what == "put" else Fate()
+    await rig.write(3)
+    await rig.cluster.sleep(US)
+    if rig.leader.local_start_offset:
+        raise Violation("a local segment is removed, and its object does not exist")
+    rig.bucket.fail(None)
+
+
+async def uploaded_one_after_the_other(rig: Rig) -> None:
+    await rig.write(3)
+
+
+async def killed_between_batches_and_index(rig: Rig) -> None:
+    rig.bucket.fate = lambda _, key, random: Fate(1000, None, GONE) if ".index" in key else Fate()
+    await rig.write(2)
+    await rig.until(lambda: rig.keys(".log"))
+    rig.cluster.brokers[1].kill()
+    rig.bucket.fail(None)
+    rig.cluster.start()
+    await rig.cluster.sleep(US)
+    if len(rig.keys(".log")) > 1:
+        raise Violation("the first upload is left over")
+
+
 @pytest.mark.parametrize("is_broken", [False, True])
 @pytest.mark.parametrize(
     ("race", "nodes", "mutant"),
@@ -353,6 +382,10 @@ async def deleted_during_a_late_upload(rig: Rig) -> None:
         (retried_during_a_late_removal, 1, "remove-uploads-of-the-own-term"),
         (retried_by_the_next_leader, 1, "upload-to-an-old-leaders-keys"),
         (deleted_during_a_late_upload, 1, "forget-deleted-topics-at-once"),
+        (trimmed_while_no_manifest_is_stored, 1, "remove-before-the-manifest"),
+        (written_while_uploads_fail, 1, "delete-before-the-commit"),
+        (uploaded_one_after_the_other, 1, "upload-the-index-of-another-segment"),
+        (killed_between_batches_and_index, 1, "keep-uploads-of-former-leaders"),
     ],
 )
 def test_a_race_does_harm_only_without_its_rule(
@@ -375,11 +408,11 @@ def test_a_race_does_harm_only_without_its_rule(
         if rig.cluster.replicas(TOPIC, 0):
             await check_objects(rig.cluster, TOPIC, 1)
 
-    with pytest.raises(Violation, match=r"not exist|left over") if is_broken else nullcontext():
+    harm = r"not exist|left over|the manifest names it|of another segment"
+    with pytest.raises(Violation, match=harm) if is_broken else nullcontext():
         rig.run(story())
 
 
-@pytest.mark.soak
 def test_a_topic_that_was_compacted_is_uploaded_with_its_gaps() -> None:
     rig = Rig()
 
