@@ -350,11 +350,13 @@ async def trimmed_while_no_manifest_is_stored(rig: Rig) -> None:
 
 
 async def written_while_uploads_fail(rig: Rig) -> None:
+    await rig.write(2)
+    await check_objects(rig.cluster, TOPIC, 1)
     rig.bucket.fate = lambda what, key, random: Fate(1000, None, GONE) if what == "put" else Fate()
     await rig.write(3)
     await rig.cluster.sleep(US)
-    if rig.leader.local_start_offset:
-        raise Violation("a local segment is removed, and its object does not exist")
+    if rig.cluster.offline(TOPIC, 0) or rig.leader.local_start_offset > 1:
+        raise Violation("a local segment is given up, and its object does not exist")
     rig.bucket.fail(None)
 
 
@@ -366,11 +368,13 @@ async def killed_between_batches_and_index(rig: Rig) -> None:
     rig.bucket.fate = lambda _, key, random: Fate(1000, None, GONE) if ".index" in key else Fate()
     await rig.write(2)
     await rig.until(lambda: rig.keys(".log"))
+    (first,) = rig.keys(".log")
     rig.cluster.brokers[1].kill()
     rig.bucket.fail(None)
     rig.cluster.start()
+    await rig.write(1)
     await rig.cluster.sleep(US)
-    if len(rig.keys(".log")) > 1:
+    if first in rig.bucket.objects:
         raise Violation("the first upload is left over")
 
 
