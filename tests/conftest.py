@@ -6,6 +6,7 @@ import gc
 import os
 import re
 import signal
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
@@ -13,6 +14,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from cli.input.destination import has_profile
+from raftlog.boundary import watching
 
 # Started in the background, or under nohup: processes that tests start would inherit what is
 # ignored, and go on when a test ends them.
@@ -39,6 +41,16 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("quorate")
+
+
+@pytest.fixture(autouse=True)
+def no_contained_exception() -> Iterator[None]:
+    """No bug hides behind a boundary. A test that provokes one uses `watching(expected=...)`."""
+    with watching() as contained:
+        yield
+    for place, error in contained:
+        raise AssertionError(f"an exception was contained at {place!r}") from error
+
 
 SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim", "soak": r"mark\.soak|tests\.soak|soak\.first"}
 """What the text of a module has if it has tests with this marker."""

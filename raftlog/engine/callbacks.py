@@ -3,7 +3,8 @@
 A callback that raises leaves the engine in an inconsistent state: decisions that were taken and not
 written, or a pass that never ends. Code further up the stack, such as the task of a connection,
 might catch the exception without knowing that. So every callback of the engine runs under this
-guard, and an unexpected exception ends the engine, which ends the process.
+guard, and an unexpected exception ends the engine, which ends the process. Requests and
+periodic duties end sooner, at the engine's boundary (`raftlog.boundary`).
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from raftlog.boundary import Boundary
 from raftlog.seams import Reactor, Timer
 
 
@@ -24,6 +26,9 @@ class GuardedReactor:
         self.random = reactor.random
         self.now_us = reactor.now_us
         self.wall_ms = reactor.wall_ms
+        is_real = getattr(reactor, "contains_faults", False)
+        self.boundary = Boundary(reactor.now_us, broken, strict=not is_real)
+        """Strict unless the host says otherwise, so in every simulation."""
         self.background_jobs = 0
         """Reads, and jobs of the background lane, that have not ended."""
 

@@ -62,6 +62,7 @@ class Engine:
         self.groups: dict[int, Group] = {}
         self.wal = wal
         reactor = self.reactor = GuardedReactor(reactor, self._broken)
+        self.boundary = self.reactor.boundary
         self.timing = timing
         self.on_app_frame: Callable[[ReplicaId, memoryview], None] = lambda peer, body: None
         self.on_leadership: Callable[[Group], None] = lambda group: None

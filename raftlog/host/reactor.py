@@ -170,6 +170,8 @@ class TrioReactor:
 
     def __init__(self, random: Random | None = None) -> None:
         self.random: Random = random if random is not None else SystemRandom()
+        self.contains_faults = True
+        """The boundary of an engine on this reactor is not strict (`raftlog.boundary`)."""
         self._soon: list[Callable[[], None]] = []
         self._soon_wake = Wake()
         self._running_soon = False
