@@ -82,4 +82,4 @@ class ControllerPlacement:
             return  # the voters have changed since the request
         if self._heard() < set(answer.value) and may_lead(voter, group.id):
             log.info("transferring the controller to a voter with more connections", to=voter.node)
-            group.transfer(voter)
+            group.try_transfer(voter)

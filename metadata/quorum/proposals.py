@@ -22,7 +22,7 @@ from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import INVALID_REQUEST, UNREACHABLE, Answer, OnAnswer
 from raftlog.engine import Outcome
-from raftlog.errors import NotLeader, Overloaded
+from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.seams import Reactor
 from raftlog.types import EntryKind
 
@@ -71,7 +71,7 @@ class Proposals:
         except RecordError as error:  # a value that no record can have, or too many of them
             failed(Answer(error=INVALID_REQUEST, message=str(error)))
             return
-        except (NotLeader, Overloaded) as error:
+        except (NotLeader, Overloaded, GroupOffline) as error:
             failed(Answer(error=NOT_CONTROLLER, message=str(error)))
             return
         else:

@@ -149,9 +149,8 @@ class Draining:
             if moving >= MOVES_MAX:
                 break
             target = None if group.node.transferring else self._successor(group, load)
-            if target is not None:
+            if target is not None and group.try_transfer(target) is None:
                 load[target] = load.get(target, 0) + 1
-                group.transfer(target)
                 moving += 1
         return moving
 
@@ -160,7 +159,7 @@ class Draining:
         for group in led:
             successor = group.node.successor
             if successor is not None and not self._engine.reachability.serves(successor, group.id):
-                group.transfer(self._me)
+                group.try_transfer(self._me)
 
     def _may_catch_up(self) -> bool:
         """Does this broker lead a group with another replica that may catch up?"""

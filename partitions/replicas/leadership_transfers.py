@@ -18,7 +18,6 @@ from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
 from raftlog.cbor_schema import Int, Items, Maybe, Struct, tuple_of
 from raftlog.engine import Engine
-from raftlog.errors import NotLeader
 from raftlog.types import ReplicaId
 
 HAND_OVER = "hand_over"
@@ -104,10 +103,9 @@ class LeadershipTransfers:
                 ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE,
                 f"the replica on node {move.node} cannot lead now: {why}",
             )
-        try:
-            group.transfer(target)
-        except NotLeader as error:  # since the last pass
-            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, str(error)) from error
+        refusal = group.try_transfer(target)
+        if refusal is not None:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, str(refusal))
 
 
 def _begun(answer: Answer, leader: int, count: int) -> Begun:

@@ -100,8 +100,7 @@ class PreferredLeaders:
             if moving >= MOVES_PER_CHECK_MAX:
                 break
             target = self._successor(group)
-            if target is not None:
-                group.transfer(target)
+            if target is not None and group.try_transfer(target) is None:
                 moving += 1
         if moving > before:
             log.info("transferring leaderships to preferred replicas", partitions=moving - before)
@@ -205,8 +204,9 @@ def obstacle(
     *,
     may_drain: bool = False,
 ) -> str | None:
-    """The reason why the voter `target` cannot take over the group from this leader; None if it
-    can."""
+    """The reason why `target` cannot take over the group from this leader; None if it can."""
+    if target not in group.node.configuration.voters:
+        return "it does not vote"
     progress = group.node.progress.get(target)
     if progress is None or not engine.reachability.hears(target):
         return "it is not connected, or does not respond"

@@ -31,7 +31,7 @@ from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.core import members_of
-from raftlog.engine import Engine, Outcome
+from raftlog.engine import Engine
 from raftlog.engine.reconfiguration import Reconfiguration
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
@@ -199,7 +199,7 @@ class _Move:
         for may_drain in (False, True):
             for voter in others:
                 if obstacle(shared.engine, group, voter, may_drain=may_drain) is None:
-                    group.transfer(voter)
+                    group.try_transfer(voter)
                     return
 
     def _ask(self, missing: list[ReplicaId]) -> None:
@@ -221,12 +221,12 @@ class _Move:
         """The members are those of the target, as far as this leader knows: a deposed one may not
         know of later changes, so a majority has to confirm it."""
         if not self._stopped:
-            self._replica.group_handle.read(self._confirmed)
+            self._replica.confirm(self._confirmed)
 
-    def _confirmed(self, outcome: Outcome) -> None:
+    def _confirmed(self, is_leader: bool) -> None:
         if self._stopped:
             return
-        if outcome is not Outcome.DONE:
+        if not is_leader:
             self._later(self._steps.resume)
             return
         where = [self._replica.topic_id, self._replica.partition]

@@ -242,7 +242,7 @@ class PartitionReplica:
     ) -> None:
         try:
             self.group_handle.propose(kind, span, payload, done)
-        except NotLeader as error:
+        except (NotLeader, GroupOffline) as error:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, str(error)) from error
         except Overloaded as error:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, str(error)) from error
@@ -372,7 +372,7 @@ class PartitionReplica:
     def _offer(self, control: bytes) -> None:
         """Propose a CONTROL entry that the next check would propose again."""
         if self.is_leader and not self.log.states.controls:
-            with suppress(NotLeader, Overloaded):
+            with suppress(NotLeader, Overloaded, GroupOffline):
                 self.group_handle.propose(EntryKind.CONTROL, 0, control)
 
     def trim_here(self, offset: int) -> None:
@@ -429,7 +429,7 @@ class PartitionReplica:
         """Propose that replicas remove their copies of the uploaded records below `offset`; ignored
         if this replica cannot."""
         if self.is_leader and min(offset, self.log.tier.end) > self.log.tier.local_start:
-            with suppress(NotLeader, Overloaded):
+            with suppress(NotLeader, Overloaded, GroupOffline):
                 self.group_handle.propose(EntryKind.CONTROL, 0, encode_tiering(LocalTrim(offset)))
 
     def trim_local_here(self, offset: int) -> None:

@@ -279,6 +279,10 @@ class Node:
         """
         transfer.begin(self._replica, target)
 
+    def transfer_refusal(self, target: ReplicaId) -> RaftError | None:
+        """The error that `transfer` would raise now."""
+        return transfer.refusal(self._replica, target)
+
     def campaign(self, now_us: int) -> None:
         """Start a pre-vote at once, unless this replica leads or is not a voter."""
         replica = self._replica

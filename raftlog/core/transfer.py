@@ -10,23 +10,31 @@ from __future__ import annotations
 from raftlog.core.progress import Progress
 from raftlog.core.replica import Replica
 from raftlog.core.roles import Leader, Transfer
-from raftlog.errors import Misconfigured, NotLeader
+from raftlog.errors import Misconfigured, NotLeader, RaftError
 from raftlog.messages import TimeoutNow
 from raftlog.types import ReplicaId
 
 
-def begin(replica: Replica, target: ReplicaId) -> None:
-    """Start handing over to `target`; replaces a transfer in progress."""
-    leader = replica.state
-    if type(leader) is not Leader:
-        raise NotLeader(
+def refusal(replica: Replica, target: ReplicaId) -> RaftError | None:
+    """The error that `begin` would raise."""
+    if type(replica.state) is not Leader:
+        return NotLeader(
             f"group {replica.group}: only the leader can transfer leadership", replica.leader
         )
+    if target != replica.me and target not in replica.membership.active.voters:
+        return Misconfigured(f"group {replica.group}: {target} does not vote, so it cannot lead")
+    return None
+
+
+def begin(replica: Replica, target: ReplicaId) -> None:
+    """Start handing over to `target`; replaces a transfer in progress."""
+    leader, error = replica.state, refusal(replica, target)
+    if error is not None:
+        raise error
+    assert type(leader) is Leader
     if target == replica.me:
         leader.transfer = None
         return
-    if target not in replica.membership.active.voters:
-        raise Misconfigured(f"group {replica.group}: {target} does not vote, so it cannot lead")
     leader.transfer = Transfer(target)
     advance(replica, leader, leader.peers[target])
 

@@ -376,7 +376,9 @@ class Engine:
         for group in dirty:
             group.dirty = False
             if self.groups.get(group.id) is not group:
-                continue  # removed in the meantime
+                if group.new_reads:  # they came after its removal
+                    self.reactor.call_soon(group.abandon)
+                continue
             if group.listeners:
                 self._heard.append(group)
             if group.new_reads:

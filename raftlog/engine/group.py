@@ -8,7 +8,7 @@ from typing import Protocol, runtime_checkable
 
 from raftlog import former_names
 from raftlog.core import Node
-from raftlog.errors import GroupOffline
+from raftlog.errors import ChangeRefused, GroupOffline, Misconfigured, NotLeader, RaftError
 from raftlog.ready import SoftState
 from raftlog.storage import GroupLog
 from raftlog.types import Entry, EntryKind, ReplicaId, SnapshotMeta
@@ -75,7 +75,11 @@ class Application(Protocol):
 
 
 class Group:
-    """Created by `Engine.add_group`; the application calls `propose` and `read`."""
+    """Created by `Engine.add_group`; the application calls `propose` and `read`.
+
+    A request that is refused changes nothing. Timers and callbacks, where an exception would end
+    the engine, use `try_change` and `try_transfer`, which return the refusal.
+    """
 
     __slots__ = (
         "app",
@@ -166,8 +170,8 @@ class Group:
         `on_done` is called once: DONE when it is committed and applied here, UNKNOWN when
         this replica stopped leading before that.
         """
-        if self.offline:
-            raise GroupOffline(f"group {self.id} is offline here: {self.offline}")
+        if self.offline or self.closed:
+            raise self._out_of_service()
         entry = self.node.propose(kind, span, payload)
         if on_done is not None:
             self.waiters.append((entry.index, on_done))
@@ -177,16 +181,43 @@ class Group:
 
     def change(self, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...] = ()) -> Entry:
         """Start changing the group's members to these; see `Node.change`."""
-        if self.offline:
-            raise GroupOffline(f"group {self.id} is offline here: {self.offline}")
+        if self.offline or self.closed:
+            raise self._out_of_service()
         entry = self.node.change(voters, learners)
         self.mark_dirty()
         return entry
 
+    def try_change(
+        self, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...] = ()
+    ) -> RaftError | None:
+        """Like `change`, but returns the refusal; None if the change has started."""
+        try:
+            self.change(voters, learners)
+        except (NotLeader, GroupOffline, ChangeRefused, Misconfigured) as refusal:
+            return refusal.with_traceback(None)
+        return None
+
     def transfer(self, target: ReplicaId) -> None:
-        """Transfer the leadership to `target`; to this replica: cancel a transfer. NotLeader."""
-        self.node.transfer(target)
-        self.mark_dirty()
+        """Transfer the leadership to `target`; to this replica: cancel a transfer. Raises
+        NotLeader, and Misconfigured if `target` does not vote."""
+        refusal = self.try_transfer(target)
+        if refusal is not None:
+            raise refusal
+
+    def try_transfer(self, target: ReplicaId) -> RaftError | None:
+        """Like `transfer`, but returns the refusal; None if the transfer has started."""
+        if self.offline or self.closed:
+            return NotLeader(str(self._out_of_service()))
+        refusal = self.node.transfer_refusal(target)
+        if refusal is None:
+            self.node.transfer(target)
+            self.mark_dirty()
+        return refusal
+
+    def _out_of_service(self) -> RaftError:
+        if self.offline:
+            return GroupOffline(f"group {self.id} is offline here: {self.offline}")
+        return NotLeader(f"group {self.id} was removed here")
 
     def renew_term(self, now_us: int) -> None:
         """Begin a new term, as the only voter."""
@@ -216,10 +247,11 @@ class Group:
         """Confirm leadership by a round of heartbeats (ReadIndex), then call `on_done`.
 
         If the timing allows lease reads, a valid lease replaces the round. All reads of one pass
-        are one read for the core, which limits how many can wait.
+        are one read for the core, which limits how many can wait. Raises GroupOffline. In a group
+        that was removed, the outcome is UNKNOWN.
         """
         if self.offline:
-            raise GroupOffline(f"group {self.id} is offline here: {self.offline}")
+            raise self._out_of_service()
         former_names.ignore_clock("Group.read", now_us)
         self.new_reads.append(on_done)
         self.mark_dirty()

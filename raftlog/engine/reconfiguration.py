@@ -16,9 +16,12 @@ from typing import Final
 
 from raftlog.core.node import Node
 from raftlog.engine.group import Group
-from raftlog.errors import ChangeRefused, GroupOffline, NotLeader
+from raftlog.errors import GroupOffline, Misconfigured
+from raftlog.logs import get_logger
 from raftlog.seams import Reactor, Timer
 from raftlog.types import Configuration, ReplicaId, Role
+
+log = get_logger()
 
 PAUSE_MIN_US: Final = 50_000
 PAUSE_MAX_US: Final = 1_000_000
@@ -100,6 +103,8 @@ class Reconfiguration:
         self._observers: frozenset[ReplicaId] = frozenset()
         self._pause_us = PAUSE_MIN_US
         self._timer: Timer | None = None
+        self._impossible: Configuration | None = None
+        """The last step that can never be made. It is logged once."""
 
     def want(self, voters: Collection[ReplicaId], observers: Collection[ReplicaId] = ()) -> None:
         """Set the wanted voters, and the members without a vote."""
@@ -120,18 +125,18 @@ class Reconfiguration:
         except GroupOffline:
             return
         node = group.node
-        if node.role is not Role.LEADER or not self._wanted:
+        if group.closed or group.offline or node.role is not Role.LEADER or not self._wanted:
             return
         if self._is_there(node):
             self._on_done()
             return
         step = next_step(node, sorted(self._wanted), sorted(self._observers))
-        if step is not None:
+        if step is not None and step != self._impossible:
             self._pause_us = PAUSE_MIN_US
-            try:
-                group.change(step.voters, step.learners)
-            except (NotLeader, ChangeRefused):
-                pass  # not confirmed yet, or transferring the leadership: try again later
+            refusal = group.try_change(step.voters, step.learners)
+            if isinstance(refusal, Misconfigured):  # other refusals pass with time
+                self._impossible = step
+                log.error("the members cannot be changed as wanted", reason=str(refusal))
         self._timer = self._reactor.call_at(self._reactor.now_us() + self._pause_us, self._step)
         self._pause_us = min(2 * self._pause_us, PAUSE_MAX_US)
 

@@ -37,7 +37,7 @@ from metadata.store.stale_snapshots import MAJORITY_US, WARNING, complete_state
 from metadata.store.state.rows import MODIFIED, Row
 from raftlog.core import voters_of
 from raftlog.engine import MachineReplica
-from raftlog.errors import CannotSave, NotLeader
+from raftlog.errors import CannotSave
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -106,10 +106,8 @@ class MaintenanceService:
         node = replica.group.node
         for voter in node.configuration.voters:
             if self._backend.id_of(voter.node) == request.targetID:
-                try:
-                    replica.group.transfer(voter)
-                except NotLeader:
-                    raise Rejected(NOT_LEADER) from None
+                if replica.group.try_transfer(voter) is not None:
+                    raise Rejected(NOT_LEADER)
                 call.reply(MoveLeaderResponse(header=self._backend.header()))
                 return
         raise Rejected(BAD_TRANSFEREE)

@@ -215,3 +215,28 @@ def test_one_check_moves_a_bounded_number(monkeypatch: pytest.MonkeyPatch) -> No
             assert sum(g.node.transferring for g in broker.broker.engine.groups.values()) <= 1
 
     cluster.run(work())
+
+
+def test_a_preferred_replica_that_is_still_copied_gets_the_leadership_when_it_votes() -> None:
+    cluster = SimCluster(
+        1, 3, settings={SETTING: "1", "leader.replication.throttled.rate": "1000000"}
+    )
+    cluster.start()
+
+    async def work() -> None:
+        client = cluster.client()
+        await client.create_topic("t", 1, 1)
+        for _ in range(30):
+            await client.produce("t", 0, batch_of(bytes(300_000)))
+        (source,) = preferred_nodes(cluster)
+        target = cluster.brokers[source % 3 + 1]
+        group = cluster.replicas("t", 0)[source].group_handle
+        await client.reassign("t", 0, [target.node, source])
+        await cluster.sleep(2_500_000)
+        assert target.replica in group.node.configuration.learners
+        engine = cluster.brokers[source].broker.engine
+        assert preferred_leaders.obstacle(engine, group, target.replica) == "it does not vote"
+        while cluster.leader("t", 0) is not target:
+            await cluster.sleep(100_000)
+
+    cluster.run(work())
