@@ -137,7 +137,7 @@ class Rpc:
 
     def notify(self, node: int, topic: str, body: Any) -> None:
         """Send a notice; lost if the node is not connected."""
-        self._send(node, [bytes([NOTICE]), cbor2.dumps([topic, body])])
+        self._send(node, encode_notice(topic, body))
 
     def _expire(self, number: int) -> None:
         call = self._open.pop(number, None)
@@ -226,6 +226,11 @@ class Rpc:
             self._complain("unreadable response", node, operation, error)
             message = f"the response of node {node} is unreadable: does it run another release?"
             return Answer(error=UNREADABLE, message=message)
+
+
+def encode_notice(topic: str, body: Any) -> list[Buffer]:
+    """The application frame of a notice."""
+    return [bytes([NOTICE]), cbor2.dumps([topic, body])]
 
 
 def _checked(kind: Kind, raw: Any, where: str) -> Any:

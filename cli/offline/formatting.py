@@ -79,7 +79,7 @@ def format_directory(
         raise CommandFailed(f"cannot format {data}: {error}", ExitCode.USAGE) from error
     except (Misconfigured, DiskFailed, OSError) as error:
         raise CommandFailed(f"cannot format {data}: {error}", ExitCode.PRECONDITION) from error
-    found = found._replace(formatting=b"")  # unique to each formatting
+    found = found._replace(formatting=b"", upgraded=0)  # These two are not given by the user.
     if any_id and not any(voter.directory_id == found.directory_id for voter in found.voters):
         wanted = wanted._replace(directory_id=found.directory_id)
     if found == wanted and not ignore_formatted:

@@ -11,6 +11,7 @@ a new row in `ROWS`; the old row stays, with a `make` that supplies the new fiel
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -215,6 +216,8 @@ _BY_WIRE: dict[tuple[int, int], _Coder] = {(row.code, row.version): _coder(row) 
 _BY_TYPE: dict[type[Any], _Coder] = {
     row.type: _coder(row) for row in sorted(ROWS, key=lambda row: row.version)
 }
+_SETS_LEVEL = re.compile(rb"\x82\x01(?:[\x81-\x97]|\x98.|\x99..)\x83[\x01\x02]", re.DOTALL)
+"""The beginning of an entry whose first record has type 1 or 2. They are in no other place."""
 _CODES = {row.code: row.type.__name__ for row in ROWS}
 
 
@@ -248,6 +251,18 @@ def decode_entry(data: bytes) -> tuple[r.Record, ...]:
     records = tuple([_unpack(body) for body in bodies])
     require_canonical(raw, data)
     return records
+
+
+def level_set_by(entry: bytes) -> int:
+    """The feature level that an entry gives the cluster, or 0. Other entries are not decoded."""
+    if not _SETS_LEVEL.match(entry):
+        return 0
+    try:
+        first = decode_entry(entry)[0]
+    except RecordError:  # It is reported when the entry is applied.
+        return 0
+    assert isinstance(first, r.ClusterCreated | r.FeatureLevelSet)
+    return first.feature_level
 
 
 def decode_frame(data: bytes, bytes_max: int) -> object:

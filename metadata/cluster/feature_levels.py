@@ -17,7 +17,8 @@ Until then, brokers only write what the release of the present level reads.
 | | `RemoteTopicSet`, manifests in the object store |
 | 8 | `format.version=5` in `meta.properties` |
 
-A new format belongs to a new level, unless the newest level was never in use.
+A new format belongs to a new level, unless the newest level was never in use. A new level
+needs a new `directory_version`.
 """
 
 from __future__ import annotations
@@ -53,6 +54,12 @@ LARGE_DATA: Final = 6
 TIERED_STORAGE: Final = 7
 COALESCED_COMMITS: Final = 7
 """The level from which on the cluster may use each of these."""
+
+
+def directory_version(level: int) -> int:
+    """The `format.version` of `meta.properties` that releases below `level` refuse; 0 if there is
+    none. The releases of levels 1 to 4 read versions up to 3, and those of 5 to 7 up to 4."""
+    return 5 if level >= 8 else 4 if level >= 5 else 0
 
 
 def require_level(image: MetadataImage, level: int, what: str) -> None:

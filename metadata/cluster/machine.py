@@ -27,11 +27,13 @@ Watcher = Callable[[MetadataImage, ImageDelta], None]
 class MetadataMachine:
     """Holds the newest committed image, and notifies watchers of changes."""
 
-    __slots__ = ("_image", "_watchers")
+    __slots__ = ("_image", "_watchers", "before_level")
 
     def __init__(self) -> None:
         self._image = EMPTY_IMAGE
         self._watchers: list[Watcher] = []
+        self.before_level: Callable[[int], None] = lambda level: None
+        """Gets a new feature level before the image has it."""
 
     @property
     def image(self) -> MetadataImage:
@@ -66,6 +68,8 @@ class MetadataMachine:
         self._become(image, difference(self._image, image))
 
     def _become(self, image: MetadataImage, delta: ImageDelta) -> None:
+        if image.feature_level != self._image.feature_level:
+            self.before_level(image.feature_level)
         self._image = image
         if delta:
             for watcher in self._watchers:

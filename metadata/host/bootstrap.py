@@ -39,8 +39,6 @@ from raftlog.disk.properties import (
     DirectoryLock,
     Properties,
     Voter,
-    read_properties,
-    replace_properties,
     write_properties,
 )
 from raftlog.disk.properties import FILE_NAME as PROPERTIES
@@ -51,7 +49,6 @@ from raftlog.host.limited_log import Complaints
 from raftlog.host.peer_listener import listen as listen_on
 from raftlog.host.reactor import TrioReactor
 from raftlog.logs import get_logger
-from raftlog.seams import FileSystem
 from raftlog.types import ReplicaId
 
 log = get_logger()
@@ -90,17 +87,6 @@ async def ensure_founded(
         write_addresses(fs, {member.node: member.address for member in store.members})
         write_properties(fs, _properties(store, me.directory))
         fs.unlink(FILE_NAME)
-
-
-def mark_upgraded(fs: FileSystem) -> None:
-    """Make releases of level 1 refuse the directory. They would take a later entry for damage, and
-    take the member out of service for good."""
-    try:
-        properties = read_properties(fs)
-        if not properties.upgraded:
-            replace_properties(fs, properties._replace(upgraded=True))
-    except (OSError, Misconfigured) as error:  # the next start tries again
-        log.warning("cannot record the store's feature level", error=str(error))
 
 
 def _properties(store: Founded, directory: bytes) -> Properties:

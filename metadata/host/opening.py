@@ -10,12 +10,13 @@ from functools import partial
 import trio
 
 from metadata.host.background import background
-from metadata.host.bootstrap import ensure_founded, mark_upgraded
+from metadata.host.bootstrap import ensure_founded
 from metadata.host.client_connections import Connections, guests_of
 from metadata.host.member import LocalStore
 from metadata.host.peers import Peers
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
+from metadata.store.level_mark import LevelMark
 from metadata.store.member import Member, StoreLimits, member_of
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
 from metadata.store.tls import Tls
@@ -58,6 +59,7 @@ class _Opened:
         machine = StoreMachine(objects)
         machine.on_allocated = Heap().tidy
         self._replica = MachineReplica(machine, command_bytes_max=ENTRY_BYTES_MAX)
+        self._mark = LevelMark(peers.fs, self._replica)
         host.add_replica(GROUP, self._replica)
         self.member: Member
         self.connections: Connections
@@ -71,7 +73,7 @@ class _Opened:
         properties = self._peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
         self.member.membership.on_present = self._peers.changed
-        self.member.upgrades.on_raised = lambda: mark_upgraded(self._peers.fs)
+        self.member.upgrades.on_raised = self._mark.applied
         mesh = self._host.mesh
         assert mesh is not None
         guests = mesh.guests = guests_of(

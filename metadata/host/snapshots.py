@@ -14,6 +14,7 @@ import trio
 
 from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import MIB, InvalidFile, Kind, read_bytes
+from metadata.store import level_mark
 from metadata.store.snapshots import MAGIC, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
 from metadata.store.state.machine import GROUP, StoreMachine
@@ -22,7 +23,7 @@ from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
 from raftlog.disk.fs import OsFileSystem
-from raftlog.disk.properties import DIRECTORY_ID_BYTES, Voter
+from raftlog.disk.properties import DIRECTORY_ID_BYTES, Voter, mark_directory
 from raftlog.errors import Misconfigured
 from raftlog.host.service import WAL_PART_BYTES, format_directory
 from raftlog.logs import get_logger
@@ -95,6 +96,7 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
     me = ReplicaId(1, os.urandom(DIRECTORY_ID_BYTES))
     try:
         format_directory(draft, str(uuid4()), me, [Voter(*me, *split(address))])
+        mark_directory(OsFileSystem(draft), level_mark.VERSION)
         found_with(
             OsFileSystem(draft),
             GROUP,

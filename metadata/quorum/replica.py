@@ -8,16 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from metadata.cluster.codec import level_set_by
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.image.snapshot import snapshot_parts
 from metadata.cluster.machine import MetadataMachine, Watcher
-from raftlog.engine import MachineReplica
+from raftlog.engine import Engine, MachineReplica
+from raftlog.types import EntryKind, HardState
 
 SNAPSHOT_ENTRIES = 5_000
 """A new snapshot is taken after this many entries."""
 SNAPSHOT_BYTES = 20 * 1024 * 1024
 """A new snapshot is taken after this many bytes of entries
 (metadata.log.max.record.bytes.between.snapshots)."""
+_READ_BYTES = 1024 * 1024
 
 
 class MetadataReplica(MachineReplica[ImageDelta]):
@@ -36,6 +39,27 @@ class MetadataReplica(MachineReplica[ImageDelta]):
             eager_commit=True,
         )
         self._on_offline = on_offline
+        self.before_command = self._note_level
+
+    def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
+        """Entries that are in the log already may never be applied here, without a majority. So
+        their levels are looked for now."""
+        index, last = self.applied + 1, self.log.last().index
+        while index <= last:
+            for entry in self.log.read(index, last + 1, _READ_BYTES):
+                if entry.kind is EntryKind.DATA:
+                    self._note_level(entry.payload)
+                index += 1
+        super().start(engine, group_id, hard_state)
+
+    def before_level(self, callback: Callable[[int], None]) -> None:
+        """Call back with a feature level before an entry or a snapshot that has it is written, and
+        at the start with those that are there."""
+        self.machine.before_level = callback
+
+    def _note_level(self, command: bytes) -> None:
+        if level := level_set_by(command):
+            self.machine.before_level(level)
 
     @property
     def image(self) -> MetadataImage:

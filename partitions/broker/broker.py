@@ -28,6 +28,7 @@ from partitions.broker.component_settings import (
 from partitions.broker.control_plane import Addresses, ControlPlane
 from partitions.broker.directory import OnPeers, PeerAddresses, open_wal
 from partitions.broker.group_settings import coordinator_settings
+from partitions.broker.level_mark import LevelMark
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
 from partitions.broker.remote.objects import ClusterObjects, OpenStore
@@ -115,6 +116,8 @@ class Broker:
         engine.on_app_frame = rpc.receive
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
+        self._mark = LevelMark(fs, properties, engine, rpc)
+        metadata.before_level(self._mark.use)
         live = self.live = LiveSettings(live_static(settings, properties), me.node, self._image)
         self.objects = ClusterObjects(reactor, live, properties.cluster_id, open_store)
         notices = self.leader_notices = LeaderNotices(reactor, rpc, me, self._image)
@@ -156,7 +159,7 @@ class Broker:
         # A new log has no partitions: it does not show that a directory is orphaned.
         if recovered.last_round:
             self.manager.remove_orphans(recovered.groups)
-        self._recovered = True
+        self._recovered, self._mark.is_opening = True, False
         self._use_level(self.metadata.image)
         # Subscribed after the metadata's snapshot is loaded: its partitions are open already.
         self.metadata.watch(self._image_changed)
@@ -286,6 +289,7 @@ class Broker:
     def peer_connected(self, replica: ReplicaId) -> None:
         """Both connections to another broker are up."""
         self.engine.peer_connected(replica)
+        self._mark.connected(replica.node)
         self.leader_notices.connected(replica.node)
         self.draining.connected(replica.node)
         self.engine.reactor.guard(self.manager.preferred.connected, replica)

@@ -64,6 +64,8 @@ def plan(
         if address:
             voter = Voter(*me, *split(address))  # it may have moved since it was a founder
         new_store = properties._replace(cluster_id=f"recovered-{digits.hex()}", voters=(voter,))
+        # Its snapshot gets the store's highest level.
+        new_store = new_store._replace(upgraded=max(properties.upgraded, 1))
         return Forced(new_store, tuple(copies), terms)
     lost = {member for copy in copies for member in _at_stake(copy)} - {me, *survivors}
     abandoned = tuple(sorted({*properties.abandoned, *lost}))

@@ -17,12 +17,13 @@ and, since format.version=3, drawn anew by each formatting (see `raftlog.disk.kn
 
     formatting=<32 hexadecimal digits>
 
-format.version=4 has the same keys. An application sets it once its logs have formats that earlier
-releases would take for damage, so that these refuse the directory and leave it intact.
+format.version=4 and 5 have the same keys. They are marks (`mark_directory`): an application sets
+one before it writes formats that earlier releases would take for damage, so that these refuse the
+directory and leave it intact.
 
-It is written by formatting, and once more by a forced recovery (`quorate cluster recover`); a
-directory's id is never given to another directory. A start with a file that is missing, of
-another version or of another node is Misconfigured.
+It is written by formatting, and again for a mark or by a forced recovery (`quorate cluster
+recover`); a directory's id is never given to another directory. A start with a file that is
+missing, of another version or of another node is Misconfigured.
 
 A recovery id distinguishes a cluster after a forced recovery of its metadata quorum from the same
 cluster before: the two share a cluster id and history, and must not connect. Its digits are random,
@@ -55,6 +56,8 @@ RECOVERED_VERSION: Final = 2
 FORMATTING_VERSION: Final = 3
 """The version of a directory with a `formatting`, which all new directories have."""
 UPGRADED_VERSION: Final = 4
+"""The first of the marks."""
+VERSION_MAX: Final = 5
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
 NODE_ID_MAX: Final = 2**31 - 1
@@ -100,14 +103,14 @@ class Properties(NamedTuple):
     """Replicas whose messages must be refused for ever, sorted."""
     formatting: bytes = b""
     """16 random bytes; empty for a directory of a former release."""
-    upgraded: bool = False
-    """Whether releases that only read versions up to 3 have to refuse the directory."""
+    upgraded: int = 0
+    """By how much a mark has raised the version above 3; 0 without a mark."""
 
     @property
     def format_version(self) -> int:
         """The lowest version that supports all fields in use."""
         if self.upgraded:
-            return UPGRADED_VERSION
+            return FORMATTING_VERSION + self.upgraded
         if self.formatting:
             return FORMATTING_VERSION
         return RECOVERED_VERSION if self.recovery or self.abandoned else FORMAT_VERSION
@@ -192,7 +195,7 @@ def decode_properties(data: bytes, where: str = FILE_NAME) -> Properties:
             values.get("recovery", ""),
             tuple(_parse_replica(t) for t in values.get("abandoned", "").split(",") if t),
             bytes.fromhex(values.get("formatting", "")),
-            values["format.version"] == str(UPGRADED_VERSION),
+            max(0, int(values["format.version"]) - FORMATTING_VERSION),
         )
         _check(properties)
     except ValueError as error:
@@ -222,7 +225,7 @@ def _parse_lines(data: bytes, where: str) -> dict[str, str]:
 
 def _keys_of(version: str | None, where: str) -> tuple[str, ...]:
     """The keys of a file of this version; Misconfigured for an unknown version."""
-    if version in (str(FORMATTING_VERSION), str(UPGRADED_VERSION)):
+    if version in [str(each) for each in range(FORMATTING_VERSION, VERSION_MAX + 1)]:
         return _ALL_KEYS
     if version == str(RECOVERED_VERSION):
         return (*_KEYS, *_RECOVERY_KEYS)
@@ -230,7 +233,7 @@ def _keys_of(version: str | None, where: str) -> tuple[str, ...]:
         return _KEYS
     raise Misconfigured(
         f"{where}: format.version is {version!r}, this release reads {FORMAT_VERSION} to "
-        f"{UPGRADED_VERSION}: start the release that wrote the directory, or format a new one"
+        f"{VERSION_MAX}: start the release that wrote the directory, or format a new one"
     )
 
 
@@ -267,11 +270,24 @@ def write_properties(fs: FileSystem, properties: Properties) -> None:
 def replace_properties(fs: FileSystem, properties: Properties) -> None:
     """Replace the file of a formatted directory, atomically and durably.
 
-    ValueError if that would change its directory, node or cluster id.
+    ValueError if that would change its directory, node or cluster id. A mark is never lowered.
     """
-    if read_properties(fs)[:3] != properties[:3]:
+    present = read_properties(fs)
+    if present[:3] != properties[:3]:
         raise ValueError("the cluster, node and id of a directory cannot change")
-    replace_file(fs, FILE_NAME, encode_properties(properties))
+    upgraded = max(present.upgraded, properties.upgraded)
+    replace_file(fs, FILE_NAME, encode_properties(properties._replace(upgraded=upgraded)))
+
+
+def mark_directory(fs: FileSystem, version: int) -> None:
+    """Make releases that do not read this `format.version` refuse the directory, durably.
+
+    Raises OSError, DiskFailed and Misconfigured.
+    """
+    assert UPGRADED_VERSION <= version <= VERSION_MAX, f"format.version={version} is no mark"
+    present = read_properties(fs)
+    if present.format_version < version:
+        replace_properties(fs, present._replace(upgraded=version - FORMATTING_VERSION))
 
 
 def read_properties(fs: FileSystem) -> Properties:

@@ -288,12 +288,15 @@ class Engine:
         method: such a peer would close the connection."""
         self.links.tells_commits = True
 
-    def send_app_frame(self, node: int, body: list[Buffer], *, wait: bool = False) -> None:
+    def send_app_frame(
+        self, node: int, body: list[Buffer], *, wait: bool = False, bulk: bool = False
+    ) -> None:
         """Send a frame of the embedding application; the peer's `on_app_frame` receives it.
 
         With `wait`, it leaves with the next other frame, at the latest after a heartbeat interval.
+        With `bulk`, it arrives before all entries and snapshots that are sent after it.
         """
-        self.links.send_frame(node, frames.APP, body, wait=wait)
+        self.links.send_frame(node, frames.APP, body, wait=wait, bulk=bulk)
 
     # --- the pass
 
@@ -422,6 +425,8 @@ class Engine:
         if ready.truncate_from:
             wal.stage_truncate(group.id, ready.truncate_from)
         if ready.entries:
+            if group.before_write is not None:
+                group.before_write(ready.entries)
             self.references.stage(group, ready)
 
     def _sync_now(self) -> None:

@@ -85,6 +85,7 @@ class Group:
         "app",
         "appended",
         "backlog_bytes",
+        "before_write",
         "checkpoint_requested",
         "closed",
         "commit",
@@ -129,6 +130,8 @@ class Group:
         """Number of the last Ready whose entries went to the log before they were staged."""
         self.backlog_bytes = 0
         """Payload that a sync for a reference would have to write too; see `references`."""
+        self.before_write: Callable[[Sequence[Entry]], None] | None = None
+        """Gets new entries before any file has them."""
         self.checkpoint_requested = False
         self.syncs_running = 0
         """Sync jobs of the log that have not reported their success."""

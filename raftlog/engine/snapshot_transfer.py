@@ -156,8 +156,11 @@ class SpooledSnapshot:
         writer: SnapshotWriter,
         install: Callable[[SnapshotWriter], None],
         on_corrupt: Callable[[str], None],
+        before_write: Callable[[bytes], None],
     ) -> None:
-        """`install` replaces log and state by the finished file."""
+        """`install` replaces log and state by the finished file. `before_write` gets the first
+        chunk."""
+        self._before_write = before_write
         self.received_bytes = 0
         self._reactor = reactor
         self._writer = writer
@@ -177,6 +180,8 @@ class SpooledSnapshot:
         """Append `data`; ValueError unless it follows the last."""
         if cursor != self.received_bytes:
             raise ValueError(f"snapshot chunk at {cursor} does not follow {self.received_bytes}")
+        if not cursor:
+            self._before_write(data)
         self._chunks.append(data)
         self._waiting_bytes += len(data)
         self.received_bytes += len(data)

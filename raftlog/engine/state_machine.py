@@ -69,6 +69,12 @@ class StateMachine(Protocol[R_co]):
 StateMachine.apply.__defaults__ = (None,)
 
 
+def _show_commands(callback: Callable[[bytes], None], entries: Sequence[Entry]) -> None:
+    for entry in entries:
+        if entry.kind is EntryKind.DATA:
+            callback(entry.payload)
+
+
 class MachineReplica(AppliedLog, Generic[R]):
     """This node's copy of one state machine; an `Application`. `opening.open_groups` starts it."""
 
@@ -89,6 +95,11 @@ class MachineReplica(AppliedLog, Generic[R]):
         self.machine = machine
         self.on_applied: Callable[[], None] = lambda: None
         """Called once after each batch of entries, and after a snapshot replaced the state."""
+        self.before_command: Callable[[bytes], None] | None = None
+        """Gets each command before it is written to this node's log. Set it before the start."""
+        self.before_snapshot: Callable[[bytes], None] = lambda beginning: None
+        """For a `StepwiseMachine`: gets the beginning of the leader's snapshot before it is
+        written. Other machines restore a snapshot first."""
         self.offline_reason = ""
         self.log: SegmentLog
         """Set by `adopt`."""
@@ -131,6 +142,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         timing = engine.timing
         timing = timing._replace(eager_commit=timing.eager_commit or self._eager_commit)
         self._group = engine.add_group(group_id, self.log, self, hard_state, timing)
+        if self.before_command is not None:
+            self._group.before_write = partial(_show_commands, self.before_command)
         self._engine = engine
         self.log.use_background(engine.reactor)
         self._snapshots.start(engine, self._group)
@@ -301,7 +314,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         if self._stepper is None:
             return BufferedSnapshot(meta, self.install)
         writer, offline = self.log.snapshot_writer(meta, received=True), self.group.take_offline
-        return SpooledSnapshot(self._engine.reactor, writer, self._install_file, offline)
+        reactor = self._engine.reactor
+        return SpooledSnapshot(reactor, writer, self._install_file, offline, self.before_snapshot)
 
     def _install_file(self, writer: SnapshotWriter) -> None:
         """Replace the log, then load the state from it: there is no room for two states."""

@@ -15,7 +15,7 @@ from metadata.cluster.records import ScramCredentialSet
 from metadata.cluster.scram_credentials import NOBODY, Mechanism, credential, salted
 from metadata.quorum.first_users import read_first_users
 from raftlog.disk.fs import OsFileSystem
-from raftlog.disk.properties import FILE_NAME, read_properties
+from raftlog.disk.properties import FILE_NAME, mark_directory, read_properties
 from tests.cli.conftest import Result, Runner
 
 DIRECTORIES = [bytes([number]) * 16 for number in (1, 2, 3)]
@@ -70,6 +70,7 @@ def test_a_node_that_no_voter_names_gets_a_new_directory_id(
 
 def test_a_formatted_directory_is_never_formatted_again(quorate: Runner, tmp_path: Path) -> None:
     format_(quorate, tmp_path)
+    mark_directory(OsFileSystem(tmp_path), 5)  # as its broker does
     before = (tmp_path / FILE_NAME).read_bytes()
     again = format_(quorate, tmp_path)
     assert again.code == ExitCode.PRECONDITION

@@ -126,14 +126,17 @@ class Links:
 
     # --- output
 
-    def send_frame(self, node: int, kind: int, body: list[Buffer], *, wait: bool = False) -> None:
+    def send_frame(
+        self, node: int, kind: int, body: list[Buffer], *, wait: bool = False, bulk: bool = False
+    ) -> None:
         """Queue one control frame for the end of the pass. With `wait`, for the end of the next
-        pass that has another one for this node: that saves a send, and the peer a pass."""
+        pass that has another one for this node: that saves a send, and the peer a pass. With
+        `bulk`, it takes the connection of the appends."""
         buffers = [frames.header(kind, body), *body]
         if wait:
             self._hold(node, buffers)
         else:
-            self._queue(node, buffers, bulk=False)
+            self._queue(node, buffers, bulk=bulk)
 
     def send_message(self, group_id: int, replica: ReplicaId, message: Message) -> None:
         """Queue one group's message; dropped when the replica is not connected."""

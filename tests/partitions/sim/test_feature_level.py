@@ -51,7 +51,7 @@ def test_the_level_rises_when_all_brokers_have_confirmed_it(cluster: SimCluster)
     cluster.run(client.update_features(LEVEL_FEATURE, 2))
     cluster.run(client.reassign(TOPIC, 0, [2, 3]))
     cluster.run(settled(cluster, [2, 3]))
-    for feature, level in ((LEVEL_FEATURE, 1), (LEVEL_FEATURE, 9), ("metadata.version", 20)):
+    for feature, level in ((LEVEL_FEATURE, 1), (LEVEL_FEATURE, 99), ("metadata.version", 20)):
         assert refusal(cluster, client, level, feature).code in REFUSALS
 
 

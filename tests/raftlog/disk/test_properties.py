@@ -18,6 +18,7 @@ from raftlog.disk.properties import (
     Voter,
     decode_properties,
     encode_properties,
+    mark_directory,
     next_recovery,
     read_properties,
     replace_properties,
@@ -84,7 +85,7 @@ def test_an_unformatted_directory() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "reason"),
     [
-        ("format.version=1", "format.version=5", "format.version is '5'"),
+        ("format.version=1", "format.version=6", "format.version is '6'"),
         ("format.version=1", "format.version=2", "recovery is missing"),
         ("node.id=3", "node.id=three", "three"),
         ("node.id=3", "node.id=-1", "node id -1"),
@@ -220,3 +221,13 @@ def test_a_directory_tells_which_formatting_made_it() -> None:
     assert decode_properties(encode_properties(formatted)) == formatted
     with pytest.raises(ValueError, match="16 bytes"):
         encode_properties(PROPERTIES._replace(formatting=b"short"))
+
+
+def test_a_mark_only_rises() -> None:
+    disk = VirtualDisk(Random(1))
+    write_properties(disk, PROPERTIES)
+    for version, expected in ((4, 4), (5, 5), (4, 5)):
+        mark_directory(disk, version)
+        assert read_properties(disk).format_version == expected
+    replace_properties(disk, PROPERTIES._replace(recovery=next_recovery("", bytes(8))))
+    assert read_properties(disk)._replace(recovery="") == PROPERTIES._replace(upgraded=2)

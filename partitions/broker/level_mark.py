@@ -1,0 +1,67 @@
+"""Marks the data directory, so that releases without the cluster's feature level refuse it.
+
+Such a release would take the later formats for damage. So the mark is durable before anything of
+the level is written here. The metadata log gives the occasion: an entry or a snapshot with the
+level arrives. But this broker's metadata may lag, while leaders of partitions already use the
+level. So each broker also sends its mark to the others, ahead of all appends and snapshots.
+
+A mark stays, also if the entry that was to raise the level is never committed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import structlog
+
+from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
+from metadata.rpc import Rpc, encode_notice
+from raftlog.cbor_schema import Int
+from raftlog.disk.properties import UPGRADED_VERSION, Properties, mark_directory
+from raftlog.engine import Engine
+from raftlog.seams import FileSystem
+from raftlog.types import ReplicaId
+
+log = structlog.get_logger()
+
+TOPIC: Final = "directory_version"
+"""A notice with the sender's mark. Releases of level 7 and below ignore it."""
+
+
+class LevelMark:
+    """The `format.version` of this broker's `meta.properties`."""
+
+    def __init__(self, fs: FileSystem, properties: Properties, engine: Engine, rpc: Rpc) -> None:
+        self._fs = fs
+        self._engine = engine
+        self._version = properties.format_version if properties.upgraded else 0
+        self.is_opening = True
+        """Whether the levels that `use` gets are those that the directory has had before."""
+        rpc.listen(TOPIC, Int(UPGRADED_VERSION), self._receive)
+
+    def use(self, level: int) -> None:
+        """Return once formats of `level` may be written. Blocks for two syncs if the mark rises.
+        Raises OSError and DiskFailed, which end the process."""
+        self._raise(directory_version(level))
+
+    def connected(self, node: int) -> None:
+        """Send the mark to `node`, on the connection that appends and snapshots take."""
+        if self._version:
+            self._engine.send_app_frame(node, encode_notice(TOPIC, self._version), bulk=True)
+
+    def _receive(self, sender: ReplicaId, version: int) -> None:
+        self._raise(min(version, directory_version(LEVEL_MAX)))
+
+    def _raise(self, version: int) -> None:
+        if version <= self._version:
+            return
+        try:
+            mark_directory(self._fs, version)
+        except OSError as error:
+            if not self.is_opening:
+                raise
+            # A broker with a full disk must start. Its next start tries again.
+            log.warning("cannot record the feature level in meta.properties", error=str(error))
+        self._version = version
+        for node in self._engine.reachability.connected_nodes():
+            self.connected(node)
