@@ -93,6 +93,7 @@ class Controller:
         rpc: Rpc,
         app: MetadataReplica,
         settings: ControllerSettings,
+        hears: Callable[[ReplicaId], bool] = lambda replica: True,
     ) -> None:
         self._reactor = reactor
         self._rpc = rpc
@@ -100,7 +101,7 @@ class Controller:
         self._settings = settings
         self._deciding = Proposals(reactor, app)
         self._members = QuorumMembers(reactor, app, self._deciding)
-        self._proofs = StoreProofs(reactor, rpc, lambda: app.image)
+        self._proofs = StoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = Sessions(settings.session_timeout_us)
         self._active = False
         self._items: deque[Callable[[], None]] = deque()

@@ -16,6 +16,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.rpc import TEXT, Answer, OnAnswer, Rpc
 from raftlog.cbor_schema import Bytes, Int, OneOf, tuple_of
 from raftlog.seams import Reactor
+from raftlog.types import ReplicaId
 
 
 class Step(Enum):
@@ -42,7 +43,15 @@ _SLACK_US: Final = 1_000_000
 class StoreProofs:
     """The proofs that are under way. Requests for the same URL share one."""
 
-    def __init__(self, reactor: Reactor, rpc: Rpc, image: Callable[[], MetadataImage]) -> None:
+    def __init__(
+        self,
+        reactor: Reactor,
+        rpc: Rpc,
+        image: Callable[[], MetadataImage],
+        hears: Callable[[ReplicaId], bool],
+    ) -> None:
+        """`hears(replica)`: is it this broker, or connected? One that stops is fenced later."""
+        self._hears = hears
         self._reactor = reactor
         self._rpc = rpc
         self._image = image
@@ -54,7 +63,8 @@ class StoreProofs:
         waiting = self._waiting.setdefault((url, marks), [])
         waiting.append(on_answer)
         if len(waiting) == 1:
-            nodes = sorted([broker.replica.node for broker in self._image().unfenced()])
+            live = [each for each in self._image().unfenced() if self._hears(each.replica)]
+            nodes = [broker.node for broker in live]
             steps = [step for step in Step if marks or step is not Step.MARK]
             token = self._reactor.random.randbytes(16)
             _Proof(self._rpc, url, token, nodes, steps, partial(self._ended, url, marks)).go_on()

@@ -161,7 +161,8 @@ MEANINGS: dict[E, Meaning] = {
         "Use a larger number: partitions cannot be removed.",
     ),
     E.INVALID_REPLICATION_FACTOR: Meaning(
-        "It is not between 1 and 7, or larger than the number of live brokers.",
+        "It is not between 1 and 7, or larger than the number of brokers, or no majority of the "
+        "replicas would be live.",
         "Start more brokers, or use a smaller factor.",
     ),
     E.INVALID_REPLICA_ASSIGNMENT: Meaning(

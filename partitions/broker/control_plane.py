@@ -86,7 +86,7 @@ class ControlPlane:
             live.layers,
             capacity,
         )
-        self._controller = Controller(reactor, rpc, metadata, wanted)
+        self._controller = Controller(reactor, rpc, metadata, wanted, engine.reachability.hears)
         source = MetadataSource(reactor, rpc, metadata)
         self._describer = QuorumDescriber(reactor, rpc, metadata, source)
         self._placement = ControllerPlacement(reactor, rpc, engine, metadata)

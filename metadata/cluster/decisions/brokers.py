@@ -1,7 +1,7 @@
 """Brokers: registration, liveness, fencing, removal (after KIP-631).
 
-Fencing stops placement and makes the broker's leaderships move; it takes no leadership away,
-which only Raft can. A registration fences requests of earlier processes of the node through
+A fenced broker only gets new replicas that the live ones cannot take. Fencing takes no leadership
+away, which only Raft can. A registration fences requests of earlier processes of the node through
 its epoch.
 """
 

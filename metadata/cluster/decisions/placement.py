@@ -17,6 +17,9 @@ hold all replicas of any partition (Cidon et al., Copysets, 2013).
 When racks or machines have different numbers of brokers, dealing cannot both spread and be even:
 then the preferred leaders are dealt, and each follower goes to the least loaded broker among those
 whose machine, and then whose rack, has the fewest replicas of the partition.
+
+Brokers that are down only get the replicas that the live ones cannot take. These come last, so a
+live broker is the preferred leader.
 """
 
 from __future__ import annotations
@@ -66,8 +69,7 @@ def place(
     if not 1 <= replication_factor <= len(candidates):
         raise MetadataError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"replication factor {replication_factor} cannot be met with {len(candidates)} live "
-            "brokers",
+            f"replication factor {replication_factor} cannot be met with {len(candidates)} brokers",
         )
     ring, even = _ring(candidates)
     numbers = range(start, start + partitions)
@@ -75,6 +77,24 @@ def place(
         return [_dealt(ring, number, replication_factor) for number in numbers]
     load = {each.replica: 0 for each in ring}
     return [_chosen(ring, number, replication_factor, load) for number in numbers]
+
+
+def extend(
+    layout: Sequence[Replicas],
+    live: Sequence[Candidate],
+    down: Sequence[Candidate],
+    count: int,
+    start: int,
+) -> list[Replicas]:
+    """A `layout` on `live` brokers, with `count` more replicas of each partition on those that are
+    `down`: on other machines and in other racks if possible, and evenly."""
+    places = {place.replica: place for place in _ring([*live, *down])[0]}
+    ring = _ring(down)[0]
+    load = {each.replica: 0 for each in ring}
+    return [
+        _completed([places[each] for each in replicas], ring, number, len(replicas) + count, load)
+        for number, replicas in enumerate(layout, start)
+    ]
 
 
 def rack_label(machine: str, rack: str | None) -> str:
@@ -109,12 +129,18 @@ def _dealt(ring: _Ring, number: int, count: int) -> Replicas:
 
 
 def _chosen(ring: _Ring, number: int, count: int, load: dict[ReplicaId, int]) -> Replicas:
-    size = len(ring)
-    chosen = [ring[number % size]]
-    load[chosen[0].replica] += 1
-    used = Counter(chosen[0][1:])
+    leader = ring[number % len(ring)]
+    load[leader.replica] += 1
+    return _completed([leader], ring, number, count, load)
+
+
+def _completed(
+    chosen: _Ring, ring: _Ring, number: int, count: int, load: dict[ReplicaId, int]
+) -> Replicas:
+    """Add brokers of `ring` until `count` are chosen."""
+    around = [ring[(number + step) % len(ring)] for step in range(len(ring))]
+    used = Counter(label for place in chosen for label in place[1:])
     while len(chosen) < count:
-        around = [ring[(number + step) % size] for step in range(1, size)]
         free = [place for place in around if place not in chosen]
         best = min(free, key=lambda at: (used[at.machine], used[at.rack], load[at.replica]))
         chosen.append(best)

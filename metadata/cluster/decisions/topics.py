@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.placement import Candidate, Replicas, place
+from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import COMPACTION, DEAD_LETTERS, require_level
@@ -162,30 +162,56 @@ def assigned(
 
 def placed(image: MetadataImage, partitions: int, factor: int) -> list[Replicas]:
     """Replicas for new partitions: on live brokers, and not on draining ones if there are enough
-    others.
+    others. If the live ones are too few, or on too few machines, a minority of each partition's
+    replicas goes to brokers that are down.
 
-    Raises INVALID_REPLICATION_FACTOR if there are too few brokers; or too few machines, because
-    others are down.
+    Such a replica is a founder like the others, in the directory that its broker has registered.
+    It has neither voted nor acknowledged anything when that directory returns, however late. A
+    broker that returns with another directory is another replica, which only a leader can add.
+
+    Raises INVALID_REPLICATION_FACTOR if there are too few brokers, or no live majority.
     """
-    live = [
-        Candidate(broker.replica, broker.registration.peer_host, broker.registration.rack)
-        for broker in image.unfenced()
-    ]
-    registered = {broker.registration.peer_host for broker in image.brokers.values()}
-    machines = min(factor, len(registered))
-    if len(live) >= factor and not _suffice(live, factor, machines):
+    live: list[Candidate] = []
+    down: list[Candidate] = []
+    for broker in image.brokers.values():
+        candidate = Candidate(
+            broker.replica, broker.registration.peer_host, broker.registration.rack
+        )
+        (down if broker.fenced else live).append(candidate)
+    if factor > len(image.brokers):
         raise MetadataError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"replication factor {factor} cannot be met now: only {_machines(live)} of "
-            f"{len(registered)} machines are live, and two replicas would be on the same one",
+            f"replication factor {factor} cannot be met with {len(image.brokers)} brokers",
         )
-    staying = [each for each in live if not is_draining(image, each.replica.node)]
-    candidates = staying if _suffice(staying, factor, machines) else live
-    return place(candidates, partitions, factor, image.next_group_id - 1)
+    start, machines = image.next_group_id - 1, _machines(live + down)
+    lacking_machines = max(0, min(factor, machines) - _machines(live))
+    absent = max(factor - len(live), lacking_machines)
+    if 2 * absent >= factor:
+        reason = f"{len(live)} of {len(image.brokers)} brokers"
+        if 2 * len(live) > factor:
+            reason = f"{_machines(live)} of {machines} machines"
+        raise MetadataError(
+            ErrorCode.INVALID_REPLICATION_FACTOR,
+            f"replication factor {factor} cannot be met now: only {reason} are live, and a new "
+            "partition needs a live majority of its replicas",
+        )
+    present = factor - absent
+    live = _staying(image, live, present, min(present, _machines(live)))
+    layout = place(live, partitions, present, start)
+    if not absent:
+        return layout
+    staying = _staying(image, down, absent, 1)
+    if _machines(live + staying) >= min(factor, machines):
+        down = staying
+    return extend(layout, live, down, absent, start)
 
 
-def _suffice(brokers: Sequence[Candidate], count: int, machines: int) -> bool:
-    return len(brokers) >= count and _machines(brokers) >= machines
+def _staying(
+    image: MetadataImage, brokers: list[Candidate], count: int, machines: int
+) -> list[Candidate]:
+    """The brokers that do not drain, if they are `count` on so many `machines`; else all."""
+    staying = [each for each in brokers if not is_draining(image, each.replica.node)]
+    return staying if len(staying) >= count and _machines(staying) >= machines else brokers
 
 
 def _machines(brokers: Sequence[Candidate]) -> int:

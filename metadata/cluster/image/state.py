@@ -180,7 +180,7 @@ class MetadataImage:
         return {**stored, "cleanup.policy": "compact"} if name in COMPACTED_TOPICS else stored
 
     def unfenced(self) -> tuple[Broker, ...]:
-        """The live brokers, by node id: where new replicas may be placed."""
+        """The live brokers, by node id."""
         return tuple([b for _, b in sorted(self.brokers.items()) if not b.fenced])
 
 

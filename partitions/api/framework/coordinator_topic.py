@@ -37,8 +37,8 @@ class CoordinatorTopic:
         self._creation = TopicCreation(
             calls,
             f"{users} have no coordinator: cannot create their topic",
-            action=f"are enough brokers up for {prefix}.replication.factor? It is created when "
-            "they are, or with a smaller factor",
+            action=f"it is created when the cluster has {prefix}.replication.factor brokers, of "
+            "which a majority is live",
         )
 
     def ensure(self, done: Callable[[], None]) -> None:

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from itertools import combinations
 from typing import Any
 
 import pytest
@@ -78,13 +79,59 @@ def test_validate_only_writes_nothing_and_says_the_same() -> None:
         create_topic(image, bad, uuid(1), DEFAULTS, validate_only=True)
 
 
-def test_fenced_brokers_get_nothing() -> None:
+def test_fenced_brokers_get_nothing_while_the_live_ones_suffice() -> None:
     image = after(cluster([None] * 3), [r.BrokerFenced(1, 1)])
     topic = create(image, "t", partitions=10, replication_factor=2).topic("t")
     assert topic is not None
     assert {x.node for p in topic.partitions for x in p.replicas} == {0, 2}
-    with refused(ErrorCode.INVALID_REPLICATION_FACTOR, "2 live brokers"):
-        create(image, "u", replication_factor=3)
+
+
+def test_a_minority_of_the_replicas_may_be_on_brokers_that_are_down() -> None:
+    image = after(cluster([None] * 3), [r.BrokerFenced(1, 1)])
+    image = create(image, "t", partitions=2, replication_factor=3)
+    image = after(image, create_partitions(image, NewPartitions("t", 4)).records)
+    nodes = [tuple(x.node for x in p.founders) for p in image.topic("t").partitions]
+    assert nodes == [(0, 2, 1), (2, 0, 1)] * 2
+    with refused(ErrorCode.INVALID_REPLICATION_FACTOR, "with 3 brokers"):
+        create(image, "u", 2, replication_factor=4)
+    with refused(ErrorCode.INVALID_REPLICATION_FACTOR, "only 1 of 3 brokers are live"):
+        create(after(image, [r.BrokerFenced(2, 2)]), "u", 2, replication_factor=3)
+
+
+@given(
+    st.lists(
+        st.tuples(st.sampled_from("abcd"), st.booleans(), st.booleans()), min_size=1, max_size=7
+    ),
+    st.data(),
+)
+def test_a_topic_is_created_whenever_a_live_majority_can_be_spread(brokers, data) -> None:
+    """Each broker has a machine, may be down, and may drain."""
+    records: list[r.Record] = [r.ClusterCreated("test-cluster", 1)]
+    for node, (host, is_down, drains) in enumerate(brokers):
+        records.append(replace(registered(node, node), peer_host=host))
+        records += [] if is_down else [r.BrokerUnfenced(node, node)]
+        drain = r.ConfigSet(r.ResourceType.BROKER, str(node), "broker.drain.enable", "true")
+        records += [drain] if drains else []
+    image, factor = after(EMPTY_IMAGE, records), data.draw(st.integers(1, len(brokers)))
+    machines = min(factor, len({host for host, _, _ in brokers}))
+
+    def absent(nodes) -> int:
+        return sum(brokers[node][1] for node in nodes)
+
+    def is_spread(nodes) -> bool:
+        return len({brokers[node][0] for node in nodes}) == machines
+
+    least = min(map(absent, filter(is_spread, combinations(range(len(brokers)), factor))))
+    if 2 * least >= factor:
+        with refused(ErrorCode.INVALID_REPLICATION_FACTOR, "live majority"):
+            create(image, "t", replication_factor=factor)
+        return
+    for partition in (
+        create(image, "t", partitions=7, replication_factor=factor).topic("t").partitions
+    ):
+        nodes = [replica.node for replica in partition.replicas]
+        assert (len(set(nodes)), absent(nodes), absent(nodes[:1])) == (factor, least, 0)
+        assert is_spread(nodes)
 
 
 MACHINES = {0: "a", 1: "a", 2: "b", 3: "b"}
