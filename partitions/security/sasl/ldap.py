@@ -39,6 +39,8 @@ class LdapUsers:
             raise LoginFailed("the name has characters that are not supported with LDAP", name)
         if not password:  # the server would take this for an anonymous login, and accept it
             raise LoginFailed(WRONG, user)
+        if password.decode(errors="ignore").encode() != password:
+            raise LoginFailed("the password is not UTF-8", user)
         secret = hashlib.blake2b(user.encode() + b"\0" + password, key=self._key).digest()
         if self._accepted.get(secret, 0) > self._now_us():
             return Accepted(user)

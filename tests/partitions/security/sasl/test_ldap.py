@@ -49,6 +49,12 @@ def test_no_password_is_never_right(server: Server) -> None:
     assert server.asked == []
 
 
+def test_a_password_that_is_not_utf_8_is_refused_here(server: Server) -> None:
+    with pytest.raises(LoginFailed, match="not UTF-8"):
+        LdapExchange(server.users).respond(b"\0alice\0p\xe4ss")
+    assert server.asked == []
+
+
 def test_a_user_has_one_name(server: Server) -> None:
     assert server.log_in("Alice") == server.log_in("ALICE") == "alice"
     assert server.log_in("José O'Neil") == server.log_in("jose\u0301 o'neil") == "josé o'neil"
