@@ -33,6 +33,7 @@ from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leader_confirmation import not_confirmed
 from partitions.api.framework.leadership import NO_EPOCH, asked_topic
 from partitions.errors import ErrorCode, KafkaError
+from partitions.records.header import end_of
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
@@ -79,6 +80,7 @@ class FetchPlan:
 
     __slots__ = (
         "_context",
+        "_min_bytes",
         "_rack",
         "_read_bytes_max",
         "_rotates",
@@ -103,6 +105,7 @@ class FetchPlan:
         self._rack = request.rack_id if len(request.rack_id) <= RACK_CHARACTERS_MAX else ""
         self.isolation = request.isolation_level
         self.max_bytes = max(0, min(request.max_bytes, services.settings.fetch_max_bytes))
+        self._min_bytes = request.min_bytes
         self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
         self.targets: list[Target] = []
         self._shape: list[tuple[str, bytes, int]] = []
@@ -250,10 +253,24 @@ class FetchPlan:
             elif answer.records:
                 total += len(answer.records)
         if not postponed:
-            return answers, total, failed
+            return answers, self.with_backlog(answers, total), failed
         reading = Reading(self._services, self, (answers, total, failed))
         reading.postpone(postponed)
         return reading
+
+    def with_backlog(self, answers: list[_Part], total: int) -> int:
+        """The bytes that count for `min_bytes`, if the answers have `total`. A read also ends with
+        a file, after many batches, or before one that does not fit. Waiting would not make it any
+        longer, so a partition with more to read counts with its limit, as in Kafka."""
+        if not 0 < total < self._min_bytes:
+            return total
+        for target, answer in zip(self.targets, answers, strict=True):
+            records = answer.records or _NO_BYTES
+            is_committed = self.isolation == READ_COMMITTED
+            end = answer.last_stable_offset if is_committed else answer.high_watermark
+            if (end_of(records) if len(records) else target.offset) < end:
+                total += max(0, target.max_bytes - len(records))
+        return total
 
     def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> _Part:
         """The answer of a target after a wait, up to offset `end`. The response has `total` bytes,
@@ -570,7 +587,7 @@ class Reading:
             )
 
     def _end(self, error: Exception | None = None) -> None:
-        done, result = self._done, (self._answers, self._total, self._failed)
+        done, answers = self._done, self._answers
         if done is not None:
             self.cancel()
-            done(error or result)
+            done(error or (answers, self._plan.with_backlog(answers, self._total), self._failed))

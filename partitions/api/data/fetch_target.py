@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from metadata.cluster.image import Topic
-from partitions.api.framework.leadership import NO_EPOCH
+from partitions.api.framework.leadership import KAFKAS_FIRST_EPOCH, NO_EPOCH
 from partitions.errors import KafkaError
 from partitions.replicas.interface import Replica
 from partitions.wire import fetch as schema
@@ -40,8 +40,9 @@ class Target:
         self.index = part.partition
         self.offset = part.fetch_offset
         self.max_bytes = part.partition_max_bytes
-        self.epoch = max(NO_EPOCH, part.current_leader_epoch)
-        self.last_epoch = part.last_fetched_epoch
+        epoch, last_epoch = part.current_leader_epoch, part.last_fetched_epoch
+        self.epoch = epoch if epoch > KAFKAS_FIRST_EPOCH else NO_EPOCH
+        self.last_epoch = last_epoch if last_epoch > KAFKAS_FIRST_EPOCH else NO_EPOCH
         self.topic: Topic | None = None
         self.replica: Replica | None = None
         self.error: KafkaError | None = None

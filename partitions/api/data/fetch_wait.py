@@ -23,7 +23,7 @@ _A = TypeVar("_A")
 _R_co = TypeVar("_R_co", covariant=True)
 
 Result = tuple[list[_A], int, bool]
-"""(answers, bytes of records, is there an error)."""
+"""(answers, bytes that count for `min_bytes`, is there an error)."""
 
 
 class LongRead(Protocol[_A]):

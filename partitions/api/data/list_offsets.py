@@ -16,6 +16,7 @@ from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, Failed, RequestContext
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_confirmation import confirm, not_confirmed
+from partitions.api.framework.leadership import KAFKAS_FIRST_EPOCH
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal
 from partitions.replicas.interface import (
@@ -47,6 +48,8 @@ HIGH_WATERMARK = -1
 """DeleteRecords: all committed records."""
 SEARCH_US = 20_000_000
 """Time for the searches of one request. Clients ask again for the rest."""
+NOT_AVAILABLE_VERSION = 5
+"""Earlier clients do not know OFFSET_NOT_AVAILABLE, and get an error that they retry (KIP-207)."""
 TURN_US = 2_000
 """They decode batches on the event loop: after this time, other work comes first."""
 WAITING_MAX = 4
@@ -124,7 +127,9 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         """Groups whose leadership here was not confirmed."""
         self._left: deque[_Part] = deque()
         self._waiting = 0
-        late = KafkaError(ErrorCode.OFFSET_NOT_AVAILABLE, "the search is long: ask again")
+        knows = context.api_version >= NOT_AVAILABLE_VERSION
+        code = ErrorCode.OFFSET_NOT_AVAILABLE if knows else ErrorCode.LEADER_NOT_AVAILABLE
+        late = KafkaError(code, "the search is long: ask again")
         self._response = refuse_list_offsets(context, request, late)
         times = _times(request.topics)
         for wanted, topic in zip(request.topics, self._response.topics, strict=True):
@@ -311,6 +316,9 @@ def _show_epoch_end(
 ) -> None:
     if epoch < 0 or epoch > replica.leader_epoch:
         return  # undefined: epoch and offset stay -1
+    if epoch == KAFKAS_FIRST_EPOCH:  # any committed offset may have been stored with it
+        answer.leader_epoch, answer.end_offset = epoch, replica.high_watermark
+        return
     end = replica.end_of_epoch(epoch)
     if end is not None:
         answer.leader_epoch, answer.end_offset = end

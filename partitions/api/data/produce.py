@@ -37,6 +37,8 @@ from partitions.wire import produce as schema
 ALL, LEADER, NONE = -1, 1, 0
 """The values of `acks`."""
 
+STORAGE_ERROR_VERSION = 4
+"""Earlier clients do not know KAFKA_STORAGE_ERROR, and get an error that they retry (KIP-112)."""
 ZSTD_VERSION = 7
 """First version with zstd (KIP-110)."""
 LEADER_HINT_VERSION = 10
@@ -307,6 +309,9 @@ class _Produce(Gather[schema.ProduceResponse]):
         answer.error_code = code.value
         answer.error_message = message
         self.failed = message or code.name
+        if code is ErrorCode.KAFKA_STORAGE_ERROR:
+            if self._context.api_version < STORAGE_ERROR_VERSION:
+                answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER.value
         if code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
             return
         if topic is not None and self._is_moving(topic, answer):

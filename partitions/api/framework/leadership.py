@@ -16,6 +16,10 @@ from partitions.replicas.offline import storage_error
 from raftlog.types import ReplicaId
 
 NO_EPOCH = -1
+KAFKAS_FIRST_EPOCH = 0
+"""Leader epochs are Raft terms, and begin at 1. Some clients send 0 whenever they know none, which
+works on Kafka until the first election. So it is never compared with a partition's epoch."""
+UNCHECKED_EPOCHS = (NO_EPOCH, KAFKAS_FIRST_EPOCH)
 _E_co = TypeVar("_E_co", covariant=True)
 
 
@@ -74,7 +78,7 @@ class Leadership:
     ) -> Replica:
         """This broker's replica of partition `number`, if it leads.
 
-        `known_epoch` is the leader epoch known to the client (KIP-320), or NO_EPOCH.
+        `known_epoch` is the leader epoch known to the client (KIP-320), or in UNCHECKED_EPOCHS.
         Raises KafkaError UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
         (this broker's replica is offline), FENCED_LEADER_EPOCH (the client is behind) or
         UNKNOWN_LEADER_EPOCH (this broker is behind).
@@ -89,7 +93,7 @@ class Leadership:
                 ErrorCode.NOT_LEADER_OR_FOLLOWER,
                 f"node {self._node_id} does not lead {topic.name}-{number}; refresh the metadata",
             )
-        if known_epoch != NO_EPOCH and known_epoch != replica.leader_epoch:
+        if known_epoch not in UNCHECKED_EPOCHS and known_epoch != replica.leader_epoch:
             raise _wrong_epoch(topic, number, known_epoch, replica.leader_epoch)
         return replica
 
@@ -102,7 +106,7 @@ class Leadership:
         epoch = None if replica is None or replica.is_leader else replica.followed_epoch
         if topic is None or replica is None or epoch is None:
             return self.leading_replica(topic, number, known_epoch)
-        if known_epoch not in (NO_EPOCH, epoch):
+        if known_epoch not in UNCHECKED_EPOCHS and known_epoch != epoch:
             raise _wrong_epoch(topic, number, known_epoch, epoch)
         return replica
 

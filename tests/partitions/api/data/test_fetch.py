@@ -391,3 +391,28 @@ def test_a_partition_asked_for_twice_is_not_waited_for(
     services.add_topic("u")
     client.send(1, 12, fetch(("t", 0, 0), ("u", 0, 0), max_wait=500))
     assert len(replica.watchers) == 1, "the same number in two topics is no repetition"
+
+
+def test_epoch_0_is_neither_fenced_nor_diverged(
+    services: FakeServices, replica: FakeReplica
+) -> None:
+    replica.store(2)
+    replica.store(3)
+    replica.epoch_ends = {0: EpochEnd(0, 0)}
+    part = only(Client(services).ask(1, 12, fetch(("t", 0, 2), epoch=0, last_epoch=0)))
+    assert (part.error_code, part.diverging_epoch) == (0, None)
+    assert bytes(part.records) == replica.batches[1]
+
+
+def test_a_read_that_ends_before_the_backlog_does_not_wait_for_min_bytes(
+    services: FakeServices, replica: FakeReplica
+) -> None:
+    """Reads end with a segment, and after 2,048 batches."""
+    replica.store(1)
+    replica.store(1)
+    replica.read = lambda offset, *_, **__: replica.batches[offset]
+    client = Client(services)
+    body = client.ask(1, 12, fetch(("t", 0, 0), min_bytes=1_000))
+    assert sizes(body) == [len(replica.batches[0])]
+    client.send(1, 12, fetch(("t", 0, 1), min_bytes=1_000))
+    assert client.receive() == []

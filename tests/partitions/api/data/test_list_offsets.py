@@ -113,6 +113,7 @@ def test_list_offsets_is_the_leaders(services: FakeServices, replica: FakeReplic
     fenced, unknown = ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.UNKNOWN_LEADER_EPOCH
     assert found(services, 4, listing((0, -1), epoch=4))[0][0] == fenced
     assert found(services, 4, listing((0, -1), epoch=6))[0][0] == unknown
+    assert found(services, 4, listing((0, -1), epoch=0))[0][0] == 0
     assert found(services, 4, listing((9, -1)))[0][0] == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     replica.is_leader = False
     assert found(services, 4, listing((0, -1)))[0][0] == ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -133,6 +134,8 @@ def test_who_claims_to_be_a_broker_is_answered_as_a_consumer(
         (2, -1, (0, -1, -1)),
         (9, -1, (0, -1, -1)),
         (-1, -1, (0, -1, -1)),
+        (0, -1, (0, 0, 10)),
+        (0, 0, (0, 0, 10)),
         (4, 4, (ErrorCode.FENCED_LEADER_EPOCH, -1, -1)),
     ],
 )

@@ -361,3 +361,14 @@ def test_writing_needs_permission(services: FakeServices, replica: FakeReplica) 
     answer = only(Client(services).ask(0, 9, produce(("t", 0, batch()))))
     assert answer.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
     assert replica.batches == []
+
+
+@pytest.mark.parametrize(
+    ("version", "code"),
+    [(3, ErrorCode.NOT_LEADER_OR_FOLLOWER), (4, ErrorCode.KAFKA_STORAGE_ERROR)],
+)
+def test_old_clients_get_an_error_that_they_know_for_a_failed_disk(
+    services: FakeServices, replica: FakeReplica, version: int, code: ErrorCode
+) -> None:
+    replica.refusal = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is full")
+    assert only(Client(services).ask(0, version, produce(("t", 0, batch(1))))).error_code == code
