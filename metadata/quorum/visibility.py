@@ -9,10 +9,10 @@ connected replicas are ignored, because they cannot have a leader from this brok
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
-from metadata.cluster.image import Partition
+from metadata.cluster.image import ImageDelta, MetadataImage, Partition
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer, Rpc
@@ -26,6 +26,8 @@ ROUND_US = 1_000_000
 """Maximum time-out of one request. A broker that answered false is asked again while connected."""
 LATE_US = 2_000_000
 """Extra time for an answer to arrive; after that the broker counts as dead."""
+FIRST_ELECTION_US = 5_000_000
+"""A new topic is shown to clients after this time, even without its leaders."""
 WAITS_MAX = 10_000
 """Maximum pending requests. Further ones are answered with true at once: in the worst case, a
 client has to retry its first request."""
@@ -56,9 +58,10 @@ class TopicVisibility:
         app: MetadataReplica,
         leader_notices: LeaderNotices,
         hears: Callable[[ReplicaId], bool],
+        has_caught_up: Callable[[], bool],
     ) -> None:
         """`hears(replica)`: whether it is connected and was heard from lately, or is this broker
-        itself."""
+        itself. `has_caught_up()`: whether the image has everything from before this process."""
         self._reactor = reactor
         self._rpc = rpc
         self._me = me
@@ -67,8 +70,31 @@ class TopicVisibility:
         self._hears = hears
         self._waits: dict[_Wait, None] = {}
         self._scheduled = False
+        self._has_caught_up, self._was_current = has_caught_up, False
+        self._new: dict[str, tuple[int, list[Partition]]] = {}
+        """By name: until when a new topic is not shown, and its partitions without a leader."""
+        app.watch(self._image_changed)
         leader_notices.watch(self._look_soon)
         rpc.serve(LEADERS_KNOWN, _ARGUMENTS, self._serve)
+
+    # --- new topics
+
+    def electing(self) -> Collection[str]:
+        """The new topics whose first leaders this broker does not know yet."""
+        now_us = self._reactor.now_us()
+        for name, (until_us, missing) in list(self._new.items()):
+            if now_us >= until_us or self._are_led(missing):
+                del self._new[name]
+        return self._new.keys()
+
+    def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
+        """Topics from before this process are not new, although the image gets them now."""
+        if self._was_current and delta.topics_created:
+            self.electing()  # forgets the earlier ones, also if no client asks
+            until_us = self._reactor.now_us() + FIRST_ELECTION_US
+            for topic in delta.topics_created:
+                self._new[topic.name] = until_us, list(topic.partitions)
+        self._was_current = self._has_caught_up()
 
     # --- asking
 
@@ -132,11 +158,14 @@ class TopicVisibility:
     def _look(self) -> None:
         self._scheduled = False
         for wait in list(self._waits):
-            missing = wait.missing
-            while missing and self._needs_nothing(missing[-1]):
-                missing.pop()
-            if missing == []:
+            if wait.missing is not None and self._are_led(wait.missing):
                 self._answer(wait, known=True)
+
+    def _are_led(self, missing: list[Partition]) -> bool:
+        """Removes partitions that need not be looked at again."""
+        while missing and self._needs_nothing(missing[-1]):
+            missing.pop()
+        return not missing
 
     def _needs_nothing(self, partition: Partition) -> bool:
         if self._leader(partition.group) is not None:

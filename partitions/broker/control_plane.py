@@ -92,7 +92,9 @@ class ControlPlane:
         self._placement = ControllerPlacement(reactor, rpc, engine, metadata)
         self.client, self.catch_up = client, CatchUps(reactor, client).ask
         self.quotas = ClientQuotas()
-        visibility = TopicVisibility(reactor, rpc, me, metadata, leader_notices, reach.hears)
+        visibility = TopicVisibility(
+            reactor, rpc, me, metadata, leader_notices, reach.hears, self.has_caught_up
+        )
         self.access = ControllerAccess(reactor, client, self.life, visibility, me.node, self.quotas)
         serve_features(rpc, features or FEATURES)
         serve_position(rpc, metadata)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from metadata.cluster.decisions.quotas import NAME_CHARACTERS_MAX
@@ -80,6 +80,10 @@ class ControllerAccess:
     def node(self) -> int | None:
         """The controller's node, if it is known."""
         return self._client.controller()
+
+    def electing(self) -> Collection[str]:
+        """The new topics whose first leaders are not known here yet."""
+        return self._visibility.electing()
 
     def call(
         self,

@@ -72,9 +72,12 @@ class _Page:
         """Add topics until the page is full; `named`: the client named them."""
         access = self._services.access
         may_see = access.may_access if named else access.is_allowed
+        unfinished = self._services.unfinished_topics()
         for name in names:
+            if name in unfinished and not named:
+                continue
             allowed = may_see(self._context, Operation.DESCRIBE, topic_resource(name))
-            topic = self._image.topic(name)
+            topic = None if name in unfinished else self._image.topic(name)
             if not allowed:
                 if named:
                     self.topics.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))

@@ -95,6 +95,7 @@ class _View:
         "_live",
         "_operations",
         "_services",
+        "_unfinished",
         "brokers",
     )
 
@@ -103,9 +104,11 @@ class _View:
         services: DiscoveryServices,
         context: RequestContext,
         guesses: LeaderGuesses,
+        unfinished: frozenset[str],
         operations: bool,
     ) -> None:
         """`operations`: include the client's authorized operations on each topic."""
+        self._unfinished = unfinished
         self._operations = operations
         self._guesses = guesses
         self._services = services
@@ -123,7 +126,7 @@ class _View:
 
     def all_topics(self) -> list[_Topic]:
         """Every topic that the client may describe, sorted by name."""
-        topics = [topic for _, topic in sorted(self._named())]
+        topics = [topic for name, topic in sorted(self._named()) if name not in self._unfinished]
         return [self.topic(topic) for topic in topics if self.allowed(topic.name)]
 
     def _named(self) -> list[tuple[str, Topic]]:
@@ -141,7 +144,7 @@ class _View:
         if name_fault(name):
             return self._missing(name, ErrorCode.INVALID_TOPIC_EXCEPTION)
         topic = self._image.topic(name)
-        if topic is None or self._services.auto_creation.is_making(name):
+        if topic is None or name in self._unfinished:
             return self._missing(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self.topic(topic)
 
@@ -157,7 +160,7 @@ class _View:
 
     def _asked_by_id(self, topic_id: bytes) -> _Topic:
         topic = self._image.topics.get(topic_id)
-        if topic is None or not self.allowed(topic.name):
+        if topic is None or topic.name in self._unfinished or not self.allowed(topic.name):
             # The same answer either way: an id must not reveal that a topic exists.
             return _Topic(error_code=ErrorCode.UNKNOWN_TOPIC_ID.value, topic_id=topic_id, name=None)
         return self.topic(topic)
@@ -311,10 +314,10 @@ def _answer(
     refused: frozenset[str],
 ) -> schema.MetadataResponse | EncodedBody:
     """`refused`: topics that do not exist, and that the client may not create."""
-    guesses = LeaderGuesses(services)
+    guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
 
     def make() -> schema.MetadataResponse:
-        view = _View(services, context, guesses, operations.topics)
+        view = _View(services, context, guesses, unfinished, operations.topics)
         if wanted is None:
             return view.response(view.all_topics(), operations.cluster)
         topics = [
@@ -328,10 +331,8 @@ def _answer(
     asked = None if wanted is None else tuple([(w.name, w.topic_id) for w in wanted])
     if asked is not None and len(asked) > CACHED_NAMES_MAX:
         return make()
-    if any(services.auto_creation.is_making(name) for name, _ in asked or () if name):
-        return make()
     leaders = services.partitions.leaders_version, guesses.beyond, guesses.turn
-    generation = (services.image().position, leaders)
+    generation = (services.image().position, leaders, unfinished)
     scope = services.access.authorizer.scope(context)
     question = (context.api_version, context.listener, scope, operations, asked, refused)
     return services.metadata_cache.encoded(generation, question, context.api_version, make)

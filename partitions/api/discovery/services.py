@@ -29,3 +29,8 @@ class DiscoveryServices(BaseServices):
     coordinator_topics: CoordinatorTopics
     auto_creation: TopicCreation
     metadata_cache: MetadataCache = field(default_factory=MetadataCache)
+
+    def unfinished_topics(self) -> frozenset[str]:
+        """New topics count as unknown until they have leaders. Kafka lists them with leaders from
+        the start, and some clients give up on a partition without one."""
+        return frozenset([*self.auto_creation.making, *self.controller.electing()])

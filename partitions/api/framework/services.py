@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
@@ -111,6 +111,9 @@ class Controller(Protocol):
 
     def node(self) -> int | None:
         """The controller's node, if it is known."""
+
+    def electing(self) -> Collection[str]:
+        """The new topics whose first leaders are not known here yet, for a few seconds at most."""
 
     def call(
         self,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -52,9 +52,10 @@ class TopicCreation:
         self._logged = ("", 0)
         """The last reason, and when it was logged."""
 
-    def is_making(self, name: str | None) -> bool:
-        """Is the topic being created, or are its leaders not known to all brokers yet?"""
-        return name in self._making
+    @property
+    def making(self) -> Collection[str]:
+        """The topics that are being created, or whose leaders not all brokers know yet."""
+        return self._making
 
     def begin(
         self,

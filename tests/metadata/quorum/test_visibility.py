@@ -28,7 +28,9 @@ class Rig:
             MetadataReplica(lambda reason: None),
         )
         leader_notices = LeaderNotices(process, self.rpc, ME, lambda: holder.image)
-        TopicVisibility(process, self.rpc, ME, holder, leader_notices, lambda replica: True)
+        TopicVisibility(
+            process, self.rpc, ME, holder, leader_notices, lambda replica: True, lambda: True
+        )
         self.answers: list[Answer] = []
 
     def ask(self, arguments: Any) -> None:

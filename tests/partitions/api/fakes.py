@@ -462,6 +462,9 @@ class FakeServices(BrokerServices):
     def node(self) -> int | None:
         return self.node_id
 
+    def electing(self) -> tuple[str, ...]:
+        return ()
+
     def call(
         self,
         operation: str,

@@ -13,6 +13,7 @@ from metadata.rpc import UNSUPPORTED, Answer
 from partitions import wire
 from partitions.replicas.creation import CREATIONS_PER_TURN, Creation
 from partitions.testing import SimCluster
+from partitions.testing.network import address_of
 from raftlog.cbor_schema import ANYTHING
 from tests.partitions.sim.test_offline import SECOND_US, ask
 
@@ -183,5 +184,31 @@ def test_the_answer_comes_within_the_time_out_though_leaders_are_missing() -> No
         took_us = cluster.reactor.now_us() - began
         assert set(missing(cluster, "new", 6)) == {3}
         assert TIMEOUT_MS * 500 <= took_us < TIMEOUT_MS * 600
+
+    cluster.run(story())
+
+
+def test_no_broker_lists_a_new_topic_before_its_leaders() -> None:
+    cluster = SimCluster(1)
+    cluster.start()
+    everything = wire.metadata.MetadataRequest(topics=None)
+    pages = wire.describe_topic_partitions.DescribeTopicPartitionsRequest(topics=[], cursor=None)
+    named = wire.metadata.MetadataRequest(
+        topics=[wire.metadata.MetadataRequestTopic(name="t")], allow_auto_topic_creation=False
+    )
+
+    async def first_seen(node: int, version: int, body: Any) -> list[int]:
+        client = cluster.client()
+        while True:
+            response = await client.send(address_of(node), body, version=version)
+            if any(topic.partitions for topic in response.topics):
+                return [part.leader_id for part in response.topics[0].partitions]
+
+    async def story() -> None:
+        await cluster.all_alive()
+        ways = [(12, everything), (12, named), (0, pages)]
+        seen = [cluster.spawn(first_seen(node, *way)) for node in (1, 2) for way in ways]
+        await create(cluster, "t", 3)
+        assert [sorted(await each) for each in seen] == [[1, 2, 3]] * len(seen)
 
     cluster.run(story())
