@@ -61,6 +61,8 @@ from raftlog.types import ReplicaId, Role
 log = get_logger()
 Result = TypeVar("Result")
 
+STARTING_US = 2_000_000
+"""How long a new topic waits for a broker that is starting."""
 MOVES_PER_ENTRY = 1_000
 """Reassignments in one entry, which has a limited size."""
 ITEMS_AT_ONCE = 20
@@ -99,6 +101,7 @@ class Controller:
         self._rpc = rpc
         self._app = app
         self._settings = settings
+        self._hears = hears
         self._deciding = Proposals(reactor, app)
         self._members = QuorumMembers(reactor, app, self._deciding)
         self._proofs = StoreProofs(reactor, rpc, lambda: app.image, hears)
@@ -254,7 +257,22 @@ class Controller:
                 gather.failed,
             )
 
-        self._each(arguments["items"], on_answer, create)
+        usual = self._settings.defaults().replication_factor
+        factors = [item["replication_factor"] for item in arguments["items"]]
+        factor = max([usual if each == -1 else each for each in factors], default=0)
+        begin = partial(self._each, arguments["items"], on_answer, create)
+        self._when_started(factor, self._reactor.now_us() + STARTING_US, begin)
+
+    def _when_started(self, wanted: int, until_us: int, go_on: Callable[[], None]) -> None:
+        """Wait for brokers that are connected but still fenced, unless `wanted` are live. They
+        would count as down, and be the preferred leader of none of the new partitions."""
+        image, now_us = self._app.image, self._reactor.now_us()
+        starts = any(each.fenced and self._hears(each.replica) for each in image.brokers.values())
+        if starts and len(image.unfenced()) < wanted and now_us < until_us:
+            again = partial(self._when_started, wanted, until_us, go_on)
+            self._reactor.call_at(now_us + STARTING_US // 100, again)
+        else:
+            go_on()
 
     def _delete_topics(self, arguments: Any, on_answer: OnAnswer) -> None:
         def delete(item: Mapping[str, Any], gather: _ItemOutcome) -> None:

@@ -206,3 +206,13 @@ def test_mutant_that_knows_founders_by_their_node_is_caught(monkeypatch) -> None
     monkeypatch.setattr(ReplicaManager, "_consider", by_node)
     with pytest.raises(AssertionError, match="an empty log leads"):
         two_new_disks()
+
+
+@pytest.mark.parametrize("seed", first(2, range(20)))
+def test_a_broker_that_is_starting_does_not_count_as_down(seed: int) -> None:
+    cluster = SimCluster(seed)
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", 3, 3))
+    cluster.run(settle(cluster, "t", 3))
+    topic = cluster.brokers[1].broker.metadata.image.topic("t")
+    assert {each.replicas[0].node for each in topic.partitions} == {1, 2, 3}
