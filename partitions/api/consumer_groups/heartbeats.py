@@ -36,7 +36,7 @@ def require_access(
     """KafkaError unless the client may read with this group, and knows these topics. Such groups
     need this feature `level`."""
     services.access.require(context, Operation.READ, group_resource(group_id))
-    if services.image().feature_level < level:
+    if 0 < services.image().feature_level < level:  # an empty image has no coordinator either
         text = "some brokers may not know these groups yet: run `quorate cluster upgrade`"
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, text)
     for name in dict.fromkeys(topics):

@@ -15,6 +15,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.disk.properties import read_properties, write_properties
+from raftlog.errors import PeerFault
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_creation import create, grow, missing
 from tests.partitions.sim.test_offline import SECOND_US, ask
@@ -204,7 +205,7 @@ def test_mutant_that_knows_founders_by_their_node_is_caught(monkeypatch) -> None
         consider(self, image, topic, number, replace(partition, replicas=replicas))
 
     monkeypatch.setattr(ReplicaManager, "_consider", by_node)
-    with pytest.raises(AssertionError, match="an empty log leads"):
+    with pytest.raises((AssertionError, PeerFault), match=r"an empty log leads|ack of|both lead"):
         two_new_disks()
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from metadata.cluster.feature_levels import STREAMS_GROUPS
+from metadata.cluster.image import EMPTY_IMAGE
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
 from partitions.coordinators.groups.assigned.records import ConsumerKey, GroupEpoch, Kind
@@ -59,6 +60,12 @@ def test_a_former_release_may_not_know_these_groups() -> None:
     services = running()
     at_level(services, STREAMS_GROUPS - 1)
     assert heartbeat(services, "app", "a", 0).error_code == ErrorCode.UNSUPPORTED_VERSION
+
+
+def test_a_broker_without_metadata_lets_members_try_again() -> None:
+    services = FakeServices()
+    services.replace_image(EMPTY_IMAGE)
+    assert ErrorCode(heartbeat(services, "app", "a", 0).error_code).retriable
 
 
 def test_a_member_gets_its_tasks() -> None:
