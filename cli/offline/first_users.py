@@ -48,11 +48,11 @@ def first_users(
             decision = alter_credentials(
                 pipeline.image, user, {mechanism: made}, secrets.token_bytes(32)
             )
+            pipeline.proposed(decision)
         except MetadataError as error:
             raise _unusable(user, error.message) from error
         except (ValueError, OverflowError) as error:
             raise _unusable(user, "iterations is not a number above 0") from error
-        pipeline.proposed(decision)
         records += [each for each in decision.records if isinstance(each, ScramCredentialSet)]
     return tuple(records)
 

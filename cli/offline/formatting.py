@@ -7,7 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from cli.exits import CommandFailed, ExitCode
-from metadata.cluster.records import FirstUser
+from metadata.cluster.codec import check_record
+from metadata.cluster.errors import RecordError
+from metadata.cluster.records import ClusterCreated, FirstUser, VotersSet
 from metadata.quorum.first_users import write_first_users
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.known_peers import FORMATTING_BYTES
@@ -67,6 +69,8 @@ def format_directory(
     try:
         # Checked first, so that a mistake leaves no empty directory behind.
         encode_properties(wanted)
+        if not (data / FILE_NAME).exists():
+            _check_for_metadata(wanted)
         data.mkdir(parents=True, exist_ok=True)
         fs = OsFileSystem(data)
         if not fs.exists(FILE_NAME):
@@ -94,6 +98,15 @@ def format_directory(
             "another directory, or remove this one and its data",
             ExitCode.PRECONDITION,
         )
+
+
+def _check_for_metadata(wanted: Properties) -> None:
+    """ValueError if the first controller could not write these properties to the metadata log."""
+    try:
+        check_record(ClusterCreated(wanted.cluster_id, 1))
+        check_record(VotersSet(tuple([voter.node_id for voter in wanted.voters])))
+    except RecordError as error:
+        raise ValueError(f"no cluster can have this id or these voters: {error}") from error
 
 
 def describe_directory(data: Path) -> dict[str, Any]:

@@ -12,7 +12,7 @@ a new row in `ROWS`; the old row stays, with a `make` that supplies the new fiel
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import cbor2
@@ -229,8 +229,32 @@ def encode_entry(records: Sequence[r.Record]) -> bytes:
         )
     data = cbor2.dumps([ENVELOPE, [_pack(record) for record in records]])
     if len(data) > ENTRY_BYTES_MAX:
-        raise RecordError(f"an entry of {len(data)} bytes, at most {ENTRY_BYTES_MAX} are allowed")
+        raise RecordError(
+            f"an entry of {len(data)} bytes, at most {ENTRY_BYTES_MAX} are allowed: divide the "
+            "change into several requests"
+        )
     return data
+
+
+def encode_entries(records: Iterable[r.Record], count_max: int, bytes_max: int) -> Iterator[bytes]:
+    """Any number of records as entries. Each has up to `count_max` records of up to `bytes_max`
+    encoded bytes together, or a single larger one."""
+    encoded: list[bytes] = []
+    size = 0
+    for record in records:
+        data = cbor2.dumps(_pack(record))
+        if encoded and (len(encoded) == count_max or size + len(data) > bytes_max):
+            yield _joined(encoded)
+            encoded, size = [], 0
+        encoded.append(data)
+        size += len(data)
+    if encoded:
+        yield _joined(encoded)
+
+
+def _joined(encoded: list[bytes]) -> bytes:
+    head = cbor2.dumps([ENVELOPE, [0] * len(encoded)])[: -len(encoded)]  # A zero is one byte.
+    return b"".join([head, *encoded])
 
 
 def check_record(record: r.Record) -> None:

@@ -14,13 +14,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
-from metadata.cluster.codec import encode_entry
 from metadata.cluster.decisions import Decision, Pipeline
-from metadata.cluster.errors import MetadataError, RecordError
+from metadata.cluster.errors import MetadataError
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import INVALID_REQUEST, UNREACHABLE, Answer, OnAnswer
+from metadata.rpc import UNREACHABLE, Answer, OnAnswer
 from raftlog.engine import Outcome
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.seams import Reactor
@@ -68,9 +67,6 @@ class Proposals:
         except MetadataError as error:
             refusal = Answer(error=error.code.value, message=error.message)
             tell: Callable[[], None] = partial(failed, refusal)
-        except RecordError as error:  # a value that no record can have, or too many of them
-            failed(Answer(error=INVALID_REQUEST, message=str(error)))
-            return
         except (NotLeader, Overloaded, GroupOffline) as error:
             failed(Answer(error=NOT_CONTROLLER, message=str(error)))
             return
@@ -95,9 +91,8 @@ class Proposals:
             for told in waiting:
                 told(outcome)
 
-        payload = encode_entry(decision.records)
-        self._app.group.propose(EntryKind.DATA, 1, payload, settled)
-        self._pipeline.proposed(decision)
+        propose = self._app.group.propose
+        self._pipeline.proposed(decision, lambda entry: propose(EntryKind.DATA, 1, entry, settled))
         self._under_way = waiting
 
     def _when_certain(self, tell: Callable[[], None], failed: OnAnswer) -> None:

@@ -18,6 +18,7 @@ from metadata.settings.definition import (
 INT32 = 2**31 - 1
 INT64 = 2**63 - 1
 SEGMENT_BYTES_MIN = 1024
+BATCH_BYTES_MAX = 64 * 1024 * 1024
 _HOUR_MS = 3_600_000
 _MINUTE_MS = 60_000
 
@@ -130,7 +131,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "1048588",
         Scope.BOTH,
-        Whole(0, 64 * 1024 * 1024),
+        Whole(0, BATCH_BYTES_MAX),
         "Maximum size of a record batch, after compression.",
         dynamic=True,
         synonym="message.max.bytes",

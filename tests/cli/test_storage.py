@@ -229,3 +229,16 @@ def test_only_the_initial_voters_have_first_users(quorate: Runner, tmp_path: Pat
     result = format_(quorate, tmp_path / "data", *user, node=9)
     assert result.code == ExitCode.USAGE
     assert "quorate user create" in result.err
+
+
+@pytest.mark.parametrize(
+    ("more", "reason"),
+    [
+        (["--cluster-id", "c" * 65], "1 to 64 characters"),
+        ([f"--voter={node}@host:{node}:{node:032x}" for node in range(4, 17)], "16 items"),
+    ],
+)
+def test_what_no_cluster_can_have_is_not_formatted(quorate, tmp_path, more, reason) -> None:
+    refused = format_(quorate, tmp_path / "data", *more)
+    assert (refused.code, reason in refused.err) == (ExitCode.USAGE, True), refused.err
+    assert not (tmp_path / "data").exists()

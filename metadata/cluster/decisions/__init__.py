@@ -6,6 +6,7 @@ Rules of this package:
 
 - Pure: no clock, no randomness. Ids that must be random and times come in as arguments.
 - All records of one decision go into one entry, so it happens whole or not at all.
+- No entry is proposed before `validation` has encoded and applied it.
 - A decision is made on the image that will be true when its records are applied. A controller
   that decides again before its last entry is committed decides on `Pipeline.image`.
 - The brokers' sessions are soft state of the controller (`Sessions`); only fencing is a record.

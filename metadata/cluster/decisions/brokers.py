@@ -29,6 +29,7 @@ from metadata.cluster.records import (
     Listener,
     StoreFoundersSet,
 )
+from raftlog.addresses import InvalidAddress, join, split
 from raftlog.types import ReplicaId
 
 BROKERS_MAX = 255
@@ -253,6 +254,10 @@ def _check_addresses(request: BrokerRegistration) -> None:
             )
     if request.peer_host in _WILDCARDS or not 1 <= request.peer_port <= 65_535:
         raise _invalid(f"peer address {request.peer_host}:{request.peer_port} cannot be reached")
+    try:
+        split(join(request.peer_host, request.peer_port))  # as every broker does, to connect
+    except InvalidAddress as error:
+        raise _invalid(f"peer address: {error}") from error
 
 
 def _check_features(image: MetadataImage, request: BrokerRegistration) -> None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Generic, NamedTuple, TypeVar
 
-from metadata.cluster.image import MetadataImage, apply_records
+from metadata.cluster.decisions.validation import validated
+from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Record
 
 T = TypeVar("T")
@@ -47,8 +49,12 @@ class Pipeline:
         """Drop proposed decisions, and restart from the committed `image`."""
         self._image = image
 
-    def proposed(self, decision: Decision[T]) -> T:
-        """Take a decision's records into account; its result."""
+    def proposed(self, decision: Decision[T], propose: Callable[[bytes], object] = len) -> T:
+        """Validate a decision's records, give their entry to `propose`, and take them into account.
+        Returns the decision's result. After an exception, such as MetadataError, nothing has
+        changed."""
         if decision.records:
-            self._image, _ = apply_records(self._image, decision.records, self._image.position)
+            payload, image = validated(self._image, decision.records)
+            propose(payload)
+            self._image = image
         return decision.result

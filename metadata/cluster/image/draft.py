@@ -90,6 +90,7 @@ class _Draft:
         """Partitions of topics touched; folded into tuples once, at the end."""
         self._settings: dict[r.ConfigResource, dict[str, str]] = {}
         self._configured_groups = image.configured_groups
+        self._users_bytes = image.users_bytes
         self._voters = image.voters
         self._store_founders = image.store_founders
         self._next_group_id = image.next_group_id
@@ -104,6 +105,9 @@ class _Draft:
             if resource.type is r.ResourceType.GROUP:
                 known = self._configs.get(resource) is not None
                 self._configured_groups += bool(settings) - known
+            before = self._configs.get(resource) or {}
+            self._users_bytes += _settings_bytes(resource, settings)
+            self._users_bytes -= _settings_bytes(resource, before)
             if settings:
                 self._configs.set(resource, settings)
             else:
@@ -122,6 +126,7 @@ class _Draft:
             credentials=self._credentials.result(),
             quotas=self._quotas.result(),
             remote_topics=self._remote_topics.result(),
+            users_bytes=self._users_bytes,
             voters=self._voters,
             store_founders=self._store_founders,
             next_group_id=self._next_group_id,
@@ -295,13 +300,34 @@ class _Draft:
     # Security
 
     def acl_set(self, record: r.AclSet) -> None:
-        _set(self._acls, record.acl, True if record.exists else None)
+        self._set_counted(self._acls, record.acl, True if record.exists else None)
 
     def scram_credential_set(self, record: r.ScramCredentialSet) -> None:
-        _set(self._credentials, (record.user, record.mechanism), record.credential)
+        self._set_counted(self._credentials, (record.user, record.mechanism), record.credential)
 
     def quota_set(self, record: r.QuotaSet) -> None:
-        _set(self._quotas, (record.entity, record.key), record.value)
+        self._set_counted(self._quotas, (record.entity, record.key), record.value)
+
+    def _set_counted(self, values: _DraftMap[K, V], key: K, value: V | None) -> None:
+        before = values.get(key)
+        self._users_bytes -= 0 if before is None else _bytes_in((key, before))
+        self._users_bytes += 0 if value is None else _bytes_in((key, value))
+        _set(values, key, value)
+
+
+def _settings_bytes(resource: r.ConfigResource, settings: Mapping[str, str]) -> int:
+    """A snapshot has the resource's name with each setting."""
+    texts = "".join([*settings, *settings.values()])
+    return len(settings) * _bytes_in(resource.name) + _bytes_in(texts)
+
+
+def _bytes_in(value: object) -> int:
+    """Of text and byte strings, also in nested tuples."""
+    if isinstance(value, str):
+        return len(value if value.isascii() else value.encode())
+    if isinstance(value, tuple):
+        return sum(map(_bytes_in, value))
+    return len(value) if isinstance(value, bytes) else 0
 
 
 def _set(values: _DraftMap[K, V], key: K, value: V | None) -> None:

@@ -20,7 +20,7 @@ from metadata.cluster.codec import (
     EPOCH,
     decode_entry,
     decode_frame,
-    encode_entry,
+    encode_entries,
     require_canonical,
 )
 from metadata.cluster.errors import RecordError, UnknownRecord
@@ -32,19 +32,14 @@ from raftlog.types import LogPosition
 
 MAGIC = b"QRMI"
 VERSION = 1
-SNAPSHOT_BYTES_MAX = 512 * 1024 * 1024
 HEADER_BYTES_MAX = 256
 RECORDS_PER_FRAME = 2_000
-FRAME_WEIGHT_MAX = 256 * 1024
-"""Characters of text in one frame: with the rest, well below an entry's largest size."""
-BROKER_WEIGHT = 12 * 1024
-"""Characters in the largest broker registration (16 listeners, 64 features), rounded up."""
+FRAME_BYTES = 256 * 1024
+"""Of the encoded records in one frame. The largest record has about half of it."""
 _LENGTH = Struct(">I")
 _SEALED = Struct(">QQQ")
 _POSITION = Fields(LogPosition, (("index", EPOCH), ("term", EPOCH), ("offset", EPOCH)))
-_HEADER = tuple_of(
-    version=EPOCH, position=_POSITION, frames=Int(1, SNAPSHOT_BYTES_MAX), seal=Id(32)
-)
+_HEADER = tuple_of(version=EPOCH, position=_POSITION, frames=Int(1), seal=Id(32))
 
 
 def encode_snapshot(image: MetadataImage) -> bytes:
@@ -74,8 +69,6 @@ def state_hash(image: MetadataImage) -> bytes:
 def decode_snapshot(data: bytes) -> MetadataImage:
     """The image; RecordError when the bytes are not a whole snapshot, ImageError when the
     records contradict each other."""
-    if len(data) > SNAPSHOT_BYTES_MAX:
-        raise RecordError(f"snapshot of {len(data)} bytes, allowed are {SNAPSHOT_BYTES_MAX}")
     if data[: len(MAGIC)] != MAGIC:
         raise RecordError("not a metadata snapshot: it does not start with QRMI")
     frames = list(_split(data))
@@ -127,16 +120,7 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
 
 
 def _frames(image: MetadataImage) -> Iterator[bytes]:
-    batch: list[r.Record] = []
-    weight = 0
-    for record in snapshot_records(image):
-        size = _weight(record)
-        if batch and (len(batch) == RECORDS_PER_FRAME or weight + size > FRAME_WEIGHT_MAX):
-            yield encode_entry(batch)
-            batch, weight = [], 0
-        batch.append(record)
-        weight += size
-    yield encode_entry(batch)
+    return encode_entries(snapshot_records(image), RECORDS_PER_FRAME, FRAME_BYTES)
 
 
 def _member_records(image: MetadataImage) -> Iterator[r.Record]:
@@ -158,21 +142,6 @@ def _security_records(image: MetadataImage) -> Iterator[r.Record]:
 def _quota_order(quota: tuple[tuple[r.QuotaEntity, str], str]) -> list[tuple[bool, str]]:
     (entity, key), _ = quota
     return [(name is None, name or "") for name in (*entity, key)]
-
-
-def _weight(record: r.Record) -> int:
-    """Characters of text in the record (at most four bytes each), so that frames stay bounded."""
-    match record:
-        case r.ConfigSet():
-            return len(record.resource_name) + len(record.key) + len(record.value or "")
-        case r.TopicCreated() | r.RemoteTopicSet():
-            return len(record.name)
-        case r.AclSet():
-            return len(record.acl.resource_name) + len(record.acl.principal)
-        case r.BrokerRegistered():
-            return BROKER_WEIGHT
-        case _:
-            return 0
 
 
 def _digest(frames: Iterator[bytes] | list[bytes]) -> bytes:

@@ -144,6 +144,9 @@ class MetadataImage:
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
     """Names by id of the topics that were ever tiered. A deleted one stays until the controller has
     removed its objects."""
+    users_bytes: int = 0
+    """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
+    their limit."""
 
     @property
     def feature_level(self) -> int:

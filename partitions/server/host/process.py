@@ -22,7 +22,7 @@ from metadata.cluster.records import Listener as ListenerRecord
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import leaves_peers_open, protects_peers
-from metadata.settings.topics import INT32
+from metadata.settings.topics import BATCH_BYTES_MAX, INT32
 from partitions.broker.broker import Broker
 from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses
@@ -224,7 +224,10 @@ class _Process:
             peer_socket,
             reactor,
             lines,
-            payload_bytes_max=self._settings.integer("socket.request.max.bytes"),
+            # Metadata, and batches of other brokers or of earlier days, may exceed that setting.
+            payload_bytes_max=max(
+                self._settings.integer("socket.request.max.bytes"), BATCH_BYTES_MAX
+            ),
             secret=self._settings.optional_text("peer.secret") or "",
             tls=self._tls.peers,
         )

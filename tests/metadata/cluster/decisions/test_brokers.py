@@ -188,6 +188,8 @@ def test_a_restarted_process_with_its_directory_joins_at_once(controller: Contro
         ({"listeners": (r.Listener("A", "0.0.0.0", 1, "P"),)}, ErrorCode.INVALID_REGISTRATION),
         ({"listeners": (r.Listener("A", "host", 0, "P"),)}, ErrorCode.INVALID_REGISTRATION),
         ({"peer_host": "::"}, ErrorCode.INVALID_REGISTRATION),
+        ({"peer_host": "a..b"}, ErrorCode.INVALID_REGISTRATION),
+        ({"peer_host": "a%b"}, ErrorCode.INVALID_REGISTRATION),
         ({"peer_port": 0}, ErrorCode.INVALID_REGISTRATION),
         ({"directory": b"short"}, ErrorCode.INVALID_REGISTRATION),
         ({"incarnation": "x" * 16}, ErrorCode.INVALID_REGISTRATION),

@@ -1,0 +1,48 @@
+"""The one check of every entry before it is proposed, whichever API or duty has decided it.
+
+A committed entry that cannot be applied, saved in a snapshot or loaded from one would end every
+broker, at every start. So the controller does all that depends on the entry's content first.
+The decisions have their own rules, with Kafka's errors; this is what remains if one is missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from metadata.cluster.codec import encode_entry
+from metadata.cluster.errors import ErrorCode, ImageError, MetadataError, RecordError
+from metadata.cluster.feature_levels import check_known
+from metadata.cluster.image import MetadataImage, apply_records
+from metadata.cluster.records import Record
+
+USERS_BYTES_MAX: Final = 256 * 1024 * 1024
+"""The limit of `MetadataImage.users_bytes`. All else in a snapshot is limited by its count, and
+together they stay far below the gigabyte that a follower accepts."""
+
+
+class Validated(NamedTuple):
+    """An entry that may be proposed."""
+
+    payload: bytes
+    image: MetadataImage
+    """The state after it."""
+
+
+def validated(image: MetadataImage, records: Sequence[Record]) -> Validated:
+    """Encode the records and apply them to `image`. Raises INVALID_REQUEST for a value that no
+    record can have, an entry that is too large, or records that contradict the image, and
+    POLICY_VIOLATION if the state would become too large."""
+    try:
+        payload = encode_entry(records)
+        after, _ = apply_records(image, records, image.position)
+        check_known(after)
+    except (RecordError, ImageError) as error:
+        raise MetadataError(ErrorCode.INVALID_REQUEST, str(error)) from error
+    if after.users_bytes > max(image.users_bytes, USERS_BYTES_MAX):
+        raise MetadataError(
+            ErrorCode.POLICY_VIOLATION,
+            f"the cluster's settings, users, access rules and quotas would have more than "
+            f"{USERS_BYTES_MAX} bytes, which every broker keeps in memory: delete some first",
+        )
+    return Validated(payload, after)
