@@ -29,12 +29,14 @@ from tests.live.cluster import running
 from tests.live.waiting import wait_for
 from tests.releases import clients, reading, unpack
 from tests.releases.broker import PATIENCE_S, Broker
+from tests.releases.write_directories import batch
 from tests.soak import first
 
 pytestmark = pytest.mark.live
 
 LEVELS = {"a653724": 1, "4a8d1fa": 2, "b50a729": 3, "322b3de": 4, "d69a4ee": 5, "0aeb623": 6}
-RELEASES = ("a653724", "322b3de")
+LEVELS |= {"b1acba00": 7}
+RELEASES = ("a653724", "322b3de", "b1acba00")
 
 
 def known_to(former: Any, now: Any) -> Any:
@@ -101,6 +103,12 @@ def continue_work(broker: Broker, written: dict[str, Any]) -> None:
         login |= {"sasl.username": "alice", "sasl.password": written["password"]}
         with ConfluentClient(broker.login).consumer(**login) as consumer:
             assert set(consumer.list_topics(timeout=PATIENCE_S).topics) == {"orders"}
+    if broker.level >= 7:
+        local_start = partial(reading.offset_at, broker, "tiered", 0, reading.LOCAL_START)
+        end = reading.offset_at(broker, "tiered", 0, -1)
+        for number in range(20):
+            clients.produce(broker, "tiered", batch(number))
+        wait_for(lambda: local_start() > end, PATIENCE_S, "further uploads")
 
 
 def test_every_former_level_has_directories() -> None:
@@ -108,17 +116,19 @@ def test_every_former_level_has_directories() -> None:
 
 
 @pytest.mark.parametrize(
-    "commit", first(2, sorted(LEVELS, key=lambda commit: commit not in RELEASES))
+    "commit", first(3, sorted(LEVELS, key=lambda commit: commit not in RELEASES))
 )
 def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_path: Path) -> None:
     written = unpack(commit, tmp_path)
     broker = Broker(tmp_path / "broker", LEVELS[commit])
     broker.settings["log.retention.check.interval.ms"] = 200
     with broker.running(written["time"]) as process:
+        broker.follow_bucket(written)
         check_contents(broker, written)
         said = broker.quorate("cluster", "upgrade")
         assert f"level {LEVEL_MAX} now, before {broker.level}" in said
         process.kill()
+    assert "format.version=5" in (broker.data / "meta.properties").read_text()
     with broker.running(written["time"] + PATIENCE_S):
         check_contents(broker, written)
         continue_work(broker, written)
@@ -140,6 +150,7 @@ async def test_an_embedded_store_has_everything(commit: str, tmp_path: Path) -> 
         assert [each.value for each in past[:2]] == [b"4", b"soon"]
         with pytest.raises(metadata.Compacted):
             await store.range(revision=found[0].created)
+        assert await store.users() == (["alice"] if LEVELS[commit] >= 7 else [])
     async with metadata.open(tmp_path / "restored", address) as store:
         assert [(each.key, each.value) for each in await store.range()] == expected
 

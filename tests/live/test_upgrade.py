@@ -1,29 +1,24 @@
-"""A cluster of the former release is upgraded under load, broker by broker, and goes back.
-
-The archive has the code of the release of 2026-12-24, the last one of feature level 1. Its
-dependencies are the same. It was made by
-
-    git archive --format=tar b76802da cli metadata partitions raftlog | xz -9e
-"""
+"""A cluster of the last release is upgraded under load, broker by broker, and goes back."""
 
 from __future__ import annotations
 
-import tarfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Producer, TopicPartition
 
-from metadata.cluster.feature_levels import LEVEL_MAX
-from tests.archives import extract
+from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
+from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.properties import read_properties
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
 from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
+from tests.releases import LAST_LEVEL, last_release
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.live
 
 BROKERS = (1, 2, 3)
 PARTITIONS = 6
@@ -32,10 +27,8 @@ PARTITIONS = 6
 @pytest.fixture
 def former(tmp_path: Path) -> Mapping[str, str]:
     """The environment in which Python finds the former release."""
-    code = tmp_path / "former"
-    with tarfile.open(Path(__file__).with_name("former_release.tar.xz")) as archive:
-        extract(archive, code)
-    return {"PYTHONPATH": str(code), "PYTHONSAFEPATH": "1"}
+    code = last_release(tmp_path / "former")
+    return {"PYTHONPATH": str(code), "PYTHONSAFEPATH": "1", "QUORATE_COMPILED": "0"}
 
 
 @pytest.fixture
@@ -107,37 +100,40 @@ class Operator:
         self.payments.pay()
 
 
+def contents(directory: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+@pytest.mark.guard
 def test_a_cluster_is_upgraded_under_load_and_goes_back_before_that_is_final(
     cluster: Cluster, former: Mapping[str, str], quorate: Command
 ) -> None:
     quorate.succeeds("topic", "create", "orders", "-p", str(PARTITIONS), "-r", "3")
     quorate.succeeds("topic", "create", "payments", "-p", "1", "-r", "3")
+    data = cluster.brokers[3].config.with_name("data")
     with loading(cluster, "orders") as load:
         operator = Operator(cluster, load)
         for broker in BROKERS:
             operator.replace(broker)
-        for refused in (
-            ("topic", "reassign", "orders", "--brokers", "1,2"),
-            ("topic", "create", "table", "--config", "cleanup.policy=compact"),
-        ):
-            assert "quorate cluster upgrade" in quorate(*refused).err
+        assert read_properties(OsFileSystem(data)).format_version == directory_version(LAST_LEVEL)
 
-        for broker in BROKERS:
-            operator.replace(broker, former)
+        operator.replace(3, former)
+        early = quorate("cluster", "upgrade")
+        assert early.code != 0 and "not supported by these brokers" in early.err
 
-        for broker in BROKERS:
-            early = quorate("cluster", "upgrade")
-            assert early.code != 0, "a broker of the former release is there"
-            operator.replace(broker)
-        quorate.succeeds("cluster", "upgrade", "--dry-run")
-        assert f"feature level {LEVEL_MAX} now" in quorate.succeeds("cluster", "upgrade")
-
-        quorate.succeeds("topic", "reassign", "orders", "--brokers", "1,2")
-        quorate.succeeds("topic", "create", "table", "--config", "cleanup.policy=compact")
-        cluster.terminate(3)
-        cluster.start(3, former)
-        wait_for(lambda: cluster.own(3).poll() is not None, 60, "the former release to be refused")
+        operator.replace(3)
+        said = quorate.succeeds("cluster", "upgrade")
+        assert f"feature level {LEVEL_MAX} now, before {LAST_LEVEL}" in said
         load.wait_for_progress("after the upgrade", PARTITIONS)
-    assert "run a release" in cluster.brokers[3].log.read_text()[-1000:], "it says why"
+
+        cluster.kill(3)
+        before = contents(data)
+        cluster.start(3, former)
+        wait_for(lambda: cluster.own(3).poll() is not None, 60, "the last release to refuse")
+        assert "format.version is" in cluster.brokers[3].log.read_text()[-1000:], "it says why"
+        assert contents(data) == before
+        cluster.keep_up(3)
+        cluster.wait_ready()
+        operator.payments.pay()
     operator.payments.check()
     check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))

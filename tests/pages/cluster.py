@@ -5,35 +5,23 @@ from __future__ import annotations
 import shutil
 import sys
 import sysconfig
-import tarfile
 from pathlib import Path
 
-from tests.archives import extract
 from tests.live.cluster import ROOT
 from tests.pages.machines import Machine, Site
 from tests.pages.reader import block_of, follow, reading
 
 PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen")
-FORMER_RELEASE = ROOT / "tests/live/former_release.tar.xz"
 DESK = 6
 
 
-def checkout(directory: Path, former: bool = False) -> Path:
+def checkout(directory: Path) -> Path:
     """What an installation needs of the repository."""
-    for folder in ("docs/examples", "packaging", *(() if former else PACKAGES)):
+    for folder in ("docs/examples", "packaging", *PACKAGES):
         ignored = shutil.ignore_patterns("__pycache__")
         shutil.copytree(ROOT / folder, directory / folder, ignore=ignored)
     for file in ("pyproject.toml", "README.md", "Makefile"):
         shutil.copy(ROOT / file, directory)
-    if former:
-        with tarfile.open(FORMER_RELEASE) as archive:
-            extract(archive, directory)
-        project = directory / "pyproject.toml"
-        project.write_text(
-            project.read_text()
-            .replace('dynamic = ["version"]', 'version = "0.1.0"')
-            .replace("_quorate:main", "cli.main:main")
-        )
     return directory
 
 

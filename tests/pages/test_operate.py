@@ -5,6 +5,7 @@ import pytest
 from tests.pages.blocks import Block
 from tests.pages.cluster import DESK, checkout, deploy, install
 from tests.pages.reader import block_of, follow, numbered, reading
+from tests.releases import last_release
 
 pytestmark = pytest.mark.soak
 
@@ -19,7 +20,7 @@ def check_records(desk):
 
 
 def test_upgrade(site):
-    former = checkout(site.directory / "former", former=True)
+    former = last_release(site.directory / "former")
     new = checkout(site.directory / "new")
     desk, brokers = deploy(site, former)
     fill(desk)

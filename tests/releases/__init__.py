@@ -14,6 +14,8 @@ from tests.archives import extract
 ROOT = Path(__file__).resolve().parent.parent.parent
 INTERFACES = ROOT / "tests/releases/interfaces"
 PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
+LAST_LEVEL = 7
+"""The feature level of `last_release`."""
 
 
 def check_out(commit: str, directory: Path) -> Path:
@@ -21,6 +23,18 @@ def check_out(commit: str, directory: Path) -> Path:
     command = ["git", "archive", commit, "Makefile", *PACKAGES]
     packed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
+        extract(archive, directory)
+    return directory
+
+
+def last_release(directory: Path) -> Path:
+    """Put what an installation of the last release needs into `directory`, without git. Its
+    dependencies are the same as today's. The archive was made by
+
+        git archive --format=tar b1acba00 cli jepsen metadata partitions raftlog \\
+            packaging docs/examples pyproject.toml README.md Makefile | xz -9e
+    """
+    with tarfile.open(ROOT / "tests/releases/last_release.tar.xz") as archive:
         extract(archive, directory)
     return directory
 

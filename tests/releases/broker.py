@@ -63,6 +63,7 @@ SETTINGS = {
         "group.streams.max.session.timeout.ms": 1_800_000,
         "group.streams.session.timeout.ms": 1_800_000,
     },
+    7: {"remote.log.manager.task.interval.ms": 200, "log.retention.check.interval.ms": 200},
 }
 """By the first feature level whose release knows them."""
 
@@ -134,6 +135,19 @@ class Broker:
                     yield process
             finally:
                 process.terminate()
+
+    @property
+    def bucket(self) -> Path:
+        """The folder that is its object store."""
+        return self.data.with_name("bucket")
+
+    def follow_bucket(self, written: dict[str, Any]) -> None:
+        """Tell the cluster, and `written`, that the objects are where they were unpacked."""
+        settings, url = written["contents"]["settings"], "remote.log.storage.url"
+        if url in settings:
+            moved = {url: f"file://{self.bucket}", "remote.log.storage.moved.from": settings[url]}
+            self.quorate("config", "set", "--cluster", *map("=".join, moved.items()))
+            settings |= moved
 
     def ask(self, key: ApiKey, version: int, body: Callable[[Any], Any]) -> Any:
         """The response as plain data, which has no error. `body` gets the API's message types."""

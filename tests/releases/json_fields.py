@@ -39,6 +39,10 @@ COMMANDS = {
         security check
     """,
     4: "group describe streams; queue dead-letters jobs; config list --group jobs",
+    7: """
+        topic describe tiered; topic restore --list; topic restore tiered --as again --dry-run;
+        meta user list -a {store}; meta role list -a {store}; meta auth status -a {store}
+    """,
 }
 """By the first feature level whose release has them."""
 

@@ -12,6 +12,8 @@ from partitions.wire import ApiKey
 from tests.releases.broker import Broker
 
 TOPIC, BROKER, GROUP = 2, 4, 32
+LOCAL_START = -4
+"""As the time of ListOffsets."""
 DYNAMIC = (1, 2, 3, 8)
 """Sources of settings that were set through the API."""
 
@@ -21,6 +23,11 @@ with metadata.blocking.connect(sys.argv[1]) as store:
     past = store.range(revision=store.get("a").modified - 1)
     leases = [(each.id, each.keys) for each in store.leases()]
     print(json.dumps([[repr(each) for each in (*store.range(), *past)], leases]))
+"""
+STORE_USERS = """
+import json, sys, metadata.blocking
+with metadata.blocking.connect(sys.argv[1]) as store:
+    print(json.dumps([store.users(), store.roles("alice"), repr(store.permissions("jobs"))]))
 """
 
 
@@ -41,6 +48,8 @@ def read(broker: Broker) -> dict[str, Any]:
         found |= _security(broker)
     if broker.level >= 4:
         found["settings of a group"] = _settings(broker, GROUP, "jobs")
+    if broker.level >= 7:
+        found["users of the store"] = json.loads(broker.python("-c", STORE_USERS, broker.store))
     return json.loads(json.dumps(found))
 
 
@@ -59,7 +68,8 @@ def offset_at(broker: Broker, topic: str, index: int, timestamp: int) -> int:
         topics = [m.ListOffsetsTopic(name=topic, partitions=wanted)]
         return m.ListOffsetsRequest(replica_id=-1, topics=topics)
 
-    return broker.ask(ApiKey.LIST_OFFSETS, 7, body)["topics"][0]["partitions"][0]["offset"]
+    version = 8 if timestamp == LOCAL_START else 7
+    return broker.ask(ApiKey.LIST_OFFSETS, version, body)["topics"][0]["partitions"][0]["offset"]
 
 
 def _fetch(broker: Broker, topic: str, index: int, offset: int, isolation: int) -> dict[str, Any]:

@@ -33,6 +33,7 @@ def test_commands_print_all_fields_that_a_release_printed(commit: str, tmp_path:
     written = unpack(commit, tmp_path)
     broker = Broker(tmp_path / "broker", written["level"])
     with broker.running(written["time"]):
+        broker.follow_bucket(written)
         reading.read(broker)  # until all leaders and coordinators are there
         (group,) = loads(broker.quorate("group", "describe", "billing", "-o", "json"))
         assert [each["metadata"] for each in group["offsets"]] == ["née 3"]

@@ -43,6 +43,16 @@ def fill(store):
     store.put("a", "last")
     store.delete("gone")
 """
+WITH_USERS = """
+fill_keys = fill
+def fill(store):
+    fill_keys(store)
+    store.add_user("alice", None)
+    store.add_role("jobs")
+    store.grant_permission("jobs", "readwrite", prefix="jobs/")
+    store.grant_role("alice", "jobs")
+"""
+"""For the store's level 2."""
 IN_BROKER = """
 import sys, metadata.blocking
 with metadata.blocking.connect(sys.argv[1]) as store:
@@ -134,6 +144,24 @@ def write_compacted(broker: Broker) -> None:
     assert len(reading.partition(broker, "table", 0)["records"]) == 7
     produce(broker, "table", batch(40))
     broker.quorate("topic", "compact", "__consumer_offsets", "--now", "--wait", 60)
+
+
+def filling(broker: Broker) -> str:
+    return FILL_STORE + WITH_USERS * (broker.level >= 7)
+
+
+def write_tiered(broker: Broker) -> None:
+    """Most records are only in the object store, and the first ones are trimmed."""
+    broker.bucket.mkdir()
+    broker.quorate("config", "set", "--cluster", f"remote.log.storage.url=file://{broker.bucket}")
+    create(
+        broker, "tiered", remote_storage_enable="true", segment_bytes=1024, local_retention_bytes=1
+    )
+    for n in range(20):
+        produce(broker, "tiered", batch(4 * n, Codec(n % 5)))
+    local_start = partial(reading.offset_at, broker, "tiered", 0, reading.LOCAL_START)
+    wait_for(lambda: local_start() >= 60, PATIENCE_S, "uploads")
+    broker.quorate("topic", "trim", "tiered", "-p", 0, "--before", 8)
 
 
 def write_on_a_second_broker(broker: Broker) -> None:
@@ -257,10 +285,12 @@ def write(broker: Broker) -> dict[str, Any]:
         if level >= 2:
             write_compacted(broker)
             notes["open"] = vars(write_transactions(broker))
-            broker.python("-c", FILL_STORE + IN_BROKER, broker.store)
+            broker.python("-c", filling(broker) + IN_BROKER, broker.store)
             write_on_a_second_broker(broker)
         if level >= 3:
             notes["password"] = write_security(broker)
+        if level >= 7:
+            write_tiered(broker)
     with broker.running() as process:
         producer = Producer.start(broker)
         offset = produce(broker, "orders", producer.batch(b"once"))
@@ -271,6 +301,8 @@ def write(broker: Broker) -> dict[str, Any]:
             write_consumer_group(broker)
         if level >= 4:
             write_streams_group(broker)
+        if level >= 7:
+            produce(broker, "stamped", batch(4, size=50_000))  # The write-ahead log refers to it.
         process.kill()
     return notes
 
@@ -282,11 +314,16 @@ def main(commit: str, level: int) -> None:
         broker = Broker(root / "broker", level, code)
         notes = {"level": level, **write(broker), "time": time.time()}
         if level >= 2:
-            broker.python("-c", FILL_STORE + EMBEDDED, root, broker.peer, broker.store)
+            broker.python("-c", filling(broker) + EMBEDDED, root, broker.peer, broker.store)
             notes |= {"store": broker.peer, "objects": broker.store}
         copy = Broker(shutil.copytree(broker.data, Path(scratch, "copy")), level, code)
+        if level >= 7:
+            shutil.copytree(broker.bucket, copy.bucket)
         with copy.running():
             notes["contents"] = reading.read(copy)
+        if level >= 7:  # The copy has written manifests of its own.
+            shutil.rmtree(broker.bucket)
+            copy.bucket.rename(broker.bucket)
         (root / "written.json").write_text(json.dumps(notes, indent=1))
         with tarfile.open(Path(__file__).parent / f"directories/{commit}.tar.xz", "w:xz") as packed:
             for each in sorted(root.iterdir()):

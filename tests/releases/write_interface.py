@@ -20,6 +20,7 @@ def main(commit: str) -> None:
         broker = Broker(Path(scratch, "broker"), written["level"], code)
         lines = set(broker.python(interface.__file__).splitlines())
         with broker.running(written["time"]):
+            broker.follow_bucket(written)
             reading.read(broker)
             lines |= json_fields.describe(broker)
     (INTERFACES / f"{commit}.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
