@@ -22,6 +22,7 @@ class FakeGroup:
     """Notes proposals and reads; the test says what becomes of them."""
 
     term = 1
+    closed, offline = False, ""
     role = Role.FOLLOWER  # so that nobody changes its members
     configuration = Configuration((ME,))
 

@@ -25,7 +25,9 @@ def test_only_a_present_voter_gets_the_leadership(
     asked: list[Callable[[Answer], None]] = []
     node = SimpleNamespace(role=Role.LEADER, confirmed=True, me=ME, term=1, transferring=False)
     node.configuration = Configuration((ME, SECOND, THIRD))
-    app: Any = SimpleNamespace(group=SimpleNamespace(node=node, id=0, transfer=transfers.append))
+    app: Any = SimpleNamespace(
+        group=SimpleNamespace(node=node, id=0, try_transfer=transfers.append)
+    )
     rpc: Any = SimpleNamespace(
         serve=lambda *operation: None, call=lambda *request: asked.append(request[3])
     )
