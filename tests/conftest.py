@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import gc
+import json
 import os
 import re
 import signal
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Generator, Iterator
 from functools import cache
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests import isolation  # It comes first, to see the imports of the others.
+
+# isort: split
 from cli.input.destination import has_profile
 from raftlog.boundary import watching
 
@@ -52,19 +57,42 @@ def no_contained_exception() -> Iterator[None]:
         raise AssertionError(f"an exception was contained at {place!r}") from error
 
 
-SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim", "soak": r"mark\.soak|tests\.soak|soak\.first"}
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown() -> Generator[None]:
+    """Fail a test that has tried to reach a foreign server, also from one of its fixtures."""
+    yield
+    if attempts := isolation.refused():
+        pytest.fail("\n".join(["a test may only reach servers that it has started:", *attempts]))
+
+
+SIGNS = {"live": r"mark\.live", "sim": r"mark\.sim"}
 """What the text of a module has if it has tests with this marker."""
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Few modules have live tests or simulations: to import all of them takes ten seconds."""
-    signs = SIGNS.get(config.option.markexpr.removesuffix(" and not soak"))
-    if signs and collection_path.match("test_*.py"):
+    signs = SIGNS.get(config.option.markexpr.partition(" and ")[0])
+    if signs and " or " not in config.option.markexpr and collection_path.match("test_*.py"):
         return not re.search(signs, collection_path.read_text()) or None
     return None
 
 
-LONG = ("test_jepsen.py", "test_former_directories.py")
+def level_of(item: pytest.Item) -> str:
+    """The target of make that runs the test. A guard may stand in a module of soak tests."""
+    if item.get_closest_marker("guard"):
+        return "guards"
+    return "soak" if item.get_closest_marker("soak") else "test"
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Count the tests of each level for the summary, in a process that has collected them all."""
+    is_whole = config.args_source is pytest.Config.ArgsSource.TESTPATHS
+    if SHARED and is_whole and config.option.markexpr.partition(" and ")[0] not in SIGNS:
+        Path(SHARED, "levels.json").write_text(json.dumps(Counter(map(level_of, items))))
+
+
+LONG = ("test_jepsen.py", "test_former_directories.py", "test_mutants.py", "test_bounds.py")
 """Modules that begin first: at the end, the other processes would wait for one of them."""
 
 

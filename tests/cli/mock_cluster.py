@@ -39,8 +39,6 @@ class MockCluster:
 @contextmanager
 def mock_cluster() -> Iterator[MockCluster]:
     """A fresh mock cluster."""
-    producer = Producer(
-        {"bootstrap.servers": "ignored", "test.mock.num.brokers": BROKERS, "log_level": 0}
-    )
+    producer = Producer({"test.mock.num.brokers": BROKERS, "log_level": 0})
     yield MockCluster(producer)
     producer.flush(TIMEOUT_S)

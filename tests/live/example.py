@@ -14,6 +14,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tests.isolation import python_path
+
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "docs" / "examples"
 PATIENCE_S = 30.0
@@ -40,7 +42,7 @@ class Example:
             cwd=directory,
             env={
                 **os.environ,
-                "PYTHONPATH": "" if python else str(ROOT),
+                "PYTHONPATH": python_path() if python else python_path(ROOT),
                 "PYTHONUNBUFFERED": "",  # it writes a line in two parts, and others come between
             },
             stdin=subprocess.PIPE,

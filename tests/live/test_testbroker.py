@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.isolation import python_path
 from tests.live.cluster import ROOT
 from tests.live.waiting import wait_for
 from tests.soak import first
@@ -107,7 +108,7 @@ def run(project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [*command, "-q", *arguments],
         cwd=project,
-        env={**os.environ, "PYTHONPATH": str(ROOT), "TMPDIR": str(project / "temporary")},
+        env={**os.environ, "PYTHONPATH": python_path(ROOT), "TMPDIR": str(project / "temporary")},
         capture_output=True,
         text=True,
         timeout=PATIENCE_S,

@@ -14,11 +14,12 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from partitions.testbroker import Kafka
+from tests.isolation import python_path
 from tests.live.cluster import ROOT
 from tests.live.test_testbroker import project, run
 from tests.pages.blocks import files
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 __all__ = ["project"]
 
 PAGES = ROOT / "docs/jepsen"
@@ -34,7 +35,7 @@ def jepsen(directory: Path, page: str, *arguments: str) -> subprocess.CompletedP
     return subprocess.run(
         [sys.executable, "-P", "-m", "cli.main", "jepsen", "run", "--seed=1", *arguments],
         cwd=directory,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": python_path(ROOT)},
         capture_output=True,
         text=True,
         timeout=RUN_S,

@@ -39,7 +39,7 @@ class NameServer:
     """Knows one name, as `address`, and answers while `answers` is set."""
 
     def __init__(self):
-        self.name = f"n{uuid4().hex}.test"
+        self.name = f"n{uuid4().hex}.invalid"
         self.address = "127.0.0.1"
         self.answers = threading.Event()
         self.answers.set()

@@ -81,7 +81,7 @@ def test_a_cluster_that_does_not_answer_completes_nothing_soon(
         )
         assert complete("consume", "-b", f"127.0.0.1:{server.getsockname()[1]}", "x") == []
         assert time.monotonic() - began < 10 * completion.PATIENCE_S
-    assert complete("consume", "-b", "nonsense", "x") == []
+    assert complete("consume", "-b", "nonsense.invalid", "x") == []
     assert capfd.readouterr().err == ""
 
 

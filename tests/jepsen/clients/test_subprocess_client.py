@@ -10,6 +10,7 @@ import pytest
 
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.subprocess_client import SubprocessClient
+from tests.isolation import python_path
 from tests.live.cluster import ROOT
 from tests.live.waiting import wait_for
 
@@ -30,7 +31,7 @@ class Echo:
 
 @pytest.fixture
 def apart(monkeypatch: pytest.MonkeyPatch) -> Iterator[SubprocessClient]:
-    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTHONPATH", python_path(ROOT))
     with closing(SubprocessClient(f"{__name__}:Echo", limit_s=1)) as client:
         yield client
 
