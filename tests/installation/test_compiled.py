@@ -211,13 +211,13 @@ def test_every_way_installs_the_same_compiler():
     assert wanted in (ROOT / "Makefile").read_text()
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_a_build_is_used_until_a_source_changes(tree):
     if build(tree, "--probe").returncode:
         pytest.skip("there is no C compiler, or Python's headers are missing")
     done = build(tree, CFLAGS="-O0")
     assert done.returncode == 0, done.stderr
-    assert build(tree).stderr == ""
+    assert build(tree, CFLAGS="-O0").stderr == ""
     assert python(tree, "program.py").stdout == "True True True Pair(first=10, second=7)\n"
     plain = python(tree, "program.py", QUORATE_COMPILED="0")
     assert plain.stdout == "False False False Pair(first=10, second=7)\n"

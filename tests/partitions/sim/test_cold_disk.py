@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.runner import Run
 from partitions.api.data.list_offsets import MAX_TIMESTAMP
+from partitions.client import records
 from partitions.records import split_batches
 from partitions.testing import SimCluster
-from partitions.testing import client as sim_client
 from partitions.testing.copies import Violation, check_loops
 from partitions.testing.logs import quiet_logs
 from raftlog.testing.reactor import steady_reads
@@ -80,7 +82,7 @@ def test_a_topic_may_be_deleted_under_a_read():
 @pytest.mark.soak
 def test_a_thousand_consumers_of_old_data_take_turns_within_the_budgets(monkeypatch):
     count, rounds, limit = 1000, 3, 64 * 1024
-    monkeypatch.setattr(sim_client, "FETCH_BYTES", 2000)
+    monkeypatch.setattr(records, "fetch", partial(records.fetch, max_bytes=2000))
     settings = {"log.read.buffer.bytes": str(limit), "log.read.timeout.ms": "10000"}
     cluster = SimCluster(1, 1, settings=settings, whole_trace=False)
     cluster.start()
