@@ -7,7 +7,7 @@ BIN    := $(VENV)/bin
 # mypy is the compiler. Without it, build.py says so.
 COMPILE = $(BIN)/python packaging/compiler/build.py
 
-.PHONY: quorum compiled compiled-test test verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
+.PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed          ## install what is missing, compile if possible, and run a cluster on loopback; QUORATE_COMPILED=0: plain Python
@@ -17,15 +17,16 @@ quorum: $(VENV)/.installed          ## install what is missing, compile if possi
 compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 	@$(COMPILE)
 
-compiled-test: $(VENV)/.installed-dev ## compile; then the same traces in both builds, subclasses, the live tests and hostile frames
-	@$(COMPILE)
-	@QUORATE_COMPILED=1 $(BIN)/python -m pytest -q tests/installation/compiled_build.py tests/installation/compiled_store.py
-	@$(BIN)/python -m pytest -q -p tests.installation.compiled_first tests/partitions/sim/test_garbage.py
+compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: all live tests of `make test`, and hostile frames
+	@$(BIN)/python .ci/checks.py --level guards compile traces store garbage
 	@$(BIN)/python .ci/checks.py live live2 live3 live4
 	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))
 
-test: $(VENV)/.installed-dev        ## every check; the summary says whether any was left out
+test: $(VENV)/.installed-dev        ## static checks, and the test of every rule; the summary says whether any was left out
 	@$(BIN)/python .ci/checks.py
+
+guards: $(VENV)/.installed-dev      ## what CI runs after `make test`: mutants, scenarios, and each main feature on the compiled build
+	@$(BIN)/python .ci/checks.py --level guards
 
 verify: $(VENV)/.installed-dev      ## static checks only; changes nothing
 	@$(BIN)/python .ci/checks.py format lint types mypyc imports
@@ -53,8 +54,8 @@ brokers-sim: $(VENV)/.installed-dev ## whole brokers: SEEDS=how many of each sce
 live: $(VENV)/.installed-dev        ## real processes, real clients
 	@$(BIN)/python .ci/checks.py live live2 live3 live4
 
-soak: $(VENV)/.installed-dev         ## the tests that `make test` has no time for: the manual's commands, live clusters under load and faults, more seeds and mutants
-	@$(BIN)/python -m pytest -q -m soak
+soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds
+	@$(BIN)/python .ci/checks.py --level soak
 
 fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers (FRAMES=how many, SEED=one), then the store's parsers, SECONDS=600 each; TARGET=only brokers, http2, grpc, gateway, snapshots or peers
 ifeq ($(filter-out brokers,$(TARGET)),)

@@ -1,7 +1,8 @@
-"""Run the project's checks and say at the end what passed and what was left out.
+"""Run the checks of one level, and say at the end what passed and what was left out.
 
-Usage: checks.py [step ...]; without arguments every step. Exit code 1 when any step failed.
-A run is called partial when a step was not asked for, or when tests were skipped.
+Usage: checks.py [--level test|guards|soak] [step ...]; without steps, all of the level.
+The exit code is 1 when any step failed. A run is called partial when a step was not asked for, or
+when tests were skipped.
 
 Three steps run at a time on two cores, since tests wait for a part of theirs. They are shown one
 after the other all the same: the first as it prints, the next from its beginning when its turn has
@@ -11,6 +12,8 @@ else, and one more at a time.
 
 from __future__ import annotations
 
+import argparse
+import json
 import os
 import re
 import signal
@@ -26,27 +29,52 @@ from threading import Lock
 
 ROOT = Path(__file__).resolve().parent.parent
 BIN = Path(sys.executable).parent
-PYTEST = [sys.executable, "-m", "pytest", "-q", "--randomly-seed=1"]
+PYTEST = [sys.executable, "-m", "pytest", "-q", "--durations=5"]
+FIXED = [*PYTEST, "--randomly-seed=1"]
 """Always the same order within a module, so that a failure can be repeated. `make soak` draws."""
-NOTHING_COLLECTED = 5
+BUILD = [sys.executable, "packaging/compiler/build.py"]
 TOTALS = re.compile(r"\d+ (passed|failed|skipped|errors?)\b.* in [\d.]+s")
 """pytest's last line. Clients that tests have left may still log after it."""
 
-STEPS: dict[str, list[str]] = {
-    "format": [str(BIN / "ruff"), "format", "--check", "."],
-    "lint": [str(BIN / "ruff"), "check", "."],
-    "types": [sys.executable, "-m", "mypy"],
-    "mypyc": [sys.executable, "packaging/compiler/build.py", "--check"],
-    "imports": [str(BIN / "lint-imports"), "--no-logo"],
-    "unit": [*PYTEST, "-m", "not (sim or live or soak)"],
-    "sim": [*PYTEST, "-m", "sim and not soak"],
-    "unit2": [*PYTEST, "-m", "not (sim or live or soak)"],
-    "live": [*PYTEST, "-m", "live and not soak"],
-    "live2": [*PYTEST, "-m", "live and not soak"],
-    "live3": [*PYTEST, "-m", "live and not soak"],
-    "live4": [*PYTEST, "-m", "live and not soak"],
+Steps = dict[str, list[str]]
+
+
+def sharing(name: str, processes: int, command: list[str]) -> Steps:
+    """Equal steps, of which each takes the modules that no other has begun: `tests/conftest.py`."""
+    return {f"{name}{number if number > 1 else ''}": command for number in range(1, processes + 1)}
+
+
+QUICK = "not guard and not soak"
+LEVELS: dict[str, Steps] = {
+    "test": {
+        "format": [str(BIN / "ruff"), "format", "--check", "."],
+        "lint": [str(BIN / "ruff"), "check", "."],
+        "types": [sys.executable, "-m", "mypy"],
+        "mypyc": [*BUILD, "--check"],
+        "imports": [str(BIN / "lint-imports"), "--no-logo"],
+        "sim": [*FIXED, "-m", f"sim and {QUICK}"],
+        **sharing("unit", 2, [*FIXED, "-m", f"not sim and not live and {QUICK}"]),
+        **sharing("live", 4, [*FIXED, "-m", f"live and {QUICK}"]),
+    },
+    "guards": {
+        "compile": BUILD,
+        "traces": [*FIXED, "tests/installation/compiled_build.py"],
+        "store": [*FIXED, "tests/installation/compiled_store.py"],
+        "garbage": [
+            *(*FIXED, "-p", "tests.installation.compiled_first"),
+            "tests/partitions/sim/test_garbage.py",
+        ],
+        **sharing("sim", 2, [*FIXED, "-m", "guard and not live"]),
+        **sharing("live", 4, [*FIXED, "-m", "live and guard"]),
+    },
+    "soak": {
+        **sharing("sim", 3, [*PYTEST, "-m", "soak and not guard and not live"]),
+        **sharing("live", 4, [*PYTEST, "-m", "live and soak and not guard"]),
+    },
 }
-"""Where two are the same, each takes the modules that no other has begun: `tests/conftest.py`."""
+"""The steps of `make test`, `make guards` and `make soak`. The build server runs the first two."""
+FIRST = ("compile",)
+"""The other steps need these. Brokers run the compiled build as soon as there is one."""
 LAST = ("live", "live2", "live3", "live4")
 AT_ONCE = 1 + min(2, len(os.sched_getaffinity(0)))
 
@@ -68,8 +96,9 @@ class Interrupted(Exception):
 class Run:
     """The steps of one call."""
 
-    def __init__(self, shared: str) -> None:
+    def __init__(self, commands: Steps, shared: str) -> None:
         """`shared` is an empty directory."""
+        self._commands = commands
         self._lock = Lock()
         # Processes that tests start would compile all modules each time.
         self._environment = {
@@ -80,6 +109,14 @@ class Run:
         self._processes: list[subprocess.Popen[str]] = []
         self._stopped = False
 
+    def in_order(self, names: list[str]) -> list[Outcome]:
+        """Run these, or only those of `FIRST` if one of them fails."""
+        outcomes = self.steps([name for name in names if name in FIRST], 1)
+        if all(outcome.passed for outcome in outcomes):
+            outcomes += self.steps([name for name in names if name not in FIRST + LAST], AT_ONCE)
+            outcomes += self.steps([name for name in names if name in LAST], AT_ONCE + 1)
+        return outcomes
+
     def steps(self, names: list[str], at_once: int) -> list[Outcome]:
         """Run these, so many at a time, and show what they print in this order."""
         with ThreadPoolExecutor(at_once) as pool:
@@ -87,7 +124,7 @@ class Run:
             running = [pool.submit(self._step, name, lines) for name, lines in printed.items()]
             try:
                 for name, lines in printed.items():
-                    print(f"\n=== {name}: {' '.join(STEPS[name][-4:])}", flush=True)
+                    print(f"\n=== {name}: {' '.join(self._commands[name][-2:])}", flush=True)
                     for line in iter(lines.get, ""):
                         print(line, end="", flush=True)
             except BaseException:
@@ -97,7 +134,7 @@ class Run:
 
     def _step(self, name: str, lines: SimpleQueue[str]) -> Outcome:
         """Run one step; an empty line ends what it printed."""
-        command = STEPS[name]
+        command = self._commands[name]
         started = time.monotonic()
         totals = ""
         try:
@@ -111,8 +148,6 @@ class Run:
         seconds = time.monotonic() - started
         if command[: len(PYTEST)] != PYTEST:
             return Outcome(name, process.returncode == 0, seconds, "")
-        if process.returncode == NOTHING_COLLECTED:
-            return Outcome(name, True, seconds, "no such tests: skipped")
         return Outcome(name, process.returncode == 0, seconds, totals.strip("= "))
 
     def _start(self, command: list[str]) -> subprocess.Popen[str]:
@@ -141,15 +176,17 @@ class Run:
                 process.send_signal(signal.SIGINT)
 
 
-def summarize(outcomes: list[Outcome], seconds: float) -> bool:
-    """Print the table; True when all passed. `seconds` is what all took together."""
-    print("\n=== summary")
+def summarize(level: str, outcomes: list[Outcome], seconds: float, counts: dict[str, int]) -> bool:
+    """Print the table; True when all passed. `counts` has the number of tests of each level."""
+    print(f"\n=== summary of `make {level}`")
     for outcome in outcomes:
         verdict = "ok" if outcome.passed else "FAILED"
         print(f"  {outcome.name:8} {verdict:7} {outcome.seconds:7.1f} s  {outcome.note}")
-    left_out = [name for name in STEPS if name not in {outcome.name for outcome in outcomes}]
+    left_out = [name for name in LEVELS[level] if name not in {each.name for each in outcomes}]
     skipped = [outcome.name for outcome in outcomes if re.search(r"\bskipped\b", outcome.note)]
     failed = [outcome.name for outcome in outcomes if not outcome.passed]
+    if others := [f"{n} in `make {name}`" for name, n in sorted(counts.items()) if name != level]:
+        print(f"tests of the other levels: {', '.join(others)}")
     if left_out:
         print(f"partial: not run: {', '.join(left_out)}")
     if skipped:
@@ -159,13 +196,15 @@ def summarize(outcomes: list[Outcome], seconds: float) -> bool:
     return not failed
 
 
-def main(names: list[str]) -> int:
-    """Run the named steps, or all."""
-    unknown = [name for name in names if name not in STEPS]
-    if unknown:
-        print(f"no such step: {', '.join(unknown)}; there are: {', '.join(STEPS)}")
-        return 2
-    names = names or list(STEPS)
+def main(arguments: list[str]) -> int:
+    """Run the named steps of a level, or all."""
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--level", choices=LEVELS, default="test")
+    parser.add_argument("steps", nargs="*")
+    options = parser.parse_args(arguments)
+    commands = LEVELS[options.level]
+    if unknown := [name for name in options.steps if name not in commands]:
+        parser.error(f"no such step: {', '.join(unknown)}; there are: {', '.join(commands)}")
     for ending in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(ending) is not signal.SIG_IGN:
             signal.signal(ending, signal.default_int_handler)
@@ -174,14 +213,14 @@ def main(names: list[str]) -> int:
         signal.signal(signal.SIGINT, lambda number, frame: None)
     started = time.monotonic()
     with tempfile.TemporaryDirectory() as shared:
-        run = Run(shared)
         try:
-            outcomes = run.steps([name for name in names if name not in LAST], AT_ONCE)
-            outcomes += run.steps([name for name in names if name in LAST], AT_ONCE + 1)
+            outcomes = Run(commands, shared).in_order(options.steps or list(commands))
         except KeyboardInterrupt:
             print("\ninterrupted")
             return 128 + signal.SIGINT
-    return 0 if summarize(outcomes, time.monotonic() - started) else 1
+        counted = Path(shared, "levels.json")
+        counts = json.loads(counted.read_text()) if counted.exists() else {}
+    return 0 if summarize(options.level, outcomes, time.monotonic() - started, counts) else 1
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Cases of one test that `make test` and `make soak` share between them."""
+"""Cases of one test that `make test` shares with a slower level."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ SEEDS = [1, pytest.param(Random().getrandbits(32), marks=pytest.mark.soak, id="d
 """`make test` always tries the same inputs, and `make soak` new ones."""
 
 
-def first(count: int, cases: Iterable[object]) -> list[object]:
-    """For `parametrize` of one argument: `make test` runs the first cases, `make soak` the rest."""
+def first(
+    count: int, cases: Iterable[object], rest: pytest.MarkDecorator = pytest.mark.soak
+) -> list[object]:
+    """For `parametrize` of one argument: `make test` runs the first cases, and `rest` marks the
+    others."""
     return [
-        case if number < count else pytest.param(case, marks=pytest.mark.soak)
+        case if number < count else pytest.param(case, marks=rest)
         for number, case in enumerate(cases)
     ]

@@ -1,16 +1,21 @@
-"""`make test` runs two steps beside each other, shows them in order, and leaves none behind."""
+"""A level runs steps beside each other, shows them in order, and leaves none behind."""
 
 from __future__ import annotations
 
+import runpy
 import subprocess
 import sys
+from itertools import combinations
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+from _pytest.mark.expression import Expression
 
 from tests import conftest
 
 SCRIPTS = Path(__file__).resolve().parent.parent / ".ci"
+MARKERS = ("sim", "live", "guard", "soak")
 
 MEET = """
 import pathlib, sys, time
@@ -50,7 +55,8 @@ def checks(
     """Run the script on two cores with these steps in place of its own."""
     program = (
         f"import sys; sys.path.insert(0, {str(SCRIPTS)!r}); import checks; "
-        f"checks.STEPS, checks.AT_ONCE = {steps!r}, 2; sys.exit(checks.main({list(names)!r}))"
+        f"checks.LEVELS['test'], checks.AT_ONCE = {steps!r}, 2; "
+        f"sys.exit(checks.main({list(names)!r}))"
     )
     return subprocess.run(
         [*start, sys.executable, "-B", "-c", program], capture_output=True, text=True, check=False
@@ -74,6 +80,39 @@ def test_live_tests_come_last(tmp_path: Path) -> None:
     mark = tmp_path / "mark"
     done = checks({"live": python(EXPECT, mark), "unit": python(TOUCH_LATE, mark)})
     assert done.returncode == 0, done
+
+
+def test_nothing_runs_if_the_build_fails(tmp_path: Path) -> None:
+    never = tmp_path / "never"
+    done = checks({"live": python(TOUCH_LATE, never), "compile": python(FAIL)})
+    assert done.returncode == 1 and "partial: not run: live" in done.stdout
+    assert not never.exists()
+
+
+COUNT = """
+import os, pathlib
+counted = pathlib.Path(os.environ["SHARED_TESTS"], "levels.json")
+counted.write_text('{"test": 5, "soak": 7, "guards": 3}')
+"""
+
+
+def test_the_summary_counts_the_tests_of_the_other_levels() -> None:
+    done = checks({"unit": python(COUNT)})
+    assert "tests of the other levels: 3 in `make guards`, 7 in `make soak`\n" in done.stdout
+
+
+@pytest.mark.parametrize("marks", [m for n in range(5) for m in combinations(MARKERS, n)], ids=str)
+def test_a_test_with_any_markers_runs_in_the_level_that_counts_it(marks: tuple[str, ...]) -> None:
+    levels = runpy.run_path(str(SCRIPTS / "checks.py"))["LEVELS"]
+    values = {marker: marker in marks for marker in MARKERS}
+    running = {
+        level
+        for level, steps in levels.items()
+        for command in steps.values()
+        if "pytest" in command and command[-2] == "-m"
+        if Expression.compile(command[-1]).evaluate(values.get)
+    }
+    assert running == {conftest.level_of(SimpleNamespace(get_closest_marker=values.get))}
 
 
 IN_BACKGROUND = ("sh", "-c", """trap '' INT; exec "$@" """, "sh")

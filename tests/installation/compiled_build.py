@@ -1,4 +1,4 @@
-"""The real build beside plain Python. `make compiled-test` makes it, and runs this file."""
+"""The real build beside plain Python. `make guards` makes it, and runs this file."""
 
 from __future__ import annotations
 
@@ -123,9 +123,11 @@ def test_programs_that_embed_our_packages_run_plain_python():
     python("1", "-c", EMBEDDING)
 
 
-@pytest.mark.parametrize("build", ["0", "1"])
-def test_brokers_report_their_build(tmp_path, monkeypatch, build):
-    monkeypatch.setenv(compiled.VARIABLE, build)
+@pytest.mark.parametrize(("chosen", "build"), [("0", "0"), ("1", "1"), (None, "1")])
+def test_brokers_report_their_build(tmp_path, monkeypatch, chosen, build):
+    """Without a choice, they are started as those of all live tests are."""
+    if chosen:
+        monkeypatch.setenv(compiled.VARIABLE, chosen)
     with running(tmp_path, nodes=1) as cluster:
         (broker,) = cluster.brokers.values()
         host, port = broker.admin

@@ -1,4 +1,4 @@
-"""The store in the real build. `make compiled-test` makes it, and runs this file."""
+"""The store in the real build. `make guards` makes it, and runs this file."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from confluent_kafka.admin import (
 from tests.live.conftest import Result, command
 from tests.live.login_broker import LoginBroker, login_broker
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 PATIENCE_S: Final = 20.0
 AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"

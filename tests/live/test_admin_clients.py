@@ -11,7 +11,7 @@ from tests.live.cluster import Cluster, controller_named_by
 from tests.live.raw import leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPICS, PARTITIONS = 60, 3
 PATIENCE_S = 30.0

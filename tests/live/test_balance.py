@@ -13,7 +13,7 @@ from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
 from tests.live.load import check_exactly_once, loading, read_all
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PARTITIONS = 10
 

@@ -16,7 +16,7 @@ from tests.live.waiting import wait_for
 from tests.partitions.sim.bounds.cases import NUMBERS, consistent, extremes
 from tests.partitions.sim.bounds.test_bounds import RULED_OUT
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PATIENCE_S = 60
 LEFT_OUT = ("node.id", "broker.", "raft.election.", "raft.heartbeat.", "group.", "wal.", "log.roll")

@@ -13,7 +13,7 @@ from tests.cli.debug_bundle.kit import unpacked
 from tests.live.cluster import Cluster
 from tests.live.conftest import Command
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PRIVATE = "what-nobody-else-may-read"
 BROKER_PARTS = {

@@ -21,7 +21,7 @@ from tests.live.waiting import wait_for
 from tests.node_certificates import issue
 from tests.pages.blocks import DOCS, blocks
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 SETTING: Final = re.compile(r'^(\S+) = "(.*)"$', re.MULTILINE)
 PATIENCE_S: Final = 30.0

@@ -25,7 +25,7 @@ from tests.live.waiting import wait_for
 
 __all__ = ["broker", "client"]
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PATIENCE_S = 60.0
 CONNECTIONS, ALLOWED = 5000, 4000

@@ -12,7 +12,7 @@ from tests.live.cluster import running
 from tests.live.conftest import Command
 from tests.live.raw import wait_for_leaders
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 TOPIC = "damaged"
 RECORDS = 2_000

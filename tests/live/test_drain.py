@@ -14,7 +14,7 @@ from tests.live.conftest import Command
 from tests.live.raw import leaders, wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PARTITIONS = 6
 

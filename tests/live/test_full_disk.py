@@ -24,7 +24,7 @@ from tests.live.raw import Connection, connected, leaders, wait_for_leaders
 from tests.live.test_admin_port import get
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPIC, NEW = "load", "new"
 PARTITIONS = 6

@@ -23,7 +23,7 @@ from tests.cli.conftest import Result, Runner
 from tests.live.cluster import RECENT_MS, ROOT, Cluster
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PATIENCE_S = 30.0
 PARTITIONS = 3

@@ -47,7 +47,7 @@ def test_members_share_and_take_over_from_who_leaves_and_from_who_is_killed(
         assert set(group.committed().values()) == {NOTHING}
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_the_coordinator_is_killed_and_the_group_goes_on(cluster: Cluster) -> None:
     with grouped(cluster, "orphans") as group:
         first, second = group.consumer(), group.consumer()

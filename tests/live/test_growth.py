@@ -20,7 +20,7 @@ from tests.live.conftest import Command
 from tests.live.load import check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 FOUNDERS, ALL = {1, 2, 3}, {1, 2, 3, 4, 5}
 PARTITIONS = 6

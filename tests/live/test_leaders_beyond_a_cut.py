@@ -21,7 +21,7 @@ from partitions.wire import ApiKey
 from tests.live.raw import Connection
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPIC, OFFSETS = "beyond", "__consumer_offsets"
 THREE, TWO = (1, 2, 3), (4, 5)

@@ -18,7 +18,7 @@ from tests.live.cluster import READY_S, Cluster, running
 from tests.live.conftest import Command
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 VALUES = [f"kept-{number}" for number in range(300)]
 

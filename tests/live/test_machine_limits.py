@@ -16,7 +16,7 @@ from cli.exits import ExitCode
 from tests.live.limited_broker import LimitedBroker
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPIC = "wide"
 WAIT_S = 120

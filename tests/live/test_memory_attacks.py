@@ -17,7 +17,7 @@ from tests.live.cluster import Broker, Cluster
 from tests.live.raw import Connection, request, wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 MIB = 1024 * 1024
 PATIENCE_S = 60.0

@@ -11,7 +11,7 @@ import pytest
 from tests.live.cluster import Cluster
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 WATCHDOG_USEC = 600_000
 """Pinged every 0.2 s."""

@@ -15,7 +15,7 @@ from tests.live.cluster import Cluster, controller_named_by, running
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 OBSERVER = 4
 PARTITIONS = 4

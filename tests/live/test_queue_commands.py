@@ -17,7 +17,7 @@ from tests.live.cluster import ROOT, Cluster
 from tests.live.conftest import Command
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PATIENCE_S = 60.0
 MESSAGES = 200

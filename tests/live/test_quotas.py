@@ -14,7 +14,7 @@ from tests.live.cluster import Cluster
 from tests.live.conftest import Command
 from tests.live.raw import wait_for_leaders
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 LIMIT = 500_000
 SENT = 2_000_000

@@ -14,7 +14,7 @@ from tests.live.cluster import Cluster
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 RACK = "near"
 BATCH = 100

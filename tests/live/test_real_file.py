@@ -16,7 +16,7 @@ from tests.live.cluster import Cluster
 from tests.live.load import IMPATIENT
 from tests.live.raw import wait_for_leaders
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPIC = "lines"
 PARTITIONS = 6

@@ -15,7 +15,7 @@ from tests.live.conftest import Command
 from tests.live.load import check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 LEAVING, PARTITIONS = 4, 6
 EXPIRED_S = 30.0

@@ -16,7 +16,7 @@ from tests.live.cluster import ROOT, Cluster, ask
 from tests.live.conftest import COMMAND_S, Command
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 VALUES = [f"kept-{number}" for number in range(300)]
 MORE = [f"more-{number}" for number in range(50)]

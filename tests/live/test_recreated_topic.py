@@ -15,7 +15,7 @@ from tests.live.cluster import Cluster
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPIC, PARTITIONS = "again", 1
 """As many partitions as a topic has that the producer has made by asking for it."""

@@ -16,7 +16,7 @@ from cli.dev.security import PREFIX
 from cli.input.client_files import read_client_file
 from raftlog import launcher
 
-pytestmark = [pytest.mark.live, pytest.mark.soak]
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 PATIENCE_S = 120
 

@@ -14,7 +14,7 @@ from tests.live.cluster import Cluster, running
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 SEGMENT_BYTES = 100_000
 VALUE_BYTES = 1000

@@ -13,7 +13,7 @@ from tests.live.cluster import Cluster
 from tests.live.raw import leaders, wait_for_leaders
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 
 def test_a_broker_that_stops_has_handed_everything_over_before_it_is_gone(

@@ -14,7 +14,7 @@ from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 PATIENCE_S = 30.0
 

@@ -18,7 +18,7 @@ PATIENCE_S = 60.0
 SECRET = "between-friends"
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_it_is_there_with_any_majority_of_the_brokers(cluster: Cluster) -> None:
     addresses = [f"127.0.0.1:{port}" for port in free_ports.pick(3)]
 

@@ -11,7 +11,7 @@ from tests.live.cluster import Cluster
 from tests.live.load import loading
 from tests.live.raw import wait_for_leaders
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 TOPIC = "storm"
 PARTITIONS = 400

@@ -17,7 +17,7 @@ from tests.live.load import check_exactly_once, loading, read_all
 from tests.live.raw import wait_for_leaders
 from tests.live.test_broker_start import start
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.guard]
 
 TOPIC = "load"
 PARTITIONS = 4

@@ -15,7 +15,7 @@ from tests.live.cluster import running
 from tests.live.conftest import Command
 from tests.live.waiting import wait_for
 
-pytestmark = [pytest.mark.live, pytest.mark.soak, pytest.mark.usefixtures("short_sessions")]
+pytestmark = [pytest.mark.live, pytest.mark.guard, pytest.mark.usefixtures("short_sessions")]
 
 RECORDS = 3000
 LINES = "".join(f"{number:01000d}\n" for number in range(RECORDS))

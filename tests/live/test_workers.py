@@ -23,7 +23,7 @@ from tests.live.conftest import COMMAND_S
 from tests.live.test_admin_port import get, scrape
 from tests.live.waiting import wait_for
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 NODES = (1, 1001, 2001)
 PARTITIONS = 6

@@ -7,7 +7,7 @@ from tests.metadata.store import etcd
 from tests.pages.cluster import DESK
 from tests.pages.reader import reading
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 
 @pytest.fixture
@@ -17,6 +17,7 @@ def desk(site):
     return machine
 
 
+@pytest.mark.guard
 def test_store(site, desk):
     members = [site.machine(number) for number in (1, 2, 3)]
     with reading("embed/store.md", desk) as page:

@@ -9,7 +9,7 @@ from tests.pages.blocks import DOCS, files
 from tests.pages.cluster import DESK
 from tests.pages.reader import reading
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 
 def test_other_machines(site):

@@ -7,7 +7,7 @@ from tests.pages.cluster import DESK, checkout, deploy, install
 from tests.pages.reader import block_of, follow, numbered, reading
 from tests.releases import last_release
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 
 def fill(desk):
@@ -48,6 +48,7 @@ def add_broker(site, first, source):
     machine.run(f"{formatting.text}sudo systemctl start quorate@4")
 
 
+@pytest.mark.guard
 def test_operations(site):
     source = checkout(site.directory / "checkout")
     desk, brokers = deploy(site, source)

@@ -12,7 +12,7 @@ from tests.pages.cluster import DESK, checkout
 from tests.pages.machines import open_site
 from tests.pages.reader import SOON_S, reading
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 
 def test_install(tmp_path):
@@ -32,6 +32,7 @@ def test_install(tmp_path):
         machine.run("~/store-env/bin/python -c 'import metadata.blocking'")
 
 
+@pytest.mark.guard
 @pytest.mark.skipif(shutil.which("kcat") is None, reason="kcat is not installed")
 def test_getting_started(site):
     machine, source = site.machine(DESK), checkout(site.directory / "checkout")

@@ -5,7 +5,7 @@ import pytest
 from tests.pages.cluster import DESK
 from tests.pages.reader import reading
 
-pytestmark = pytest.mark.soak
+pytestmark = [pytest.mark.live, pytest.mark.soak]
 
 
 @pytest.fixture
@@ -17,6 +17,7 @@ def desk(site):
     return machine
 
 
+@pytest.mark.guard
 def test_topics(desk):
     with reading("use/topics.md", desk):
         pass

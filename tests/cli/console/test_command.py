@@ -29,7 +29,7 @@ def test_without_the_extra_both_commands_say_what_is_missing(quorate, tmp_path, 
         assert services == []
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 @pytest.mark.live
 def test_it_serves_any_cluster_and_finds_its_metrics(dev, tmp_path):
     authority, context = trustme.CA(), ssl.create_default_context()

@@ -77,7 +77,7 @@ def test_whatever_destroys_asks_for_a_name():
 # --- topics
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 async def test_a_topic_from_creation_to_deletion(tab):
     await done(tab, "/topics", name="orders", partitions="2", settings="retention.ms = 2d\r\n")
     assert "already exists" in await refused(tab, "/topics", name="orders")
@@ -354,7 +354,7 @@ async def test_everything_is_done_as_the_user(secure):
         assert reply.status == 403, path
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 async def test_markup_is_text_and_a_read_only_console_has_no_forms(tab):
     data = MARKUP.encode()
     await write(tab.client, "t", Record(key=data, value=data, headers=((MARKUP, data),)))

@@ -40,7 +40,7 @@ def test_one_seed_of_the_plainest(workload: str, scenario: str) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.soak
+@pytest.mark.guard
 def test_a_seed_of_each() -> None:
     """`make brokers-sim` runs more."""
     plans = [Plan(each, name, 1) for name in SCENARIOS for each in default_workloads(name)]
@@ -55,7 +55,7 @@ def test_a_seed_of_each() -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.soak
+@pytest.mark.guard
 def test_the_faults_that_no_scenario_has() -> None:
     plans = [Plan("queue", name, SEED) for name in SCENARIOS]
     aimed = {step.fault.partition(":")[0] for plan in plans for _, step in plan.steps()}

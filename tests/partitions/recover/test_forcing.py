@@ -152,7 +152,7 @@ def test_a_directory_that_changed_since_the_look_is_refused() -> None:
     assert read_properties(disk) == before
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 def test_an_unfinished_step_is_repeated_whatever_call_the_power_fails_in() -> None:
     """Nothing is forced before this directory refuses the replicas that are left for lost."""
     whole = disks()[BEHIND]

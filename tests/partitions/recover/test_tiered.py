@@ -11,7 +11,6 @@ from raftlog.errors import Misconfigured
 from tests.partitions.recover.kit import force, look, named, plan_of
 from tests.partitions.tiering.rig import TOPIC, Rig
 
-pytestmark = pytest.mark.soak
 NAME = f"{TOPIC}:0"
 
 

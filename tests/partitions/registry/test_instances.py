@@ -218,7 +218,7 @@ def test_the_rule_holds(scenario) -> None:
     play(scenario)
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 @pytest.mark.parametrize("scenario", MUTANTS)
 def test_its_mutant_is_caught(scenario, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(*MUTANTS[scenario])

@@ -1,5 +1,5 @@
 """Requests leave no cycles: these would keep their bytes until a collection, and collecting
-thousands of them pauses the event loop. `make compiled-test` runs this on the compiled modules too,
+thousands of them pauses the event loop. `make guards` runs this on the compiled modules too,
 where every nested function is a cycle."""
 
 from __future__ import annotations

@@ -13,7 +13,9 @@ SEEDS = range(1, 13)
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("trial", first(4, SIMULATED), ids=lambda trial: trial.mutant)
+@pytest.mark.parametrize(
+    "trial", first(4, SIMULATED, rest=pytest.mark.guard), ids=lambda trial: trial.mutant
+)
 def test_mutant_is_caught(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
     MUTANTS[trial.mutant].patch(monkeypatch)
     found = (run_seed(trial.workload, trial.faults, seed).verdict for seed in (trial.seen, *SEEDS))

@@ -93,7 +93,7 @@ def test_learners_that_were_ahead_get_the_recovered_state() -> None:
     assert cluster.run(value(cluster, 4, b"a")) == b"1"
 
 
-@pytest.mark.soak
+@pytest.mark.guard
 @pytest.mark.parametrize("node", [3, 4], ids=["from a copy", "empty"])
 def test_it_is_repeated_wherever_the_power_fails(left_behind: SimCluster, node: int) -> None:
     stopped = left_behind.brokers[node].disk

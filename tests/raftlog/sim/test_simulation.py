@@ -34,7 +34,7 @@ def show(summary: Summary) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.soak
+@pytest.mark.guard
 def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
     processes = os.cpu_count() or 1
     seeds = [*range(1, 100), ROLLS_BACK, FOLLOWS_A_LEASE]

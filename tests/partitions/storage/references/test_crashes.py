@@ -115,8 +115,7 @@ def test_a_crash_after_every_call(seed: int) -> None:
     cut_everywhere(seed, WAYS)
 
 
-@pytest.mark.soak
-@pytest.mark.parametrize("seed", [1, 4])
+@pytest.mark.parametrize("seed", first(1, [1, 4]))
 def test_a_failure_of_every_sync(seed: int) -> None:
     """The page cache then shows bytes that no later sync writes."""
     for number in count(1):
@@ -165,7 +164,7 @@ MUTANTS = (
 )
 
 
-@pytest.mark.parametrize("mutant", first(1, MUTANTS))
+@pytest.mark.parametrize("mutant", first(1, MUTANTS, pytest.mark.guard))
 def test_a_mutant_is_caught(mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     mutant(monkeypatch)
     with pytest.raises((AssertionError, CorruptLog)) as caught:
