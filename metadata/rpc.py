@@ -6,6 +6,7 @@ whether they are safe.
 
 Handlers and callers get values that their schema has checked. Malformed arguments are answered with
 INVALID_REQUEST, and a malformed answer becomes UNREADABLE: the other node may run another release.
+A handler's unexpected exception goes to the boundary, and its call is answered with UNREACHABLE.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 
 import cbor2
 
+from raftlog.boundary import boundary_of
 from raftlog.cbor_schema import ANYTHING, Int, Kind, Maybe, SchemaError, Text, tuple_of
 from raftlog.errors import PeerFault
 from raftlog.logs import get_logger
@@ -118,12 +120,7 @@ class Rpc:
         """Send a call to `node`; `on_answer` is called once, with UNREACHABLE after `timeout_us`.
         `answer` is the schema of its value."""
         if node == self._me.node:
-            self._serve(
-                self._me,
-                operation,
-                arguments,
-                lambda given: on_answer(self._readable(node, operation, answer, given)),
-            )
+            self._call_here(operation, arguments, on_answer, answer)
             return
         if len(self._open) >= OPEN_CALLS_MAX:
             on_answer(Answer(error=UNREACHABLE, message="too many calls between nodes are pending"))
@@ -134,6 +131,23 @@ class Rpc:
         timer = self._reactor.call_at(due, lambda: self._expire(number))
         self._open[number] = _Call(node, operation, answer, on_answer, timer)
         self._send(node, [bytes([REQUEST]), cbor2.dumps([number, operation, arguments])])
+
+    def _call_here(self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind) -> None:
+        """After the answer, an exception may be the caller's own, so it is left to the caller."""
+        is_answered = False
+
+        def answer(given: Answer) -> None:
+            nonlocal is_answered
+            if not is_answered:
+                is_answered = True
+                on_answer(self._readable(self._me.node, operation, kind, given))
+
+        try:
+            self._serve(self._me, operation, arguments, answer)
+        except Exception as error:
+            if is_answered:
+                raise
+            contain_call(self._reactor, operation, error, answer)
 
     def notify(self, node: int, topic: str, body: Any) -> None:
         """Send a notice; lost if the node is not connected."""
@@ -174,9 +188,19 @@ class Rpc:
             fields = [number, result.value, result.error, result.message]
             may_wait = result.error is None and operation in self._unhurried
             send = self._send_later if may_wait else self._send
-            send(sender.node, [bytes([REPLY]), cbor2.dumps(fields)])
+            try:
+                body = cbor2.dumps(fields)
+            except Exception as error:
+                contain_call(self._reactor, operation, error, answer)
+            else:
+                send(sender.node, [bytes([REPLY]), body])
 
-        self._serve(sender, operation, arguments, answer)
+        try:
+            self._serve(sender, operation, arguments, answer)
+        except PeerFault:
+            raise
+        except Exception as error:  # the caller ignores a second answer
+            contain_call(self._reactor, operation, error, answer)
 
     def _serve(
         self, sender: ReplicaId, operation: str, arguments: Any, on_answer: OnAnswer
@@ -204,7 +228,8 @@ class Rpc:
         if topic in self._listeners:
             # unknown notices are from a later release, which does not depend on them
             kind, listener = self._listeners[topic]
-            listener(sender, _checked(kind, body, topic))
+            checked = _checked(kind, body, topic)
+            boundary_of(self._reactor).run(f"notice {topic}", listener, sender, checked)
 
     def _reply(
         self, sender: ReplicaId, number: int, value: Any, error: str | None, message: str
@@ -231,6 +256,13 @@ class Rpc:
 def encode_notice(topic: str, body: Any) -> list[Buffer]:
     """The application frame of a notice."""
     return [bytes([NOTICE]), cbor2.dumps([topic, body])]
+
+
+def contain_call(reactor: Reactor, operation: str, error: Exception, on_answer: OnAnswer) -> None:
+    """End a call whose handler has raised `error`. It may have proposed something before."""
+    if boundary_of(reactor).contain(f"call {operation}", error):
+        text = f"{operation}: an unexpected {type(error).__name__}; it may have taken effect"
+        on_answer(Answer(error=UNREACHABLE, message=text))
 
 
 def _checked(kind: Kind, raw: Any, where: str) -> Any:

@@ -273,6 +273,14 @@ class Duty:
             self.after(PAUSE_US)
         return False
 
+    def later(self, callback: Callable[..., object]) -> Callable[..., None]:
+        """`callback` as a `step`, for somebody else to call."""
+
+        def call(*args: object) -> None:
+            self.step(callback, *args)
+
+        return call
+
     def _fire(self) -> None:
         self._timer = None
         self.run()

@@ -158,9 +158,8 @@ class KafkaRelay:
         if isinstance(body, wire.produce.ProduceRequest):
             for origin, batch in _batches(body):
                 self._refused.note(origin, batch, error)
-        context = RequestContext(
-            ANONYMOUS, "", "", header.client_id, header.api_key, header.api_version, 0, 0, 0
-        )
+        asked = header.client_id, header.api_key, header.api_version
+        context = RequestContext(ANONYMOUS, "", "", *asked, 0, 0, 0, lambda key, error: None)
         answer = BY_KEY[header.api_key].refuse(context, body, KafkaError(error, "a test wants it"))
         return b"".join(
             wire.encode_response(header.api_key, header.api_version, header.correlation_id, answer)

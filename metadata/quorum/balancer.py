@@ -36,9 +36,10 @@ from metadata.quorum.client import ControllerClient
 from metadata.quorum.controller_operations import ITEMS_MAX, REASSIGN, REPLACE_VOTER
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer
+from raftlog.boundary import Duty
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
-from raftlog.seams import Reactor, Timer
+from raftlog.seams import Reactor
 from raftlog.types import Role
 
 log = get_logger()
@@ -79,7 +80,7 @@ class Balancer:
         self._is_busy = False
         """A plan is being made or proposed."""
         self._fenced_since: dict[int, int] = {}
-        self._timer: Timer | None = None
+        self._duty = Duty(reactor, "balancing", partial(self._step, self._brokers_changed))
         app.watch(self._changed)
         app.watch_leadership(self._leadership)
 
@@ -88,16 +89,22 @@ class Balancer:
         if leads and not self._is_active:
             self._fenced_since = {}
             self._is_active = True
-            self._brokers_changed()
+            self._step(self._brokers_changed)
         self._is_active = leads
 
     def _changed(self, image: MetadataImage, delta: ImageDelta) -> None:
         if not self._is_active:
             return
         if delta.brokers or any(each.type is ResourceType.BROKER for each in delta.configs_changed):
-            self._brokers_changed()
+            self._step(self._brokers_changed)
         else:
-            self._look()
+            self._step(self._look)
+
+    def _step(self, callback: Callable[..., None], *args: object) -> None:
+        """After a step that has failed, there is no plan until the pause is over."""
+        if not self._duty.step(callback, *args):
+            self._is_busy = self._is_wanted = False
+            self._duty.after(RETRY_US)
 
     def _brokers_changed(self) -> None:
         """Brokers or settings may require another plan, now or when a broker counts as lost."""
@@ -115,11 +122,9 @@ class Balancer:
         self._look()
 
     def _wait_until(self, when_us: int | None) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        self._duty.cancel()
         if when_us is not None:
-            self._timer = self._reactor.call_at(when_us, self._brokers_changed)
+            self._duty.after(when_us - self._reactor.now_us())
 
     def _look(self) -> None:
         """Make a plan if one is wanted, on a storage thread: that may take a second."""
@@ -139,7 +144,7 @@ class Balancer:
             return
         self._reactor.offload(
             lambda: plans.append(_plan(image, members, settings)),
-            partial(self._planned, image, plans),
+            partial(self._step, self._planned, image, plans),
             background=True,
         )
 
@@ -165,9 +170,8 @@ class Balancer:
         error: BaseException | None,
     ) -> None:
         self._is_busy = False
-        if error is not None:  # every controller would fail in the same way: none has to end
-            log.error("balancing failed", error=repr(error))
-            return
+        if error is not None:
+            raise error
         if self._is_wanted:
             self._look()  # brokers have changed meanwhile: the plan may use one that is down
             return
@@ -192,7 +196,8 @@ class Balancer:
     def _call(self, operation: str, items: Sequence[Mapping[str, object]]) -> None:
         self._is_busy = True
         arguments = {"items": items}
-        self._client.call(operation, arguments, self._answered, timeout_us=TIMEOUT_US)
+        answered = partial(self._step, self._answered)
+        self._client.call(operation, arguments, answered, timeout_us=TIMEOUT_US)
 
     def _answered(self, answer: Answer) -> None:
         self._is_busy = False

@@ -49,13 +49,14 @@ from metadata.quorum.members import QuorumMembers
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.store_proofs import StoreProofs
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc
+from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import plain_url
+from raftlog.boundary import Duty
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
-from raftlog.seams import Reactor, Timer
+from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 log = get_logger()
@@ -109,7 +110,7 @@ class Controller:
         self._active = False
         self._items: deque[Callable[[], None]] = deque()
         """Items of requests that wait, in order."""
-        self._expiry: Timer | None = None
+        self._expiry = Duty(reactor, "fencing", self._expire)
         app.watch_leadership(self._leadership)
         for operation, handler in (
             (REGISTER, lambda arguments, done: self._register((*arguments, FORMER_FEATURES), done)),
@@ -150,8 +151,7 @@ class Controller:
         elif not leads and self._active:
             log.info("controller resigned")
             self._active = False
-            if self._expiry is not None:
-                self._expiry.cancel()
+            self._expiry.cancel()
 
     def _activate(self) -> None:
         log.info("controller active", term=self._app.group.node.term)
@@ -173,7 +173,7 @@ class Controller:
                 _log_failure,
             )
         self._members.start()
-        self._expire()
+        self._expiry.run()
 
     def _expire(self) -> None:
         """Fence brokers whose sessions have expired, now and when the next one may expire."""
@@ -188,7 +188,7 @@ class Controller:
                 at_once=True,
             )
         due = self._sessions.deadline or now + self._settings.session_timeout_us
-        self._expiry = self._reactor.call_at(max(due, now + 1), self._expire)
+        self._expiry.after(max(due - now, 1))
 
     def _when_active(
         self, handler: Callable[[Any, OnAnswer], None]
@@ -484,9 +484,17 @@ class Controller:
         """Call `work` for every item, and answer when all outcomes are known."""
         outcomes, goes_on = _Outcomes(len(items), self._app, on_answer), bool(self._items)
         for at, item in enumerate(items):
-            self._items.append(partial(work, item, _ItemOutcome(outcomes, at)))
+            self._items.append(partial(self._work_on, work, item, _ItemOutcome(outcomes, at)))
         if not goes_on:
             self._next_items()
+
+    def _work_on(
+        self, work: Callable[[Any, _ItemOutcome], None], item: Any, outcome: _ItemOutcome
+    ) -> None:
+        try:
+            work(item, outcome)
+        except Exception as error:
+            contain_call(self._reactor, "decision", error, outcome.failed)
 
     def _next_items(self) -> None:
         """Thousands of items at once would keep the controller from its heartbeats."""
@@ -516,7 +524,9 @@ class _Outcomes:
             self.answer()
 
     def put(self, at: int, outcome: list[Any]) -> None:
-        """The outcome of item `at`: [error or None, message, values]."""
+        """The outcome of item `at`: [error or None, message, values]. The first one counts."""
+        if self._outcomes[at] is not None:
+            return
         self._outcomes[at] = outcome
         self._missing -= 1
         if not self._missing:

@@ -19,7 +19,7 @@ from metadata.cluster.errors import MetadataError
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer
+from metadata.rpc import UNREACHABLE, Answer, OnAnswer, contain_call
 from raftlog.engine import Outcome
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.seams import Reactor
@@ -69,6 +69,9 @@ class Proposals:
             tell: Callable[[], None] = partial(failed, refusal)
         except (NotLeader, Overloaded, GroupOffline) as error:
             failed(Answer(error=NOT_CONTROLLER, message=str(error)))
+            return
+        except Exception as error:
+            contain_call(self._reactor, "decision", error, failed)
             return
         else:
             tell = partial(done, decision.result)

@@ -31,11 +31,12 @@ from partitions.api.framework.services import (
     ProducerIdReply,
     QuorumReply,
 )
-from partitions.api.registry import APIS, BY_KEY, VERSIONS, Api, SessionServices
+from partitions.api.registry import APIS, BY_KEY, READS, VERSIONS, Api, SessionServices
 
 __all__ = [
     "APIS",
     "BY_KEY",
+    "READS",
     "VERSIONS",
     "Api",
     "ByteBudget",

@@ -276,6 +276,13 @@ DISCOVERY.append(_api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handl
 
 APIS: tuple[Api[Any], ...] = (*_OTHERS, DISCOVERY[-1])
 BY_KEY: dict[int, Api[Any]] = {int(api.key): api for api in APIS}
+READS = frozenset(
+    key
+    for key, api in BY_KEY.items()
+    if api.key.name.startswith(("DESCRIBE_", "LIST_")) or api.key.name.endswith("_DESCRIBE")
+) | {ApiKey.FETCH, ApiKey.OFFSET_FETCH, ApiKey.OFFSET_FOR_LEADER_EPOCH, ApiKey.API_VERSIONS}
+"""The APIs that never propose anything. Only these get an error response after an unexpected
+exception: for the others, it could be taken as "not written"."""
 
 
 def bind(apis: list[Api[S]], services: S) -> dict[int, Handler]:

@@ -31,6 +31,7 @@ from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.level_mark import LevelMark
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
+from partitions.broker.protected import protect_state
 from partitions.broker.remote.objects import ClusterObjects, OpenStore
 from partitions.broker.remote.proofs import serve_proofs
 from partitions.broker.services import (
@@ -110,6 +111,7 @@ class Broker:
         wal, recovered = open_wal(settings, properties, peers, fs, reactor.random)
         parts = me, reactor, wal, transport, timing(settings), self._engine_failed
         engine = self.engine = Engine(*parts, inline_sync_below_us=INLINE_BELOW_US)
+        protect_state(engine.boundary)
         self.watchdog = Watchdog(reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail)
         reactor = engine.reactor  # its failed callbacks end the process
         rpc = self.rpc = Rpc(reactor, me, engine.send_app_frame)

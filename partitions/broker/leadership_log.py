@@ -12,6 +12,7 @@ import structlog
 from metadata.cluster.leaders import LeaderTable
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
+from raftlog.boundary import Duty
 from raftlog.ready import SoftState
 from raftlog.seams import Reactor, Timer
 
@@ -35,7 +36,7 @@ class LeadershipLog:
         self._table: LeaderTable = leader_notices.table
         self._led: dict[int, int] = {}
         """Term by group of the leaderships here at the last line."""
-        self._gathering = False
+        self._gathering = Duty(reactor, "log of leaderships", self._tell_leaderships)
         self._controller: tuple[int, int] | None = None
         """(node, term) of the controller in the last line."""
         self._missed: Timer | None = None
@@ -46,12 +47,10 @@ class LeadershipLog:
     # --- partitions
 
     def _leaders_changed(self) -> None:
-        if not self._gathering:
-            self._gathering = True
-            self._reactor.call_at(self._reactor.now_us() + GATHER_US, self._tell_leaderships)
+        if not self._gathering.is_due:
+            self._gathering.after(GATHER_US)
 
     def _tell_leaderships(self) -> None:
-        self._gathering = False
         before, self._led = self._led, {}
         lost = taken = 0
         for group in self._metadata.image.groups:

@@ -26,7 +26,8 @@ from partitions.storage.remote.store import ObjectStore
 from partitions.tiering.leader import Surroundings
 from partitions.tiering.service import ClusterAccess, Tiering
 from partitions.tiering.turns import Limits, Turns
-from raftlog.seams import FileSystem, Reactor, Timer
+from raftlog.boundary import PAUSE_US, Duty
+from raftlog.seams import FileSystem, Reactor
 
 FORGET_US = 5_000_000
 CatchUp = Callable[[Callable[[bool], None]], None]
@@ -35,32 +36,39 @@ CatchUp = Callable[[Callable[[bool], None]], None]
 class PeriodicJob:
     """Runs `job` at the start and then after every interval."""
 
-    __slots__ = ("_interval_us", "_job", "_reactor", "_timer", "_waits_us")
+    __slots__ = ("_duty", "_interval_us", "_job", "_waits_us")
 
     def __init__(
-        self, reactor: Reactor, interval_us: Callable[[], int], job: Callable[[], None]
+        self, reactor: Reactor, name: str, interval_us: Callable[[], int], job: Callable[[], None]
     ) -> None:
         """`interval_us` is called before every wait."""
-        self._reactor = reactor
+        self._duty = Duty(reactor, name, self._turn)
         self._interval_us = interval_us
         self._job = job
         self._waits_us = 0
-        self._timer: Timer | None = None
 
     def start(self) -> None:
         """Run the job now, and then periodically."""
-        self._job()
-        self._wait()
+        self._duty.run()
+
+    def step(self, callback: Callable[..., object], *args: object) -> None:
+        """Run a part of the job out of turn. If it fails, the next turn comes after a pause."""
+        if not self._duty.step(callback, *args):
+            self._duty.after(min(PAUSE_US, self._waits_us or PAUSE_US))
 
     def interval_changed(self) -> None:
         """Restart the current wait if the interval has changed."""
-        if self._timer is not None and self._interval_us() != self._waits_us:
-            self._timer.cancel()
+        if self._duty.is_due and self._interval_us() != self._waits_us:
+            self._wait()
+
+    def _turn(self) -> None:
+        self._job()
+        if not self._duty.is_due:
             self._wait()
 
     def _wait(self) -> None:
         self._waits_us = self._interval_us()
-        self._timer = self._reactor.call_at(self._reactor.now_us() + self._waits_us, self.start)
+        self._duty.after(self._waits_us)
 
 
 class _AfterCatchUp:
@@ -115,15 +123,22 @@ class LogUpkeep:
         self.tiering = Tiering(
             Surroundings(reactor, fs, objects, turns, control.catch_up), manager, cluster
         )
-        self._jobs = (
-            PeriodicJob(
-                reactor, lambda: live.integer("log.retention.check.interval.ms") * 1000, self._age
-            ),
-            PeriodicJob(
-                reactor, lambda: live.integer("log.cleaner.backoff.ms") * 1000, self.compact
-            ),
-            PeriodicJob(reactor, lambda: turns.limits().interval_us, self.tier),
+        self._retention = PeriodicJob(
+            reactor,
+            "retention",
+            lambda: live.integer("log.retention.check.interval.ms") * 1000,
+            self._age,
         )
+        self._compaction = PeriodicJob(
+            reactor,
+            "compaction",
+            lambda: live.integer("log.cleaner.backoff.ms") * 1000,
+            self.compact,
+        )
+        self._uploads = PeriodicJob(
+            reactor, "tiering", lambda: turns.limits().interval_us, self.tier
+        )
+        self._jobs = self._retention, self._compaction, self._uploads
 
     def start(self) -> None:
         """Run the jobs now, and then periodically."""
@@ -147,7 +162,7 @@ class LogUpkeep:
     def tier(self) -> None:
         """Start the uploads and removals that are due."""
         if self._has_started():
-            self.tiering.look()
+            self._uploads.step(self.tiering.look)
 
     def _age(self) -> None:
         self._times.check()
@@ -156,11 +171,11 @@ class LogUpkeep:
 
     def _enforce_retention(self, is_current: bool) -> None:
         if is_current or self._manager.disk_nearly_full:
-            self._manager.enforce_retention()
+            self._retention.step(self._manager.enforce_retention)
 
     def _check_compactions(self, is_current: bool) -> None:
         if is_current:
-            self.compactions.check()
+            self._compaction.step(self.compactions.check)
 
 
 def _tiering_limits(live: LiveSettings) -> Limits:

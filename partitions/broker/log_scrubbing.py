@@ -20,8 +20,9 @@ from partitions.ops.stored_data import ScrubStatistics
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.scrub import LogScrub
+from raftlog.boundary import Duty, boundary_of
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
-from raftlog.seams import FileSystem, Reactor, Timer
+from raftlog.seams import FileSystem, Reactor
 
 log = structlog.get_logger()
 
@@ -82,8 +83,8 @@ class Scrub:
         self._groups: list[int] = []
         """Those that are left of this pass, the next one last."""
         self._current: tuple[PartitionReplica, LogScrub] | None = None
-        self._timer: Timer | None = None
-        """None before the start, and while a read is awaited."""
+        self._duty = Duty(reactor, "scrub", self._step)
+        """No turn is due before the start, and while a read is awaited."""
         self._saved_us = 0
         self._is_saving = False
 
@@ -97,23 +98,19 @@ class Scrub:
         """Go on from the saved position."""
         self._started_ms = self._reactor.wall_ms()
         self._list_groups()
-        self._after(RETRY_US)
+        self._duty.after(RETRY_US)
 
     def settings_changed(self) -> None:
         """The rate or the interval may have changed."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._after(0)
-
-    def _after(self, delay_us: int) -> None:
-        self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._step)
+        if self._duty.is_due:
+            self._duty.after(0)
 
     def _step(self, failure: ReadFailed | None = None) -> None:
         rate = self._live.integer("log.scrub.bytes.per.second")
         if failure is not None:
-            self._after(RETRY_US)
+            self._duty.after(RETRY_US)
         elif not rate:
-            self._after(FIRST_PASS_MS * 1000)
+            self._duty.after(FIRST_PASS_MS * 1000)
         elif not self.position.group:
             self._begin_if_due()
         elif (current := self._next()) is None:
@@ -127,11 +124,11 @@ class Scrub:
         if not 0 < began_ms <= now_ms:
             began_ms = min(self._started_ms, now_ms) - max(0, interval_ms - FIRST_PASS_MS)
         if now_ms < began_ms + interval_ms:
-            self._after(min(began_ms + interval_ms - now_ms, FIRST_PASS_MS) * 1000)
+            self._duty.after(min(began_ms + interval_ms - now_ms, FIRST_PASS_MS) * 1000)
             return
         self.position = self.position._replace(group=1, offset=0, began_ms=now_ms)
         self._list_groups()
-        self._after(0)
+        self._duty.after(0)
 
     def _list_groups(self) -> None:
         groups = [group for group in self._manager.replicas if group >= self.position.group]
@@ -152,29 +149,30 @@ class Scrub:
         return self._current
 
     def _read(self, replica: PartitionReplica, scrub: LogScrub, rate: int) -> None:
-        size = 0
+        size, current, self._current = 0, self._current, None  # if it fails, the next one follows
         try:
             with replica.log.files.nowait():
                 size = scrub.step(min(max(rate, STEP_BYTES_MIN), STEP_BYTES_MAX))
         except WouldBlock as blocked:
-            self._timer = None
-            blocked.wait(self._step)
+            self._current = current
+            blocked.wait(self._duty.later(self._step))
             return
         except CorruptLog as error:
             self.corrupt += 1
             scrub.is_over = True
             replica.group_handle.take_offline(str(error))
+        self._current = current
         self.read_bytes += size
         self.position = self.position._replace(group=replica.group, offset=scrub.offset)
         if self._reactor.now_us() >= self._saved_us + SAVE_US:
             self._save()
-        self._after(max(size, STEP_BYTES_MIN) * 1_000_000 // rate)
+        self._duty.after(max(size, STEP_BYTES_MIN) * 1_000_000 // rate)
 
     def _finish(self) -> None:
         self.passes += 1
         self.position = Position(0, 0, self.position.began_ms, self._reactor.wall_ms())
         self._save()
-        self._after(RETRY_US)
+        self._duty.after(RETRY_US)
 
     def _save(self) -> None:
         """Without a sync: if it is lost, some data is read again."""
@@ -191,6 +189,8 @@ class Scrub:
         self._is_saving = False
         if isinstance(error, OSError):
             log.warning("the scrub's position could not be saved", reason=str(error))
+        elif isinstance(error, Exception):
+            boundary_of(self._reactor).contain("duty scrub", error)
         elif error is not None:
             raise error
         elif position.finished_ms != self.position.finished_ms:

@@ -69,6 +69,7 @@ from partitions.security.sasl.login import LoginRules
 from partitions.security.sasl.logins import Logins
 from partitions.storage.remote.store import ObjectStore
 from partitions.tiering.service import Tiering
+from raftlog.boundary import boundary_of
 from raftlog.disk.properties import Voter
 from raftlog.engine import Engine
 from raftlog.seams import Reactor
@@ -252,7 +253,8 @@ class BrokerServices:
     ) -> None:
         """`listeners`: those whose clients have to log in."""
         self.settings = settings = ApiSettings(live)
-        self.access = access = Access(_authorizer(live, lambda: image().acls), AuditLog(reactor))
+        authorizer = _authorizer(live, lambda: image().acls)
+        self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
         self.coordinators = coordinators
         self._own_share_rules = OwnSettings(live, image, share_rules)
         timeouts = Timeouts(reactor)

@@ -6,6 +6,7 @@ segments have no row: after an upgrade, or when the catalog was lost.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 import structlog
@@ -13,6 +14,7 @@ import structlog
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.tables.repair import Repair, repair_of
+from raftlog.boundary import Duty, boundary_of
 from raftlog.errors import CorruptLog
 from raftlog.seams import Reactor
 
@@ -34,16 +36,14 @@ class TableUpkeep:
         self._damaged: dict[str, object] = {}
         """By path; the first one is being repaired."""
         self._is_started = False
+        self._catalogs = Duty(reactor, "catalogs", self._check)
         manager.files.tables.on_damage = self._on_damage
 
     def start(self) -> None:
         """All groups are running."""
         self._is_started = True
-        self._repair_next()
-        self._check_after(CHECK_US)
-
-    def _check_after(self, delay_us: int) -> None:
-        self._reactor.call_at(self._reactor.now_us() + delay_us, self._check)
+        self._go_on(self._repair_next)
+        self._catalogs.after(CHECK_US)
 
     def _check(self) -> None:
         manager, due = self._manager, []
@@ -53,13 +53,18 @@ class TableUpkeep:
         for replica in due:
             manager.checkpoint(replica)
         has_more = len(due) == LOGS_MAX or any(each.log.catalog.waiting for each in due)
-        self._check_after(BUSY_CHECK_US if has_more else CHECK_US)
+        self._catalogs.after(BUSY_CHECK_US if has_more else CHECK_US)
 
     def _on_damage(self, path: str, owner: object) -> None:
         if path not in self._damaged:
             self._damaged[path] = owner
             if self._is_started and len(self._damaged) == 1:
-                self._reactor.call_soon(self._repair_next)
+                self._reactor.call_soon(partial(self._go_on, self._repair_next))
+
+    def _go_on(self, step: Callable[..., None], *args: object) -> None:
+        """If the step fails, the repairs begin again when the damage is read again."""
+        if not boundary_of(self._reactor).run("duty repair of indexes", step, *args):
+            self._damaged.clear()
 
     def _repair_next(self) -> None:
         while self._damaged:
@@ -68,7 +73,7 @@ class TableUpkeep:
             for replica in self._manager.running():
                 repair = repair_of(replica.log, owner) if replica.log.path == directory else None
                 if repair is not None:
-                    done = partial(self._found, path, replica, repair)
+                    done = partial(self._go_on, self._found, path, replica, repair)
                     self._reactor.offload_read(repair.find, done)
                     return
             del self._damaged[path]

@@ -19,6 +19,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
+from raftlog.boundary import boundary_of
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 
@@ -147,6 +148,8 @@ class Compactions:
         self.partitions: dict[int, CompactedPartition] = {}
         """Those of compacted topics, by group."""
         self._reactor = reactor
+        self._run = partial(boundary_of(reactor).run, "duty compaction")
+        """Runs the work on one partition. If that fails, the next check tries again."""
         self._compactor = compactor
         self._manager = manager
         self._unseen: list[PartitionReplica] = []
@@ -172,11 +175,7 @@ class Compactions:
         now_ms = self._reactor.wall_ms()
         for replica in self._unseen[-LOOK_AT:]:
             if replica.config.compacts and self._is_running(replica):
-                each = self.partitions.get(replica.group)
-                if each is None or each.replica is not replica:
-                    each = CompactedPartition(replica)
-                each.look(now_ms)
-                self._seen[replica.group] = each
+                self._run(self._look_at, replica, now_ms)
         del self._unseen[-LOOK_AT:]
         if self._unseen:
             self._reactor.call_at(self._reactor.now_us() + PAUSE_US, self._look)
@@ -186,14 +185,24 @@ class Compactions:
         self._due = sorted(due, key=lambda each: each.dirty_ratio)
         self._start()
 
+    def _look_at(self, replica: PartitionReplica, now_ms: int) -> None:
+        each = self.partitions.get(replica.group)
+        if each is None or each.replica is not replica:
+            each = CompactedPartition(replica)
+        each.look(now_ms)
+        self._seen[replica.group] = each
+
     def _start(self) -> None:
         while self._due and len(self._at_work) < self.settings.jobs_max:
             each = self._due.pop()
             is_free = self._is_running(each.replica) and each.replica.group not in self._at_work
-            if is_free and each.replica.config.compacts:
-                each.look(self._reactor.wall_ms())
-                if each.is_due and each.retry_us <= self._reactor.now_us():
-                    self._compact(each)
+            if is_free and each.replica.config.compacts and not self._run(self._begin, each):
+                self._at_work.discard(each.replica.group)
+
+    def _begin(self, each: CompactedPartition) -> None:
+        each.look(self._reactor.wall_ms())
+        if each.is_due and each.retry_us <= self._reactor.now_us():
+            self._compact(each)
 
     def _is_running(self, replica: PartitionReplica) -> bool:
         """It may have been deleted, or be offline."""
@@ -247,9 +256,9 @@ class Compactions:
         if not self._is_running(each.replica):
             self._manager.remove_again(each.replica)
         elif isinstance(result, Failure):
-            self._failed(each, job, result)
+            self._run(self._failed, each, job, result)
         else:
-            self._adopt(each, job, result)
+            self._run(self._adopt, each, job, result)
         self._start()
 
     def _adopt(self, each: CompactedPartition, job: CompactionJob, result: Compacted) -> None:

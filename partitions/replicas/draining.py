@@ -20,9 +20,10 @@ import structlog
 
 from metadata.rpc import Rpc
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
+from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL
 from raftlog.engine import Engine, Group
-from raftlog.seams import Reactor, Timer
+from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 log = structlog.get_logger()
@@ -52,7 +53,7 @@ class Draining:
         self._wanted = False
         self._left: Callable[[], None] | None = None
         """Called when there is nothing left to hand over, during shutdown."""
-        self._timer: Timer | None = None
+        self._duty = Duty(reactor, "draining", self._check)
         self._due_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
         engine.on_leadership = lambda group: self._check_soon()
@@ -107,7 +108,7 @@ class Draining:
         wait."""
         before, self._left = self.active, done
         self._changed(before)
-        self._check()
+        self._duty.run()
 
     def _changed(self, before: bool) -> None:
         if self.active == before:
@@ -116,7 +117,7 @@ class Draining:
             self._rpc.notify(node, TOPIC, self.active)
         log.info("draining" if self.active else "draining stopped", leads=self.leads)
         if self.active:
-            self._check()
+            self._duty.run()
 
     def _check_soon(self) -> None:
         """Schedule a check, because something relevant has changed."""
@@ -124,10 +125,8 @@ class Draining:
             self._check_after(BATCH_US)
 
     def _check_after(self, delay_us: int) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
         self._due_us = self._reactor.now_us() + delay_us
-        self._timer = self._reactor.call_at(self._due_us, self._check)
+        self._duty.after(delay_us)
 
     def _check(self) -> None:
         if not self.active:

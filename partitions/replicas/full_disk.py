@@ -17,6 +17,7 @@ from collections.abc import Callable
 import structlog
 
 from partitions.errors import ErrorCode, KafkaError
+from raftlog.boundary import boundary_of
 from raftlog.seams import FileSystem, Reactor
 
 log = structlog.get_logger()
@@ -62,9 +63,8 @@ class DiskGuard:
 
     def start(self) -> None:
         """Start to check every second."""
-        self.check()
-        if not self.full:
-            self.on_room()
+        if boundary_of(self._reactor).run("duty free space", self.check) and not self.full:
+            self.on_room()  # it creates logs, so it is outside of the boundary
         self._reactor.call_at(self._reactor.now_us() + CHECK_US, self.start)
 
     def set_minimum(self, free_bytes_min: int) -> None:

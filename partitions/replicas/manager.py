@@ -44,6 +44,7 @@ from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
 from partitions.storage.tables.cache import CACHE_BYTES
+from raftlog.boundary import boundary_of
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
@@ -605,17 +606,20 @@ class ReplicaManager:
         free space again. Trimmed segments are removed at once: an idle partition would not sync
         otherwise.
         """
-        now_ms = self._reactor.wall_ms()
-        for replica in list(self._by_partition.values()):
-            if replica.is_leader or self._guard.full:
-                target = replica.log.retention_target(now_ms, replica.high_watermark)
-                if target is not None:
-                    replica.trim_to(target)
-                    if self._guard.full:
-                        replica.trim_here(target)
-            replica.release_snapshot()
-            if replica.log.has_garbage:
-                self._engine.checkpoint(replica.group_handle)
+        now_ms, boundary = self._reactor.wall_ms(), boundary_of(self._reactor)
+        for replica in list(self._by_partition.values()):  # one that fails holds up no other
+            boundary.run("duty retention", self._retain, replica, now_ms)
+
+    def _retain(self, replica: PartitionReplica, now_ms: int) -> None:
+        if replica.is_leader or self._guard.full:
+            target = replica.log.retention_target(now_ms, replica.high_watermark)
+            if target is not None:
+                replica.trim_to(target)
+                if self._guard.full:
+                    replica.trim_here(target)
+        replica.release_snapshot()
+        if replica.log.has_garbage:
+            self._engine.checkpoint(replica.group_handle)
 
 
 @lru_cache(maxsize=LOG_CONFIGS_KEPT)

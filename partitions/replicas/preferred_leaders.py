@@ -18,9 +18,10 @@ from collections.abc import Callable, Iterable
 
 import structlog
 
+from raftlog.boundary import Duty
 from raftlog.core.progress import ProgressState
 from raftlog.engine import Engine, Group
-from raftlog.seams import Reactor, Timer
+from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 log = structlog.get_logger()
@@ -59,13 +60,13 @@ class PreferredLeaders:
         self._preferred = preferred
         self._interval_us = interval_us
         self._started = False
-        self._timer: Timer | None = None
+        self._periodic = Duty(reactor, "preferred leaders", self._check)
         self._returned: dict[ReplicaId, int] = {}
         """When brokers connected that may not have their partitions back yet."""
         self._settled_us = 0
         self._first_led: dict[Group, int] = {}
         """When this broker became the first leader of partitions that prefer another."""
-        self._return_timer: Timer | None = None
+        self._returns = Duty(reactor, "preferred leaders", self._check_returned)
 
     def start(self) -> None:
         """Start to check periodically, the first time after one interval."""
@@ -81,11 +82,9 @@ class PreferredLeaders:
             self._after(interval_us)
 
     def _after(self, delay_us: int) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-        self._timer = None
+        self._periodic.cancel()
         if self._interval_us:
-            self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._check)
+            self._periodic.after(delay_us)
 
     def _check(self) -> None:
         self._after(self._interval_us if self.check() < MOVES_PER_CHECK_MAX else MORE_US)
@@ -108,18 +107,18 @@ class PreferredLeaders:
 
     def connected(self, replica: ReplicaId) -> None:
         """Another broker has connected: one of the two has started, or was cut off."""
-        self.campaign()
+        self._returns.step(self.campaign)
         self._returned[replica] = self._reactor.now_us()
-        if self._return_timer is None:
-            self._check_returned_after(RETURN_US)
+        if not self._returns.is_due:
+            self._returns.after(RETURN_US)
 
     def elected(self, group: Group) -> None:
         """This broker's leadership of a partition is confirmed."""
         is_first = group.node.last_index == 1
         if is_first and self._likely_preferred(group) != self._engine.me:
             self._first_led[group] = self._reactor.now_us()
-            if self._return_timer is None:
-                self._check_returned_after(RETURN_US)
+            if not self._returns.is_due:
+                self._returns.after(RETURN_US)
 
     def campaign(self) -> None:
         """Start elections in the groups that have no leader and prefer this broker."""
@@ -133,10 +132,6 @@ class PreferredLeaders:
     def _likely_preferred(self, group: Group) -> ReplicaId | None:
         """After a start, the image lacks the newer partitions until there is a controller."""
         return self._preferred(group.id) or next(iter(group.node.configuration.voters), None)
-
-    def _check_returned_after(self, delay_us: int) -> None:
-        due_us = self._reactor.now_us() + delay_us
-        self._return_timer = self._reactor.call_at(due_us, self._check_returned)
 
     def _check_returned(self) -> None:
         """Ends when nothing is owed to these brokers, or when the periodic check takes over."""
@@ -164,9 +159,8 @@ class PreferredLeaders:
             and now_us < since_us + self._interval_us
         }
         more = self._transfer(list(dict.fromkeys([*due, *self._first_led]))) >= MOVES_PER_CHECK_MAX
-        self._return_timer = None
         if self._returned or self._first_led:
-            self._check_returned_after(MORE_US if more else RETURN_US)
+            self._returns.after(MORE_US if more else RETURN_US)
 
     def _owed(self) -> dict[ReplicaId | None, list[Group]]:
         """The groups that this broker leads, or may lead soon, by their preferred replica."""

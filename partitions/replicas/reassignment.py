@@ -29,6 +29,7 @@ from metadata.rpc import Answer, OnAnswer, Rpc
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
+from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.core import members_of
 from raftlog.engine import Engine
@@ -131,13 +132,15 @@ class _Move:
         self._stopped = False
         self._pause_us = PAUSE_MIN_US
         self._timer: Timer | None = None
+        self._duty = Duty(shared.reactor, "reassignment", self._check)
+        """After a step that has failed, the move begins again."""
         self._asked: set[ReplicaId] = set()
         self._joined: set[ReplicaId] = set()
         """Future members that have their replica."""
         self._steps = Reconfiguration(
             shared.reactor, lambda: replica.group_handle, self._has_members
         )
-        self._check()
+        self._duty.run()
 
     def _check(self) -> None:
         """Begin when no later assignment can be complete: brokers delete replicas after that."""
@@ -148,7 +151,8 @@ class _Move:
             elif not self._stopped:
                 self._later(self._check)
 
-        self._shared.catch_up(checked)
+        if not self._stopped:
+            self._shared.catch_up(self._duty.later(checked))
 
     def stop(self) -> None:
         """The leadership is lost, or there is another target."""
@@ -158,7 +162,7 @@ class _Move:
     def _later(self, callback: Callable[[], None]) -> None:
         def call() -> None:
             if not self._stopped:
-                callback()
+                self._duty.step(callback)
 
         reactor = self._shared.reactor
         self._timer = reactor.call_at(reactor.now_us() + self._pause_us, call)
@@ -215,13 +219,15 @@ class _Move:
         for each in missing:
             if each not in self._asked:
                 self._asked.add(each)
-                self._shared.ask(_Question(each.node, *what, partial(answered, each)))
+                self._shared.ask(
+                    _Question(each.node, *what, self._duty.later(partial(answered, each)))
+                )
 
     def _has_members(self) -> None:
         """The members are those of the target, as far as this leader knows: a deposed one may not
         know of later changes, so a majority has to confirm it."""
         if not self._stopped:
-            self._replica.confirm(self._confirmed)
+            self._replica.confirm(self._duty.later(self._confirmed))
 
     def _confirmed(self, is_leader: bool) -> None:
         if self._stopped:
@@ -231,7 +237,8 @@ class _Move:
             return
         where = [self._replica.topic_id, self._replica.partition]
         arguments = [*where, self.partition.assignment_epoch, self.term]
-        self._shared.client.call(SETTLE, arguments, self._settled, timeout_us=TIMEOUT_US)
+        settled = self._duty.later(self._settled)
+        self._shared.client.call(SETTLE, arguments, settled, timeout_us=TIMEOUT_US)
 
     def _settled(self, answer: Answer) -> None:
         if answer.error is None:

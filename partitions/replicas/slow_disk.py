@@ -15,6 +15,7 @@ from collections.abc import Callable
 import structlog
 
 from metadata.rpc import Rpc
+from raftlog.boundary import Duty
 from raftlog.cbor_schema import ANYTHING
 from raftlog.engine import Engine
 from raftlog.histogram import HistogramCounts
@@ -92,6 +93,7 @@ class SlowDisk:
         """When other brokers last said that their disk is slow."""
         self.hands_over = False
         """Should other brokers lead?"""
+        self._duty = Duty(reactor, "slow disk", self._turn)
         rpc.listen(TOPIC, ANYTHING, self._heard)
 
     def _heard(self, sender: ReplicaId, _: object) -> None:
@@ -99,8 +101,11 @@ class SlowDisk:
 
     def start(self) -> None:
         """Check now, and then every second."""
+        self._duty.run()
+
+    def _turn(self) -> None:
         self._check()
-        self._reactor.call_at(self._reactor.now_us() + CHECK_US, self.start)
+        self._duty.after(CHECK_US)
 
     def _check(self) -> None:
         now, connected = self._reactor.now_us(), self._engine.reachability.connected_nodes()

@@ -19,11 +19,13 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.time_check import TimeCheck
+from raftlog.boundary import boundary_of
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.seams import Reactor
 
 log = structlog.get_logger()
 
+PLACE = "duty timestamps"
 PAUSE_US = 1_000
 """Between two steps of a check."""
 
@@ -41,6 +43,7 @@ class Times:
 
     def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
         self._reactor = reactor
+        self._boundary = boundary_of(reactor)
         self._manager = manager
         self._waiting: deque[PartitionReplica] = deque()
         """Replicas that may have a file to check; the first one's turn is now."""
@@ -48,16 +51,26 @@ class Times:
     def check(self) -> None:
         """To be called periodically."""
         now_ms, replicas = self._reactor.wall_ms(), self._manager.running()
-        has_clock = self._manager.has_leader_clock
         for replica in replicas:
-            if has_clock and replica.is_leader:
-                replica.expire_producers(now_ms)
-            if replica.log.begins_without_time and not replica.group_handle.installing:
-                with _offline_if_corrupt(replica):
-                    replica.log.roll_after(replica.log.config.segment_ms, now_ms)
+            self._boundary.run(PLACE, self._age, replica, now_ms)
         if not self._waiting:
-            self._waiting.extend(each for each in replicas if self._next_file(each) is not None)
-            self._next()
+            self._go_on(self._begin, replicas)
+
+    def _age(self, replica: PartitionReplica, now_ms: int) -> None:
+        if self._manager.has_leader_clock and replica.is_leader:
+            replica.expire_producers(now_ms)
+        if replica.log.begins_without_time and not replica.group_handle.installing:
+            with _offline_if_corrupt(replica):
+                replica.log.roll_after(replica.log.config.segment_ms, now_ms)
+
+    def _begin(self, replicas: list[PartitionReplica]) -> None:
+        self._waiting.extend(each for each in replicas if self._next_file(each) is not None)
+        self._next()
+
+    def _go_on(self, step: Callable[..., None], *args: object) -> None:
+        """If the step fails, the next `check` begins again."""
+        if not self._boundary.run(PLACE, step, *args):
+            self._waiting.clear()
 
     def _next_file(self, replica: PartitionReplica) -> BatchFile | None:
         """A compacted file has no place for the result: if it hides times, a compaction writes the
@@ -99,7 +112,9 @@ class Times:
                 return
 
     def _step(self, check: TimeCheck) -> None:
-        self._reactor.offload(check.read, partial(self._stepped, check), background=True)
+        self._reactor.offload(
+            check.read, partial(self._go_on, self._stepped, check), background=True
+        )
 
     def _stepped(self, check: TimeCheck, error: BaseException | None) -> None:
         if isinstance(error, OSError | CorruptLog):
@@ -122,11 +137,11 @@ class Times:
             with _offline_if_corrupt(replica), replica.log.files.nowait():
                 check.apply()
         except WouldBlock as blocked:
-            blocked.wait(partial(self._apply, check))
+            blocked.wait(partial(self._go_on, self._apply, check))
             return
         if check.is_over:
             self._waiting.rotate(-1)
         self._later(self._next if check.is_over else partial(self._step, check))
 
     def _later(self, callback: Callable[[], None]) -> None:
-        self._reactor.call_at(self._reactor.now_us() + PAUSE_US, callback)
+        self._reactor.call_at(self._reactor.now_us() + PAUSE_US, partial(self._go_on, callback))

@@ -25,7 +25,9 @@ the host writes the result of `take_output` and reports it with `sent`. Rules:
 - On listeners with SASL, a client must log in first (`partitions.security.sasl`): until then, and
   when its session has ended, other requests close the connection. After version 0 of
   SaslHandshake, the frames of the login have no header.
-- An unexpected exception in a handler causes an error response, and the connection stays open.
+- An unexpected exception goes to the broker's boundary (`raftlog.boundary`), and closes the
+  connection, since the request may have taken effect. A handler that only reads gives an error
+  response instead.
 - `consume` is never re-entered. `on_output` runs when an answer arrives outside of it: there is
   output, and `consume` may be able to handle frames left in the buffer.
 """
@@ -40,6 +42,7 @@ from typing import Any, NamedTuple, Protocol
 from partitions import wire
 from partitions.api import (
     BY_KEY,
+    READS,
     VERSIONS,
     Api,
     CancellablePending,
@@ -63,6 +66,7 @@ from partitions.server.limits import (
 from partitions.server.request_budget import RequestBudget
 from partitions.server.response_slot import SIZE_BYTES, Slot, encoded, with_throttle_time
 from partitions.wire.frames import HEADER_BYTES_MIN
+from raftlog.boundary import boundary_of
 from raftlog.timeouts import Timeout
 from raftlog.types import Buffer
 
@@ -82,9 +86,6 @@ class Log(Protocol):
 
     def warning(self, event: str, *, peer: str, **values: Any) -> Any:
         """A problem outside of this broker."""
-
-    def error(self, event: str, *, peer: str, **values: Any) -> Any:
-        """A problem in this broker."""
 
 
 class SessionStatistics(NamedTuple):
@@ -244,6 +245,8 @@ class Session:
                 used = stop
                 if self._granted:
                     self._release_grant()
+        except Exception as error:
+            self.broken("connection", error)
         finally:
             self._received_bytes += used
             self._consuming = False
@@ -432,6 +435,7 @@ class Session:
             self.connection_id,
             self._requests,
             self._services.reactor.now_us(),
+            self._on_fault,
         )
         self._requests += 1
         counters = self._counters.of(api.key)
@@ -458,7 +462,10 @@ class Session:
             except CloseConnection:
                 raise
             except Exception as error:
-                self._log_failure(api, error)
+                if api.key not in READS:
+                    self._on_fault(api.key, error)
+                    return None
+                boundary_of(self._services.reactor).contain(_place(api.key), error)
                 broken = KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR, "see the broker's log")
                 return api.refuse(context, body, broken)
         except CloseConnection as error:
@@ -467,7 +474,9 @@ class Session:
 
     def _accept(self, slot: Slot, answer: Any, size: int) -> None:
         """Send the answer to a request of `size` bytes, or reserve its position in the order."""
-        if self._abandoned:
+        if self._abandoned or self.close_reason is not None:
+            if isinstance(answer, Pending) and answer.done:  # it may have failed
+                answer.then(lambda body: self._resolved(slot, body))
             _cancel(answer)
             return
         if isinstance(answer, Pending):
@@ -531,16 +540,12 @@ class Session:
     def _resolved(self, slot: Slot, body: Any) -> None:
         slot.pending = None
         slot.release(self._room, self.address)
-        if self.close_reason is not None or self._abandoned:
-            return
         if type(body) is Failed:
-            self._log_failure(slot.api, body.error)
-            self._fail(f"{slot.api.key.name} failed; see the error before this line")
-            self._wake()
+            self._on_fault(slot.api.key, body.error)
+        if self.close_reason is not None or self._abandoned:
             return
         slot.buffers = self._encode(slot, body)
         if slot.buffers is None:
-            self._wake()
             return
         slots, progress = self._slots, False
         while slots and slots[0].buffers is not None:
@@ -561,8 +566,7 @@ class Session:
                 body = self._throttle(slot, body)
             buffers = encoded(slot, body, counters)
         except Exception as error:
-            self._log_failure(api, error)
-            self._fail(f"the response to {api.key.name} could not be encoded")
+            self._on_fault(api.key, error)
             return None
         size = 0
         for buffer in buffers:
@@ -609,8 +613,17 @@ class Session:
             _cancel(slot.pending)
         self._slots.clear()
 
-    def _log_failure(self, api: Api[Any], error: Exception) -> None:
-        self._log.error("request failed", api=api.key.name, peer=self.peer, exc_info=error)
+    def _on_fault(self, key: int, error: Exception) -> None:
+        self.broken(_place(key), error)
+
+    def broken(self, place: str, error: Exception) -> None:
+        """Take an unexpected exception to the boundary, and close the connection."""
+        boundary_of(self._services.reactor).contain(place, error)
+        self.end(f"{place}: an unexpected {type(error).__name__} in the broker")
+
+
+def _place(key: int) -> str:
+    return f"request {wire.ApiKey(key).name}"
 
 
 def _cancel(answer: Any) -> None:

@@ -15,7 +15,7 @@ from raftlog.testing.streams import Stream, StreamReset
 
 
 class TraceLog:
-    """A session's log, written to the trace; `error` means an unexpected exception in a handler."""
+    """A session's log, written to the trace."""
 
     def __init__(self, world: World, node: int) -> None:
         self._world = world
@@ -24,11 +24,6 @@ class TraceLog:
     def warning(self, event: str, **values: Any) -> None:
         """A protocol violation of the client."""
         self._world.note(self._node, "warning", event, *values.values())
-
-    def error(self, event: str, **values: Any) -> None:
-        """A bug of the broker: the simulation ends here."""
-        self._world.note(self._node, "error", event)
-        raise AssertionError(f"{event}: {values}") from values.get("exc_info")
 
 
 class ServerConnection:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from metadata.cluster.image import Partition, Topic
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.controller_calls import fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX, Gather
 from partitions.api.framework.leader_watch import LeaderWatch
@@ -45,10 +45,11 @@ class _Election(NamedTuple):
 class _Transfers(Gather[schema.ElectLeadersResponse]):
     """Sends transfers to leaders and watches the leader table for their results."""
 
-    __slots__ = ("_begun", "_leaders", "_services")
+    __slots__ = ("_begun", "_context", "_leaders", "_services")
 
-    def __init__(self, services: AdminServices) -> None:
+    def __init__(self, services: AdminServices, context: RequestContext) -> None:
         super().__init__()
+        self._context = context
         self._services = services
         self._begun: dict[int, tuple[_Election, int]] = {}
         """Pending transfers by group, with their deadlines (us)."""
@@ -57,9 +58,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
     def ask(self, leader: int, elections: list[_Election]) -> None:
         """Have `leader` transfer all of these."""
         moves = [Transfer(each.group, each.preferred) for each in elections]
-        self._services.partitions.hand_over(
-            leader, moves, lambda begun: self._asked(elections, begun)
-        )
+        asked = guarded(self._context, lambda begun: self._asked(elections, begun))
+        self._services.partitions.hand_over(leader, moves, asked)
 
     def _asked(self, elections: list[_Election], begun: Begun) -> None:
         due = self._services.reactor.now_us() + TRANSFER_US
@@ -88,7 +88,7 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
                 self._settle(election, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, text)
         if self._begun:
             _, due = next(iter(self._begun.values()))
-            self._leaders.until(due, self._check)
+            self._leaders.until(due, guarded(self._context, self._check))
 
     def cancel(self) -> None:
         """The client has left."""
@@ -123,7 +123,7 @@ def handle(
     asked = ["all"] if named is None else [topic.topic for topic in named]
     services.access.audit.changed(context, [(f"leaders:{topic}", "STARTED") for topic in asked])
     body = schema.ElectLeadersResponse(error_code=0, replica_election_results=results)
-    return work.start(body, context.received_us + _timeout_us(request.timeout))
+    return work.start(context, body, context.received_us + _timeout_us(request.timeout))
 
 
 def _timeout_us(timeout_ms: int) -> int:
@@ -196,10 +196,10 @@ class _ElectionRequest:
         return _Election(answer, partition.group, leader.node, preferred)
 
     def start(
-        self, body: schema.ElectLeadersResponse, due_us: int
+        self, context: RequestContext, body: schema.ElectLeadersResponse, due_us: int
     ) -> Answer[schema.ElectLeadersResponse]:
         """Send the transfers to their leaders, in batches of limited size."""
-        transfers = _Transfers(self._services)
+        transfers = _Transfers(self._services, context)
         by_leader: dict[int, list[_Election]] = {}
         for election in self._open:
             transfers.expect()

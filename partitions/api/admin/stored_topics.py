@@ -17,7 +17,7 @@ from typing import Final
 from metadata.settings import ConfigSource
 from metadata.settings.tiering import TOPIC_FOLDER, URL
 from partitions.api.admin.services import AdminServices
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
@@ -58,11 +58,11 @@ def describe(
         for _ in numbers:
             gather.expect()
         for number in numbers:
-            told = partial(_summed_up, gather, result, number, len(numbers))
+            told = guarded(context, partial(_summed_up, gather, result, number, len(numbers)))
             run(newest_head(store, f"{folder}/{number}"), told)
     elif not folder or (is_key(folder) and "/" not in folder):
         gather.expect()
-        store.folders(folder, partial(_listed, gather, result))
+        store.folders(folder, guarded(context, partial(_listed, gather, result)))
     else:
         text = f"name a cluster's folder, or a topic's with 1 to {PARTITIONS_MAX} partitions"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)

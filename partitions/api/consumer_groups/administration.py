@@ -9,7 +9,7 @@ from __future__ import annotations
 from partitions.api.consumer_groups.descriptions import describe_each
 from partitions.api.consumer_groups.offset_commit import TIMEOUT_US
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.coordinators.groups.classic.messages import GroupState
 from partitions.coordinators.groups.kinds import Classic, Share
@@ -155,7 +155,7 @@ def _delete(
         gather.arrived()
 
     def delete(error: ErrorCode = ErrorCode.NONE) -> None:
-        error = error or coordinator.delete(group_id, done)
+        error = error or coordinator.delete(group_id, guarded(context, done))
         if error is not ErrorCode.NONE:
             done(error)
 
@@ -168,13 +168,13 @@ def _delete(
         elif group is None or group.machine.members:
             done(ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR)
         else:
-            services.share_groups.states.delete_all(group_id, delete)
+            services.share_groups.states.delete_all(group_id, guarded(context, delete))
 
     group = coordinator.get(group_id, Share)
     if group is None or group.machine.members:
         delete()
     else:
-        services.catch_up(caught_up)
+        services.catch_up(guarded(context, caught_up))
 
 
 def refuse_delete(

@@ -12,7 +12,7 @@ from typing import TypeVar
 from metadata.cluster.image import Topic
 from partitions import wire
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import Answer, R, RequestContext
+from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import asked_topic
 from partitions.api.transactions.errors import shown
@@ -145,7 +145,7 @@ def when_written(
     for answer in answers:  # until it is known
         answer.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
     gather.expect()
-    begin(settled)
+    begin(guarded(context, settled))
     return gather.start(response, services.timeouts, context.received_us + TIMEOUT_US)
 
 
@@ -241,7 +241,8 @@ def commit_in_transaction(
                     # It has ended here meanwhile: nobody would end one that begins now.
                     error = error or ErrorCode.INVALID_TXN_STATE
             if error is ErrorCode.NONE:
-                error = coordinator.commit(request.group_id, member, wanted.offsets, done, producer)
+                told = guarded(context, done)
+                error = coordinator.commit(request.group_id, member, wanted.offsets, told, producer)
             if error is not ErrorCode.NONE:
                 done(error)
 
@@ -249,7 +250,9 @@ def commit_in_transaction(
             admitted(ErrorCode.NONE)
         else:
             place = (CONSUMER_OFFSETS, coordinator.partition)
-            services.admission.ask(name, producer, [place], adds=adds, done=admitted)
+            services.admission.ask(
+                name, producer, [place], adds=adds, done=guarded(context, admitted)
+            )
 
     response = txn.TxnOffsetCommitResponse(topics=topics)
     return when_written(services, context, begin, wanted.answers, response)

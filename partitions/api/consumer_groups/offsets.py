@@ -20,7 +20,7 @@ from partitions.api.consumer_groups.offset_commit import (
     when_written,
 )
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.offsets import TopicPartition
@@ -89,7 +89,7 @@ class _GroupFetch(NamedTuple):
 
         self.result.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE.value
         gather.expect()
-        coordinator.confirm(confirmed)
+        coordinator.confirm(guarded(self.context, confirmed))
 
     def _fault(self, coordinator: Coordinator) -> ErrorCode:
         """Members of consumer groups may say who they are; operators do not."""
@@ -252,9 +252,9 @@ def delete(
             done(error)
 
         if places:
-            coordinator.delete_offsets(group_id, list(places), settled)
+            coordinator.delete_offsets(group_id, list(places), guarded(context, settled))
         else:  # only a confirmed leader knows that there is nothing to delete
-            coordinator.confirm(settled)
+            coordinator.confirm(guarded(context, settled))
 
     response = offset_delete.OffsetDeleteResponse(topics=topics)
     return when_written(services, context, begin, answers, response)

@@ -45,7 +45,7 @@ def handle(
             if failed or total >= request.min_bytes or not may_wait:
                 return plan.body(answers)
     until_us = context.received_us + (request.max_wait * 1000 if may_wait else 0)
-    wait = FetchWait(services, plan, max(1, request.min_bytes), until_us, address)
+    wait = FetchWait(services, context, plan, max(1, request.min_bytes), until_us, address)
     if isinstance(found, Reading):
         wait.follow(found)
     elif unsure and not plan.idle:

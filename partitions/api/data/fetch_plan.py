@@ -29,7 +29,7 @@ from partitions.api.data.fetch_target import (
 )
 from partitions.api.data.fetch_wait import Result
 from partitions.api.data.services import DataServices
-from partitions.api.framework.context import RequestContext
+from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.leader_confirmation import not_confirmed
 from partitions.api.framework.leadership import NO_EPOCH, asked_topic
 from partitions.errors import ErrorCode, KafkaError
@@ -254,7 +254,7 @@ class FetchPlan:
                 total += len(answer.records)
         if not postponed:
             return answers, self.with_backlog(answers, total), failed
-        reading = Reading(self._services, self, (answers, total, failed))
+        reading = Reading(self._services, self._context, self, (answers, total, failed))
         reading.postpone(postponed)
         return reading
 
@@ -461,7 +461,14 @@ class Reading:
     same, and the next Fetch finds them.
     """
 
-    def __init__(self, services: DataServices, plan: FetchPlan, result: Result[_Part]) -> None:
+    def __init__(
+        self,
+        services: DataServices,
+        context: RequestContext,
+        plan: FetchPlan,
+        result: Result[_Part],
+    ) -> None:
+        self._context = context
         self._services = services
         self._plan = plan
         self._answers, self._total, self._failed = result
@@ -478,7 +485,7 @@ class Reading:
         self._address = ""
         self._has_turn = False
         self._timer: Timer | None = None
-        self._done: Callable[[Result[_Part] | Exception], None] | None = None
+        self._done: Callable[[Result[_Part]], None] | None = None
 
     def postpone(self, targets: Iterable[tuple[int, WouldBlock | None]]) -> None:
         """These wait for the disk, or else for a turn."""
@@ -493,9 +500,7 @@ class Reading:
             else:
                 self._wait(at, blocked, self._plan.end_of(at))
 
-    def start(
-        self, min_bytes: int, address: str, done: Callable[[Result[_Part] | Exception], None]
-    ) -> None:
+    def start(self, min_bytes: int, address: str, done: Callable[[Result[_Part]], None]) -> None:
         """Call `done` when all is read, or soon after there are `min_bytes`."""
         self._min_bytes, self._address, self._done = min_bytes, address, done
         self._go_on()
@@ -536,10 +541,9 @@ class Reading:
             return
         try:
             step(*arguments)
-        except Exception as error:
-            self._end(error)
-        else:
             self._go_on()
+        except Exception as error:
+            self._context.on_fault(self._context.api_key, error)
 
     def _read_again(self, at: int, end: int, error: ReadFailed | None) -> None:
         if self._remote.pop(at, None) is None:
@@ -583,11 +587,11 @@ class Reading:
             return
         if has_enough and self._timer is None:
             self._timer = services.reactor.call_at(
-                services.reactor.now_us() + PATIENCE_US, self._end
+                services.reactor.now_us() + PATIENCE_US, guarded(self._context, self._end)
             )
 
-    def _end(self, error: Exception | None = None) -> None:
+    def _end(self) -> None:
         done, answers = self._done, self._answers
         if done is not None:
             self.cancel()
-            done(error or (answers, self._plan.with_backlog(answers, self._total), self._failed))
+            done((answers, self._plan.with_backlog(answers, self._total), self._failed))

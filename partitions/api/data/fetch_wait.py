@@ -4,11 +4,10 @@ time-out."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sized
-from functools import partial
 from typing import Generic, Protocol, TypeVar
 
 from partitions.api.framework.byte_budget import ByteBudget
-from partitions.api.framework.context import CancellablePending, Failed, R
+from partitions.api.framework.context import CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.leader_confirmation import confirm
 from partitions.replicas.interface import Replica
 from partitions.storage.readers.pool import ReadPool
@@ -29,9 +28,7 @@ Result = tuple[list[_A], int, bool]
 class LongRead(Protocol[_A]):
     """A read that waits for the disk or for its turn: `fetch_plan.Reading`."""
 
-    def start(
-        self, min_bytes: int, address: str, done: Callable[[Result[_A] | Exception], None]
-    ) -> None: ...
+    def start(self, min_bytes: int, address: str, done: Callable[[Result[_A]], None]) -> None: ...
     def hurry(self) -> None: ...
     def look_again(self) -> None: ...
     def cancel(self) -> None: ...
@@ -85,6 +82,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
 
     __slots__ = (
         "_address",
+        "_context",
         "_expired",
         "_held",
         "_is_outdated",
@@ -98,10 +96,17 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
     )
 
     def __init__(
-        self, services: PollServices, plan: Plan[_A, R], min_bytes: int, until_us: int, address: str
+        self,
+        services: PollServices,
+        context: RequestContext,
+        plan: Plan[_A, R],
+        min_bytes: int,
+        until_us: int,
+        address: str,
     ) -> None:
         """`address`: the client's address."""
         super().__init__()
+        self._context = context
         self._address = address
         self._held = TARGET_BYTES * len(plan.targets)
         services.poll_budget.take(self._held, address)
@@ -147,21 +152,24 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
     def _read_again(self) -> None:
         self._scheduled = False
         if not self.done:
-            self._when_sure(self._read)
+            self._read_when_sure()
 
-    def _when_sure(self, go_on: Callable[[], None]) -> None:
-        """Run `go_on` when all doubtful leaders are confirmed or refused; at once if there are
-        none."""
-        doubtful = self._plan.doubtful(self._services.reactor.now_us())
-        if doubtful:
-            confirm(doubtful, partial(self._confirmed, go_on))
-        else:
-            go_on()
+    def _read_when_sure(self) -> None:
+        """Read when all doubtful leaders are confirmed or refused; at once if there are none. It
+        does what `guarded` does, without another call."""
+        try:
+            doubtful = self._plan.doubtful(self._services.reactor.now_us())
+            if doubtful:
+                confirm(doubtful, guarded(self._context, self._confirmed))
+            else:
+                self._read()
+        except Exception as error:
+            self._context.on_fault(self._context.api_key, error)
 
-    def _confirmed(self, go_on: Callable[[], None], lost: set[int]) -> None:
+    def _confirmed(self, lost: set[int]) -> None:
         if not self.done:
             self._plan.refuse(lost)
-            go_on()
+            self._read()
 
     def _read(self) -> None:
         if self._reading is not None:
@@ -169,12 +177,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self._watch_again()
             self._reading.look_again()
             return
-        try:
-            self._plan.refresh()
-            found = self._plan.read()
-        except Exception as error:
-            self._answer_if_enough(error)
-            return
+        self._plan.refresh()
+        found = self._plan.read()
         if isinstance(found, tuple):
             self._answer_if_enough(found)
         else:
@@ -188,12 +192,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             1 if self._expired else self._min_bytes, self._address, self._answer_if_enough
         )
 
-    def _answer_if_enough(self, found: Result[_A] | Exception) -> None:
+    def _answer_if_enough(self, found: Result[_A]) -> None:
         self._reading = None
-        if isinstance(found, Exception):
-            self._release()
-            self.resolve(Failed(found))
-            return
         answers, total, failed = found
         if failed or total >= self._min_bytes or self._expired:
             self._finish(answers)
@@ -210,13 +210,13 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
     def _expire(self) -> None:
         self._expired = True
         if self._reading is not None:
-            self._reading.hurry()
+            guarded(self._context, self._reading.hurry)()
         elif not self.done and not self._scheduled:
-            self._when_sure(self._read)
+            self._read_when_sure()
 
     def _finish(self, answers: list[_A]) -> None:
         self._release()
-        self.resolve_with(lambda: self._plan.body(answers))
+        self.resolve(self._plan.body(answers))
 
     def _release(self) -> None:
         self._unwatch()

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from partitions import wire
 from partitions.api.data.services import DataServices
-from partitions.api.framework.context import Answer, Failed, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_confirmation import confirm, not_confirmed
 from partitions.api.framework.leadership import KAFKAS_FIRST_EPOCH
@@ -178,8 +178,7 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
                 self._look_up(part, failure)
             self.go_on()
         except Exception as error:
-            self.resolve(Failed(error))
-            self.cancel()
+            self._context.on_fault(self._context.api_key, error)
 
     def _look_up(self, part: _Part, failure: ReadFailed | None = None) -> None:
         services, (name, wanted, answer, search) = self._services, part
@@ -375,7 +374,7 @@ def delete_records(
                 check_not_internal(wanted.name)
                 replica = services.leadership.leading_replica(topic, part.partition_index)
                 offset = _trim_offset(replica, part.offset)
-                replica.delete_records(offset, partial(done, answer))
+                replica.delete_records(offset, guarded(context, partial(done, answer)))
                 gather.expect()
                 trimmed.append(f"records:{wanted.name}-{part.partition_index} before {offset}")
             except KafkaError as error:

@@ -19,7 +19,7 @@ from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
 from partitions.api.data.transactional_batches import TransactionalBatches
-from partitions.api.framework.context import Answer, CloseConnection, RequestContext
+from partitions.api.framework.context import Answer, CloseConnection, RequestContext, guarded
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.api.framework.leadership import (
@@ -69,13 +69,16 @@ class _Unfinished:
         self._topic = topic
 
     def done(self, outcome: AppendOutcome) -> None:
-        """The append's callback."""
-        produce = self._produce
-        if outcome.error is not ErrorCode.NONE:
-            produce.note_refused(self._topic.name, self._answer.index, self._header, outcome.error)
-        if not produce.done:
-            produce.fill(self._topic, self._answer, outcome)
-            produce.arrived()
+        """The append's callback. It does what `guarded` does, without another call."""
+        produce, topic = self._produce, self._topic
+        try:
+            if outcome.error is not ErrorCode.NONE:
+                produce.note_refused(topic.name, self._answer.index, self._header, outcome.error)
+            if not produce.done:
+                produce.fill(topic, self._answer, outcome)
+                produce.arrived()
+        except Exception as error:
+            produce.fault(error)
 
 
 class _Produce(Gather[schema.ProduceResponse]):
@@ -117,6 +120,10 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._leaders = LeaderWatch(services.reactor, services.partitions)
         self.failed: str | None = None
         """The last refusal, for acks=0, which has no response."""
+
+    def fault(self, error: Exception) -> None:
+        """End the connection after an unexpected exception."""
+        self._context.on_fault(self._context.api_key, error)
 
     def append_topic(
         self, wanted: schema.TopicProduceData, acks: int
@@ -225,7 +232,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         self.expect()
         append = partial(self._append_checked, topic, replica, memoryview(records), header, acks)
         go_on = partial(self._admitted, append, topic, header, answer)
-        self.transactional.add(replica, header, go_on)
+        self.transactional.add(replica, header, guarded(self._context, go_on))
 
     def _admitted(
         self,
@@ -318,7 +325,7 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.expect()
             if not self._moving:
                 self._late_us = self._services.reactor.now_us() + SUCCESSOR_WAIT_US
-                self._leaders.until(self._late_us, self._check)
+                self._leaders.until(self._late_us, guarded(self._context, self._check))
             self._moving.append((topic, answer))
         else:
             self._hint(topic, answer)
@@ -339,7 +346,7 @@ class _Produce(Gather[schema.ProduceResponse]):
                 self._hint(topic, answer)
                 self.arrived()
         if self._moving:
-            self._leaders.until(self._late_us, self._check)
+            self._leaders.until(self._late_us, guarded(self._context, self._check))
 
     def _hint(self, topic: Topic | None, answer: _Part) -> None:
         """Add the current leader if known; never this broker, which has just refused."""
@@ -385,9 +392,14 @@ def handle(
     if name is not None:
         services.access.require(context, Operation.WRITE, transaction_resource(name))
     produce = _Produce(services, context, name)
-    topics = [produce.append_topic(wanted, acks) for wanted in request.topic_data]
-    if produce.transactional is not None:
-        produce.transactional.ask()
+    try:
+        topics = [produce.append_topic(wanted, acks) for wanted in request.topic_data]
+    except Exception:
+        produce.cancel()
+        raise
+    finally:  # otherwise the producer's next batches would wait behind these for ever
+        if produce.transactional is not None:
+            produce.transactional.ask()
     if acks == NONE:
         if produce.failed is not None:
             # The client expects no response: only a closed connection makes it refresh its

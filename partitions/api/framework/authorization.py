@@ -18,6 +18,7 @@ from partitions.security import (
     topic_resource,
 )
 from partitions.security.authorizer import ResourceKind
+from raftlog.boundary import Boundary
 
 REFUSALS: Final[Mapping[ResourceKind, ErrorCode]] = {
     ResourceKind.TOPIC: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -25,6 +26,7 @@ REFUSALS: Final[Mapping[ResourceKind, ErrorCode]] = {
     ResourceKind.TRANSACTIONAL_ID: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
     ResourceKind.CLUSTER: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
 }
+PLACE: Final = "check of rights"
 NOT_ASKED = -(2**31)
 """In place of authorized operations."""
 
@@ -58,18 +60,33 @@ _GROUP_OPERATIONS = (
 
 @dataclass(slots=True)
 class Access:
-    """Asks the authorizer, and records refusals in the audit log."""
+    """Asks the authorizer, and records refusals in the audit log. A check that fails denies."""
 
     authorizer: Authorizer
     audit: AuditLog
+    boundary: Boundary
 
     def is_allowed(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
         """For responses that omit resources without permission, and for authorized operations."""
-        return self.authorizer.authorize(context, operation, resource)
+        try:
+            return self.authorizer.authorize(context, operation, resource)
+        except Exception as error:
+            self.boundary.contain(PLACE, error)
+            return False
+
+    def is_any_allowed(
+        self, context: RequestContext, operation: Operation, kind: ResourceKind
+    ) -> bool:
+        """Is the operation allowed on some resource of this kind?"""
+        try:
+            return self.authorizer.authorize_any(context, operation, kind)
+        except Exception as error:
+            self.boundary.contain(PLACE, error)
+            return False
 
     def may_access(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
         """For a resource that the client names: a refusal is logged."""
-        allowed = self.authorizer.authorize(context, operation, resource)
+        allowed = self.is_allowed(context, operation, resource)
         if not allowed:
             self.audit.refused(context, operation, resource)
         return allowed
@@ -78,7 +95,7 @@ class Access:
         """Raise the last resource's KafkaError unless the operation is allowed on one of them. The
         refusal is logged."""
         for each in resources:
-            if self.authorizer.authorize(context, operation, each):
+            if self.is_allowed(context, operation, each):
                 return
         self.audit.refused(context, operation, resources[-1])
         raise refusal(operation, resources[-1])

@@ -3,13 +3,14 @@
 A handler is a function `(services, context, request) -> Answer[R]`. The answer is a response `R`,
 an `EncodedBody`, a Pending of one of these, or None when the client expects no response
 (Produce with acks=0). To refuse the whole request it raises KafkaError; to end the
-connection, CloseConnection.
+connection, CloseConnection. A callback that goes on with the request later is `guarded`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeAlias, TypeVar
+from functools import partial
+from typing import NamedTuple, ParamSpec, TypeAlias, TypeVar
 
 from partitions.pending import Pending
 from partitions.security import Principal
@@ -17,6 +18,7 @@ from raftlog.types import Buffer
 
 R = TypeVar("R")
 """The type of a response."""
+P = ParamSpec("P")
 
 
 class RequestContext(NamedTuple):
@@ -33,6 +35,21 @@ class RequestContext(NamedTuple):
     """Number of the request on its connection, from 0."""
     received_us: int
     """Monotonic time at which the request was decoded."""
+    on_fault: Callable[[int, Exception], None]
+    """Takes the API key and an unexpected exception to the boundary, and closes the connection."""
+
+
+def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
+    """`callback`, for the engine, a coordinator or a timer to call. Its exception ends the
+    request's connection, and does not reach them."""
+    return partial(_run_guarded, context, callback)
+
+
+def _run_guarded(context: RequestContext, callback: Callable[..., None], *args: object) -> None:
+    try:
+        callback(*args)
+    except Exception as error:
+        context.on_fault(context.api_key, error)
 
 
 class EncodedBody(NamedTuple):

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
-from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.framework.services import Configs, Controller, ControllerReply
 from partitions.errors import ErrorCode
@@ -141,11 +141,8 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
         return self._body
 
     def _expire(self) -> None:
-        self._fail_all(
-            ErrorCode.REQUEST_TIMED_OUT,
-            "the controller did not respond in time; the request may still take effect",
-        )
-        self.resolve(self._body)
+        text = "the controller did not respond in time; the request may still take effect"
+        self.resolve_with(lambda: self._filled(ControllerReply(ErrorCode.REQUEST_TIMED_OUT, text)))
 
     def _fail_all(self, code: ErrorCode, message: str | None) -> None:
         for answer in self._items.open:
@@ -190,7 +187,8 @@ class ControllerCalls:
             # New partitions have half of the time to elect leaders: the client, whose time-out
             # started earlier, must still receive the response.
             due_us = (self.reactor.now_us() + when_us) // 2
-            self.controller.call(operation, {"items": items.asked, **extra}, call.replied, due_us)
+            replied = guarded(context, call.replied)
+            self.controller.call(operation, {"items": items.asked, **extra}, replied, due_us)
 
         call = ControllerCall(body, items, show, record, self.timeouts, when_us)
         if mutations is None or is_trial or self.mutation_quota(context) is None:
@@ -199,7 +197,8 @@ class ControllerCalls:
             counts = [mutations.partitions(item) for item in items.asked]
             strict = context.api_version >= mutations.strict_since
             user, client_id = context.principal.name, context.client_id or ""
-            self.controller.use_mutations(user, client_id, counts, strict, partial(call.limit, ask))
+            limit = guarded(context, partial(call.limit, ask))
+            self.controller.use_mutations(user, client_id, counts, strict, limit)
         return call
 
     def mutation_quota(self, context: RequestContext) -> Allowance | None:

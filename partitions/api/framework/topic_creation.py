@@ -13,6 +13,7 @@ from partitions.api.framework.context import RequestContext
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.services import ControllerReply, ItemOutcome
 from partitions.errors import ErrorCode
+from raftlog.boundary import boundary_of
 
 log = structlog.get_logger()
 
@@ -78,7 +79,7 @@ class TopicCreation:
         names = [topic["name"] for topic in topics]
         self._making.update(names)
 
-        def replied(reply: ControllerReply) -> None:
+        def note(reply: ControllerReply) -> None:
             outcomes: Sequence[ItemOutcome | ControllerReply] = reply.items
             if reply.error is not ErrorCode.NONE:
                 outcomes = [reply] * len(topics)
@@ -88,6 +89,9 @@ class TopicCreation:
                 if outcome.error not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
                     refused(name, outcome.message or outcome.error.name)
                     self._log(name, outcome, self._calls.reactor.now_us())
+
+        def replied(reply: ControllerReply) -> None:
+            boundary_of(self._calls.reactor).run("request CREATE_TOPICS", note, reply)
             self._making.difference_update(names)
             done()
 

@@ -15,6 +15,7 @@ from partitions.api.framework.context import (
     CloseConnection,
     R,
     RequestContext,
+    guarded,
 )
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -91,7 +92,7 @@ class _Check(CancellablePending[_Reply]):
         self._services = services
         self._context = context
         self._refusal: _Refusal[_Reply] | None = None
-        outcome.then(self._answer)
+        outcome.then(guarded(context, self._answer))
 
     def _answer(self, outcome: Outcome) -> None:
         if self.done:

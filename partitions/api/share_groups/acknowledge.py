@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import asked_topic
 from partitions.api.share_groups.services import ShareServices
@@ -128,7 +128,7 @@ def acknowledge(
         if led is None:
             text = "the member has no locks: it has not read from this leader"
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, text)
-        led.acknowledge(name[1], found, written)
+        led.acknowledge(name[1], found, guarded(context, written))
     except KafkaError as error:
         done(error.with_traceback(None))
 

@@ -11,7 +11,13 @@ from collections.abc import Callable
 from functools import partial
 
 from partitions.api.data.fetch_wait import FetchWait
-from partitions.api.framework.context import Answer, CancellablePending, Failed, RequestContext
+from partitions.api.framework.context import (
+    Answer,
+    CancellablePending,
+    Failed,
+    RequestContext,
+    guarded,
+)
 from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.acknowledge import (
     TIMEOUT_US,
@@ -142,21 +148,17 @@ class _Acknowledging(CancellablePending[_Response]):
             self._timeout.cancel()
             self._go_on()
 
-    def begin(self, timeouts: Timeouts, until_us: int) -> None:
+    def begin(self, context: RequestContext, timeouts: Timeouts, until_us: int) -> None:
         """Everything is expected. Some may have arrived."""
         if self._missing:
-            self._timeout = timeouts.add(until_us, self._go_on)
+            self._timeout = timeouts.add(until_us, guarded(context, self._go_on))
         else:
             self._go_on()
 
     def _go_on(self) -> None:
         if self.done or self._pending is not None:
             return
-        fetched: _Fetched | Failed
-        try:
-            fetched = self._fetch()
-        except Exception as error:
-            fetched = Failed(error)
+        fetched = self._fetch()
         if isinstance(fetched, CancellablePending):
             self._pending = fetched
             fetched.then(self._end)
@@ -211,7 +213,7 @@ def _acknowledge(
         answer.expect(place)
         done = partial(answer.acknowledged, place)
         acknowledge(services, context, name, request.is_renew_ack, topic_id, part, done)
-    answer.begin(services.timeouts, context.received_us + TIMEOUT_US)
+    answer.begin(context, services.timeouts, context.received_us + TIMEOUT_US)
     return answer
 
 
@@ -343,13 +345,13 @@ def _fetch(
     wait_ms = 0 if is_short or not request.max_records else _wait_ms(request)
     until_us = context.received_us + 1000 * wait_ms
     if services.readers.turns.is_over:
-        wait = FetchWait(services, plan, 1, until_us, address)
+        wait = FetchWait(services, context, plan, 1, until_us, address)
         wait.check_in_turn()
         return wait
     answers, total, failed = plan.read()
     if total or failed or not wait_ms:
         return plan.body(answers)
-    return FetchWait(services, plan, 1, until_us, address)
+    return FetchWait(services, context, plan, 1, until_us, address)
 
 
 def _part(number: int) -> _Part:

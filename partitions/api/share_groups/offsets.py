@@ -15,7 +15,7 @@ from typing import Generic
 from metadata.cluster.image import Topic
 from partitions.api.consumer_groups.membership import VisibleTopics, find_coordinator
 from partitions.api.consumer_groups.offset_commit import topic_fault
-from partitions.api.framework.context import Answer, R, RequestContext
+from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.coordinator import Coordinator
@@ -65,7 +65,7 @@ def describe(
             group.topics = describe_topics(services, context, wanted, states)
         gather.arrived()
         if waiting and not gather.done:
-            services.reactor.call_soon(waiting.popleft())
+            services.reactor.call_soon(guarded(context, waiting.popleft()))
 
     for wanted in request.groups:
         group = _Group(group_id=wanted.group_id, error_code=ErrorCode.REQUEST_TIMED_OUT.value)
@@ -77,7 +77,7 @@ def describe(
             group.error_code, group.error_message = error.code.value, error.message
             continue
         gather.expect()
-        done = partial(found, wanted, group)
+        done = guarded(context, partial(found, wanted, group))
         waiting.append(partial(services.share_groups.states.of_group, wanted.group_id, done))
     first = [waiting.popleft() for _ in range(min(ASKED_AT_ONCE_MAX, len(waiting)))]
     for ask in first:  # an answer may come at once, and take the next one
@@ -180,7 +180,8 @@ class _Change(Generic[R]):
         if error:
             caught_up(False)
         else:
-            services.share_state_topic.ensure(lambda: services.catch_up(caught_up))
+            go_on = guarded(self._context, caught_up)
+            services.share_state_topic.ensure(lambda: services.catch_up(go_on))
 
     def answer(self, body: R) -> Answer[R]:
         """`body`, when it has all its parts."""
@@ -204,7 +205,7 @@ class _Change(Generic[R]):
         def written(error: ErrorCode) -> None:
             again_us = reactor.now_us() + AGAIN_US
             if error in NOT_READY and again_us + AGAIN_US < self._context.received_us + TIMEOUT_US:
-                reactor.call_at(again_us, partial(self.write, change, done))
+                reactor.call_at(again_us, guarded(self._context, partial(self.write, change, done)))
             else:
                 done(error)
 
@@ -213,7 +214,7 @@ class _Change(Generic[R]):
         except KafkaError as refused:
             done(refused.code)
         else:
-            change(written)
+            change(guarded(self._context, written))
 
 
 def alter(
@@ -243,9 +244,8 @@ def alter(
                 begin_at = services.share_groups.states.begin_at
                 change.write(partial(begin_at, key, each.start_offset), done)
 
-    coordinator.create(
-        Share, group_id, VisibleTopics(services, context), partial(change.prepare, begin)
-    )
+    prepare = guarded(context, partial(change.prepare, begin))
+    coordinator.create(Share, group_id, VisibleTopics(services, context), prepare)
     return change.answer(altering.AlterShareGroupOffsetsResponse(responses=answers))
 
 

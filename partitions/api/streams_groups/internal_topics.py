@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.framework.context import RequestContext
+from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.topic_creation import BY_DEFAULT, MAKING_MAX, TopicCreation, new_topic
 from partitions.coordinators.groups.streams.topology import InternalTopic
@@ -64,7 +64,7 @@ class StreamsTopics:
                 self._begin(context, wanted)
 
         if wanted:
-            services.catch_up(caught_up)
+            services.catch_up(guarded(context, caught_up))
         reasons = [f"{name}: {reason}" for name, reason in list(refused.items())[:SHOWN]]
         return f"; cannot create {', '.join(reasons)}" if reasons else ""
 

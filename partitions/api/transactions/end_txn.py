@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
@@ -38,5 +38,5 @@ def handle(
 
     gather.expect()
     producer = Producer(request.producer_id, request.producer_epoch)
-    coordinator.end(name, producer, request.committed, version, done)
+    coordinator.end(name, producer, request.committed, version, guarded(context, done))
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

@@ -6,7 +6,7 @@ with the same transactional id, and aborts their open transaction.
 
 from __future__ import annotations
 
-from partitions.api.framework.context import Answer, CancellablePending, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, RequestContext, guarded
 from partitions.api.framework.services import ProducerIdReply
 from partitions.api.transactions.errors import shown
 from partitions.api.transactions.services import TransactionServices
@@ -57,14 +57,14 @@ def handle(
     name, timeout_ms = request.transactional_id, request.transaction_timeout
     if name is not None:
         services.access.require(context, Operation.WRITE, transaction_resource(name))
-    elif not services.access.authorizer.authorize_any(context, Operation.WRITE, ResourceKind.TOPIC):
+    elif not services.access.is_any_allowed(context, Operation.WRITE, ResourceKind.TOPIC):
         # Who may write to any topic may do so idempotently, the default of most clients (KIP-679).
         services.access.require(context, Operation.IDEMPOTENT_WRITE, CLUSTER)
     expected = Producer(request.producer_id, request.producer_epoch)
     if (expected.id < 0) != (expected.epoch < 0):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "producer_id and producer_epoch do not match")
     if name is None:
-        services.controller.allocate_producer_id(allocation.allocated)
+        services.controller.allocate_producer_id(guarded(context, allocation.allocated))
         return allocation
     if not name:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "transactional_id is empty")
@@ -75,7 +75,7 @@ def handle(
             f"{services.settings.transaction_timeout_ms_max}",
         )
     coordinator = services.transactions.find(name)
-    coordinator.init_producer(name, timeout_ms, expected, allocation.answered)
+    coordinator.init_producer(name, timeout_ms, expected, guarded(context, allocation.answered))
     return allocation
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from partitions import wire
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
@@ -48,7 +48,7 @@ def add(
         gather.arrived()
 
     gather.expect()
-    coordinator.add_partitions(name, producer, faults, done)
+    coordinator.add_partitions(name, producer, faults, guarded(context, done))
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
@@ -123,11 +123,12 @@ def add_offsets(
             return
         try:
             coordinator = services.transactions.find(name)
-            coordinator.add_partitions(name, producer, [(CONSUMER_OFFSETS, partition)], done)
+            places = [(CONSUMER_OFFSETS, partition)]
+            coordinator.add_partitions(name, producer, places, guarded(context, done))
         except KafkaError as error:
             done(error.code)
 
     gather.expect()
     # A producer looks for the group's coordinator after this, and there may be no consumer yet.
-    services.offsets_topic.ensure(add_partition)
+    services.offsets_topic.ensure(guarded(context, add_partition))
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
@@ -44,7 +44,7 @@ def handle(
             for answer in topic.partitions:
                 gather.expect()
                 place = (topic.name, answer.partition_index)
-                services.markers.write(place, end, partial(done, answer))
+                services.markers.write(place, end, guarded(context, partial(done, answer)))
     producers = {marker.producer_id for marker in request.markers}
     services.access.audit.changed(context, [(f"producer:{each}", "STARTED") for each in producers])
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

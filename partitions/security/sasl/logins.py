@@ -16,12 +16,14 @@ from partitions.pending import Pending
 from partitions.security.authorizer import Principal
 from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
 from partitions.security.sasl.login import Login, LoginRules, Step
+from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
 
 if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import Keys
 
+PLACE: Final = "login"
 LOGIN_US_MAX: Final = 30_000_000
 """Time for a connection's first login."""
 CHECK_DELAY_US: Final = 1_000_000
@@ -129,11 +131,18 @@ class Logins:
             pending.resolve(result)
             return
         try:
-            step = opened.login.proceed(result, self._reactor.wall_ms())
+            step = self._advance(opened, opened.login.proceed(result, self._reactor.wall_ms()))
         except LoginFailed as error:
             pending.resolve(error)
+        except Exception as bug:
+            pending.resolve(self.not_checked(bug))
         else:
-            pending.resolve(self._advance(opened, step))
+            pending.resolve(step)
+
+    def not_checked(self, error: Exception) -> NotReady:
+        """The outcome of a login whose check has raised an unexpected exception."""
+        boundary_of(self._reactor).contain(PLACE, error)
+        return NotReady(f"the login could not be checked: {type(error).__name__}")
 
     def _advance(self, opened: OpenLogin, step: Step) -> Step:
         if step.done:
@@ -169,8 +178,11 @@ class Logins:
     def _check(self) -> None:
         self._checks = False
         for opened in list(self._open.values()):
-            if not opened.login.is_valid():
-                opened.connection.end("the password or key of its user has changed")
+            try:
+                if not opened.login.is_valid():
+                    opened.connection.end("the password or key of its user has changed")
+            except Exception as error:
+                opened.connection.end(str(self.not_checked(error)))
 
     def _set_timeout(self, opened: OpenLogin, after_us: int, act: Callable[[], None]) -> None:
         self._clear_timeout(opened)

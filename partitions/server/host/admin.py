@@ -11,18 +11,18 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable
 
-import structlog
 import trio
 
 from partitions.ops import http
 from partitions.ops.endpoints import Answer, refusal
+from raftlog.boundary import Boundary
 from raftlog.host import Complaints
 from raftlog.host.accepting import Newcomers, accept
+from raftlog.host.faults import plain_boundary
 from raftlog.host.tls_context import TlsContext
 from raftlog.host.tls_session import explain
 
-log = structlog.get_logger()
-
+PLACE = "admin port"
 CONNECTIONS_MAX = 16
 """Limit of connections; for further ones, the oldest are closed."""
 REQUEST_S = 5.0
@@ -45,12 +45,14 @@ class AdminPort:
         lines: Complaints,
         request_s: float = REQUEST_S,
         tls: TlsContext | None = None,
+        boundary: Boundary | None = None,
     ) -> None:
         """`respond` answers a request; `request_s` is the time-out for
         receiving it."""
         self._sock = sock
         self._respond = respond
         self._lines = lines
+        self._boundary = boundary or plain_boundary()
         self._request_s = request_s
         self._tls = tls
         self._newcomers = Newcomers(CONNECTIONS_MAX)
@@ -84,14 +86,13 @@ class AdminPort:
             if isinstance(error.__cause__, ssl.SSLError):  # otherwise, the client has left
                 reason = explain(error.__cause__)
                 self._lines.warning("admin connection refused", peer=peer, reason=reason)
-        except Exception as error:  # no error here may end the broker
-            log.error("the admin port failed", exc_info=error)
+        except Exception as error:
+            self._boundary.contain(PLACE, error)
         finally:
             plain.socket.close()
 
     async def _response(self, request: http.Request | http.Refused) -> bytes:
-        """The complete response; an exception becomes an error response, and the broker
-        continues."""
+        """The complete response; an exception becomes an error response."""
         try:
             if isinstance(request, http.Refused):
                 answer = refusal(request)
@@ -102,7 +103,7 @@ class AdminPort:
                 body.append(piece)
                 await trio.lowlevel.checkpoint()
         except Exception as error:
-            log.error("a request at the admin port failed", exc_info=error)
+            self._boundary.contain(PLACE, error)
             answer = refusal(http.Refused(500, "see the broker's log"))
             body = list(answer.body)
         more = {"Allow": "GET"} if answer.status == 405 else {}

@@ -15,7 +15,8 @@ import structlog
 
 from partitions.security.quotas import ConnectionRates, Quotas
 from partitions.server.session import SessionStatistics
-from raftlog.seams import Reactor, Timer
+from raftlog.boundary import Duty
+from raftlog.seams import Reactor
 
 log = structlog.get_logger()
 
@@ -64,7 +65,7 @@ class Connections:
 
     def __init__(self, reactor: Reactor, limits: ConnectionLimits) -> None:
         self._reactor = reactor
-        self._timer: Timer | None = None
+        self._idle = Duty(reactor, "idle connections", self._check)
         """The next check, while there are connections."""
         self._rates = ConnectionRates()
         self.set_limits(limits)
@@ -82,9 +83,8 @@ class Connections:
         self.limits = limits
         self._rates.update(limits.quotas, limits.per_second, limits.saved_us)
         self._check_us = max(LOOK_US_MIN, limits.idle_us // CHECKS_PER_IDLE_TIME)
-        if self._timer is not None:
-            self._timer.cancel()
-            self._next()
+        if self._idle.is_due:
+            self._idle.after(self._check_us)
 
     @property
     def present(self) -> int:
@@ -158,16 +158,13 @@ class Connections:
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
         """Close `connection` when it is idle; returns a function that stops watching it."""
         self._seen[connection] = _Seen(0, self._reactor.now_us())
-        if self._timer is None:
-            self._next()
+        if not self._idle.is_due:
+            self._idle.after(self._check_us)
         return lambda: self._forget(connection)
 
     def _forget(self, connection: WatchedConnection) -> None:
         self._seen.pop(connection, None)
         self._stop_awaiting(connection)
-
-    def _next(self) -> None:
-        self._timer = self._reactor.call_at(self._reactor.now_us() + self._check_us, self._check)
 
     def _check(self) -> None:
         now = self._reactor.now_us()
@@ -176,9 +173,8 @@ class Connections:
         for connection in idle:
             del self._seen[connection]
             connection.close(reason)
-        self._timer = None
         if self._seen:
-            self._next()
+            self._idle.after(self._check_us)
 
     def _is_idle(self, connection: WatchedConnection, now: int) -> bool:
         now_at = connection.statistics()

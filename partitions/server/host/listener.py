@@ -19,6 +19,7 @@ from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.server.session import Session, SessionStatistics
 from raftlog import system
+from raftlog.boundary import boundary_of
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
 from raftlog.host.accepting import accept
@@ -50,7 +51,7 @@ class Pump:
     def _run(self) -> None:
         ready, self._ready = self._ready, []
         for connection in ready:
-            connection.pump()
+            connection.pump_guarded()
 
 
 class Shared(NamedTuple):
@@ -162,8 +163,11 @@ class Connection:
             self.stream.resume()
 
     def _hung_up(self) -> None:
-        self.session.hung_up()
-        self.pump()
+        try:
+            self.session.hung_up()
+        except Exception as error:
+            self.session.broken("connection", error)
+        self.pump_guarded()
 
     def consume(self, view: memoryview) -> tuple[int, int]:
         """Implements `stream.Consume` with the session."""
@@ -220,6 +224,14 @@ class Connection:
             self.stream.close()
         elif session.wants_read:
             self._resume()
+
+    def pump_guarded(self) -> None:
+        """`pump`, outside of the connection's task."""
+        try:
+            self.pump()
+        except Exception as error:
+            self.stream.close()
+            self.session.broken("connection", error)
 
     def ended(self) -> None:
         """The stream has ended."""
@@ -308,6 +320,9 @@ class Listener:
                 forget()
                 forget_too()
                 connection.ended()
+        except Exception as error:
+            sock.close()
+            boundary_of(self._services.reactor).contain("connection", error)
         finally:
             self._shared.connections.closed(peer.rpartition(":")[0])
 

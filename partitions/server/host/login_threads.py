@@ -5,15 +5,12 @@ from __future__ import annotations
 from functools import partial
 from typing import Final, NoReturn
 
-import structlog
 import trio
 
 from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
 from partitions.security.sasl.logins import Done, Logins
 from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
-
-log = structlog.get_logger()
 
 THREADS_MAX: Final = 16
 CHECK_S: Final = 10.0
@@ -29,9 +26,14 @@ async def run_checks(logins: Logins, reactor: Reactor) -> NoReturn:
         result = NotReady(f"the login could not be checked within {CHECK_S:g} s")
         with trio.move_on_after(CHECK_S):
             try:
-                result = await in_thread(partial(_result, check), threads)
+                found = await in_thread(partial(_result, check), threads)
             except OSError as error:
                 result = NotReady(f"the login could not be checked: {error.strerror}")
+            else:
+                if isinstance(found, bytes | Accepted | LoginFailed | NotReady):
+                    result = found
+                else:
+                    result = logins.not_checked(found)
         reactor.call_soon(partial(done, result))
 
     async with trio.open_nursery() as nursery:
@@ -39,11 +41,8 @@ async def run_checks(logins: Logins, reactor: Reactor) -> NoReturn:
         await trio.sleep_forever()
 
 
-def _result(check: Blocking) -> bytes | Accepted | LoginFailed | NotReady:
+def _result(check: Blocking) -> bytes | Accepted | Exception:
     try:
         return check.run()
-    except (LoginFailed, NotReady) as error:
-        return error
     except Exception as error:
-        log.exception("a login could not be checked")
-        return NotReady(f"the login could not be checked: {type(error).__name__}")
+        return error

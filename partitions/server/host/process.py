@@ -55,11 +55,13 @@ from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from raftlog import system
 from raftlog.addresses import split
+from raftlog.boundary import Boundary
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
 from raftlog.engine.references import PARALLEL_SYNCS
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor
+from raftlog.host.faults import keep_running
 from raftlog.host.loop_watch import LoopWatch
 from raftlog.host.parallel import ParallelJobs
 from raftlog.host.peer_listener import listen, make_mesh
@@ -150,10 +152,10 @@ class _Process:
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
         broker = self._make_broker(self._addresses(sockets, peer_socket), reactor, mesh, compactor)
         limits, room = self._limit_memory(broker)
-        descriptors = self._descriptors
-        connections = Connections(reactor, _connection_limits(broker, descriptors))
+        descriptors, boundary = self._descriptors, broker.engine.boundary
+        connections = Connections(broker.engine.reactor, _connection_limits(broker, descriptors))
         broker.metadata.watch(partial(_follow_limits, broker, descriptors, connections))
-        stalls = StallDetector(reactor, room, broker.sessions.response_budget)
+        stalls = StallDetector(broker.engine.reactor, room, broker.sessions.response_budget)
         counters = RequestCounters()
         shared = Shared(room, Pump(reactor), connections, stalls, lines)
         sources = _sources(broker, counters, room, connections)
@@ -169,10 +171,12 @@ class _Process:
                 await nursery.start(reactor.run)
                 await nursery.start(compactor.run)
                 nursery.start_soon(mesh.run)
-                nursery.start_soon(self._tls.follow_files)
-                nursery.start_soon(descriptors.follow, partial(_descriptor_needs, broker))
+                nursery.start_soon(keep_running, boundary, "certificates", self._tls.follow_files)
+                follow = partial(descriptors.follow, partial(_descriptor_needs, broker))
+                nursery.start_soon(keep_running, boundary, "descriptors", follow)
                 if (sock := optional["admin"]) is not None:
-                    nursery.start_soon(_admin_port(sock, sources, lines, self._tls.admin).run)
+                    admin = _admin_port(sock, sources, lines, self._tls.admin, boundary)
+                    nursery.start_soon(admin.run)
                 about = (broker.store, properties.cluster_id, settings, mesh, lines, self._tls)
                 serve = partial(serve_store, connections_max=descriptors.budget.store_clients)
                 ports = optional["store"], optional["etcd"]
@@ -198,7 +202,7 @@ class _Process:
         broker = Broker(*about, self._fs, reactor, mesh, dial, compactor, self.die, *limits)
         mesh.events = broker
         broker.engine.wal.run_all = ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all
-        LeadershipLog(reactor, broker.me.node, broker.metadata, broker.leader_notices)
+        LeadershipLog(broker.engine.reactor, broker.me.node, broker.metadata, broker.leader_notices)
         dial(broker.peers.known)
         return broker
 
@@ -314,12 +318,16 @@ def _sources(
 
 
 def _admin_port(
-    sock: socket.socket, sources: Sources, lines: Complaints, tls: TlsContext | None
+    sock: socket.socket,
+    sources: Sources,
+    lines: Complaints,
+    tls: TlsContext | None,
+    boundary: Boundary,
 ) -> AdminPort:
     async def respond(request: Request) -> Answer:
         return answer(sources, request)
 
-    return AdminPort(sock, respond, lines, tls=tls)
+    return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)
 
 
 def _descriptor_needs(broker: Broker) -> tuple[int, int, bool]:
@@ -372,7 +380,8 @@ async def _listen_when_ready(
     log.info("serving clients", node=broker.me.node)
     notifier.ready("serving clients")
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(fetch_keys, broker.sessions.logins.key_sets())
+        fetch = partial(fetch_keys, broker.sessions.logins.key_sets())
+        nursery.start_soon(keep_running, broker.engine.boundary, "keys of OAUTHBEARER", fetch)
         nursery.start_soon(run_checks, broker.sessions.logins, reactor)
         for listener in listeners:
             nursery.start_soon(listener.run)

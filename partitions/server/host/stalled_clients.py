@@ -12,6 +12,7 @@ from typing import NamedTuple, Protocol
 
 from partitions.api import ByteBudget
 from partitions.server.request_budget import RequestBudget
+from raftlog.boundary import Duty
 from raftlog.seams import Reactor
 
 CHECK_US = 2_000_000
@@ -59,29 +60,24 @@ class StallDetector:
     ) -> None:
         """`check_us`: the interval of checks; a stalled connection is closed after one to two of
         them."""
-        self._reactor = reactor
         self._requests = requests
         self._responses = responses
         self._check_us = check_us
         self._before: dict[WatchedConnection, Progress | None] = {}
         """The progress at the last check; None if the connection is newer, or no other one
         waited."""
-        self._watching = False
+        self._duty = Duty(reactor, "stalled connections", self._check)
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
         """Close `connection` if it stalls while others wait; returns a function that stops watching
         it."""
         self._before[connection] = None
-        if not self._watching:
-            self._watching = True
-            self._next()
+        if not self._duty.is_due:
+            self._duty.after(self._check_us)
         return lambda: self._forget(connection)
 
     def _forget(self, connection: WatchedConnection) -> None:
         self._before.pop(connection, None)
-
-    def _next(self) -> None:
-        self._reactor.call_at(self._reactor.now_us() + self._check_us, self._check)
 
     def _check(self) -> None:
         requests_contended, responses_contended = (
@@ -102,9 +98,7 @@ class StallDetector:
                 del self._before[connection]
                 connection.close(f"{reason} in {self._check_us / 1e6:g} s while others wait")
         if self._before:
-            self._next()
-        else:
-            self._watching = False
+            self._duty.after(self._check_us)
 
     def _least(self, address: str) -> int | None:
         """The `least` argument of `_stall` for this address."""

@@ -9,21 +9,23 @@ from typing import Any
 from partitions import wire
 from partitions.api.registry import Handler
 from partitions.server import RequestBudget, Session, SessionLimits
+from raftlog.boundary import Boundary, Fault, boundary_of
 from tests.partitions.api.fakes import FakeServices
 
 
 class Lines:
     """Collects log lines."""
 
-    def __init__(self) -> None:
+    def __init__(self, boundary: Boundary) -> None:
         self.warnings: list[dict[str, Any]] = []
-        self.errors: list[dict[str, Any]] = []
+        self._boundary = boundary
 
     def warning(self, event: str, *, peer: str, **values: Any) -> None:
         self.warnings.append({"event": event, "peer": peer, **values})
 
-    def error(self, event: str, *, peer: str, **values: Any) -> None:
-        self.errors.append({"event": event, "peer": peer, **values})
+    @property
+    def errors(self) -> list[Fault]:
+        return self._boundary.faults()
 
 
 class Client:
@@ -43,7 +45,7 @@ class Client:
     ) -> None:
         """`handlers` replace those of the broker."""
         self.services = services
-        self.log = Lines()
+        self.log = Lines(boundary_of(services.sessions.reactor))
         self.wakes = 0
         self.session = Session(
             replace(services.sessions, handlers={**services.sessions.handlers, **(handlers or {})}),

@@ -56,6 +56,7 @@ from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
+from raftlog.boundary import Boundary
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.types import Buffer, ReplicaId
 
@@ -75,6 +76,7 @@ class ManualReactor:
 
     def __init__(self) -> None:
         self.random = Random(1)
+        self.boundary = Boundary(self.now_us, strict=True)
         self._now = 1_000_000
         self._heap: list[tuple[int, int, ManualTimer]] = []
         self._soon: list[Callable[[], None]] = []

@@ -10,6 +10,7 @@ from partitions import wire
 from partitions.api import (
     APIS,
     BY_KEY,
+    READS,
     Api,
     ProducerIdReply,
 )
@@ -17,6 +18,7 @@ from partitions.api.framework.authorization import REFUSALS
 from partitions.api.rights import RIGHTS, Right
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import AllowAll, Caller, Operation, Resource, ResourceKind
+from raftlog.boundary import watching
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing
 from tests.partitions.api.ordinary import EVERY_VERSION, IDS, broker, complete, error_codes, request
@@ -123,16 +125,27 @@ def test_every_version_answers_without_error(api: Api, version: int) -> None:
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)
 def test_every_version_can_refuse(api: Api, version: int) -> None:
-    """An unforeseen failure is told in every version, once per item where there are items."""
+    """A refusal is told in every version, once per item where there are items."""
 
-    def broken(*_: Any) -> Any:
-        raise ZeroDivisionError
+    def refuses(*_: Any) -> Any:
+        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR, "no")
 
     services, topic_id = broker()
-    client = Client(services, handlers={api.key: broken})
-    body = client.ask(api.key, version, request(api.key, version, topic_id))
-    assert len(client.log.errors) == 1
-    assert -1 in error_codes(body)
+    client = Client(services, handlers={api.key: refuses})
+    assert -1 in error_codes(client.ask(api.key, version, request(api.key, version, topic_id)))
+
+
+@pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
+def test_after_a_bug_only_a_read_is_answered(api: Api) -> None:
+    """Any error code could be taken as "not written"."""
+    services, topic_id = broker()
+    client = Client(services, handlers={api.key: lambda *_: 1 / 0})
+    with watching(expected=f"request {api.key.name}") as seen:
+        client.send(api.key, api.last, request(api.key, api.last, topic_id))
+    assert len(seen) == 1
+    told = [-1 in error_codes(body) for _, body in client.receive()]
+    assert told == ([True] if api.key in READS else [])
+    assert (client.session.close_reason is None) == (api.key in READS)
 
 
 class Asked(AllowAll):

@@ -15,7 +15,7 @@ class Rig:
         self.reactor = ManualReactor()
         self.interval_us = HOUR_US
         self.done = 0
-        self.every = PeriodicJob(self.reactor, lambda: self.interval_us, self._do)
+        self.every = PeriodicJob(self.reactor, "test", lambda: self.interval_us, self._do)
 
     def _do(self) -> None:
         self.done += 1

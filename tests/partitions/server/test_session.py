@@ -10,9 +10,11 @@ import pytest
 
 from partitions import wire
 from partitions.api import BY_KEY, CancellablePending, EncodedBody, Failed
+from partitions.errors import ErrorCode
 from partitions.pending import Pending
 from partitions.server import RequestBudget, SessionLimits
 from partitions.wire import ApiKey
+from raftlog.boundary import watching
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.groupkit import commit_request
@@ -372,24 +374,35 @@ def test_the_brokers_budget_counts_what_is_unsent(services: FakeServices) -> Non
 # --- faults
 
 
-def test_an_unforeseen_exception_is_an_error_response(
+def test_an_exception_after_a_proposal_closes_without_a_response(services: FakeServices) -> None:
+    first, second = services.add_topic("t", 2)
+    second.refusal = ZeroDivisionError("a bug")
+    client = Client(services)
+    with watching(expected="request PRODUCE") as seen:
+        client.send(0, 9, produce(("t", 0, batch()), ("t", 1, batch())))
+    first.commit()
+    assert first.high_watermark > 0
+    assert isinstance(seen[0].error, ZeroDivisionError)
+    assert client.session.close_reason is not None
+    assert client.receive() == []
+
+
+def test_an_exception_in_a_check_of_rights_denies(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    replica.refusal = ZeroDivisionError("a bug")
-    client = Client(services)
-    response = client.ask(0, 9, produce(("t", 0, batch())))
-    assert response.responses[0].partition_responses[0].error_code == -1
-    (line,) = client.log.errors
-    assert line["api"] == "PRODUCE"
-    assert isinstance(line["exc_info"], ZeroDivisionError)
-    assert client.session.wants_read
+    services.access.authorizer = None
+    with watching(expected="check of rights"):
+        response = Client(services).ask(0, 9, produce(("t", 0, batch())))
+    code = response.responses[0].partition_responses[0].error_code
+    assert code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 def test_a_failure_while_waiting_closes(services: FakeServices) -> None:
     pending: Pending[Any] = Pending()
     client = Client(services, handlers={60: lambda *_: pending})
     client.send(60, 0, describe_cluster())
-    pending.resolve(Failed(OSError("disk")))
+    with watching(expected="request DESCRIBE_CLUSTER"):
+        pending.resolve(Failed(OSError("disk")))
     assert client.session.close_reason is not None
     assert client.wakes == 1, "the host has a connection to close"
     assert len(client.log.errors) == 1
@@ -397,8 +410,9 @@ def test_a_failure_while_waiting_closes(services: FakeServices) -> None:
 
 def test_a_response_that_cannot_be_encoded_closes(services: FakeServices) -> None:
     client = Client(services, handlers={60: lambda *_: "nonsense"})
-    client.send(60, 0, describe_cluster())
-    assert "could not be encoded" in str(client.session.close_reason)
+    with watching(expected="request DESCRIBE_CLUSTER"):
+        client.send(60, 0, describe_cluster())
+    assert "unexpected" in str(client.session.close_reason)
     assert len(client.log.errors) == 1
 
 

@@ -10,6 +10,7 @@ from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
 from partitions.errors import ErrorCode
 from partitions.security import Operation
+from raftlog.boundary import watching
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing, Denying, FakeServices
 
@@ -141,7 +142,8 @@ def test_creating_needs_permission(services: FakeServices) -> None:
 def test_a_reply_of_the_wrong_length_is_a_bug_that_closes(services: FakeServices) -> None:
     client = Client(services)
     client.send(19, 7, create(topic("a"), topic("b")))
-    reply(services, DONE)
+    with watching(expected="request CREATE_TOPICS"):
+        reply(services, DONE)
     assert client.session.close_reason is not None
     assert len(client.log.errors) == 1
 

@@ -10,6 +10,7 @@ from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import EpochEnd
 from partitions.security import Operation
+from raftlog.boundary import watching
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeReplica, FakeServices
 from tests.partitions.api.requests import fetch
@@ -183,9 +184,10 @@ def test_a_disk_that_fails_while_waiting_costs_the_connection(
     client.send(1, 12, fetch(("t", 0, 0)))
     replica.read = failing  # type: ignore[method-assign]
     replica.store(1)
-    services.reactor.settle()
+    with watching(expected="request FETCH") as seen:
+        services.reactor.settle()
     assert client.session.close_reason is not None
-    assert isinstance(client.log.errors[0]["exc_info"], OSError)
+    assert isinstance(seen[0].error, OSError)
     assert not replica.watchers
 
 

@@ -1,0 +1,34 @@
+"""Where the boundary of a fault runs in a broker, beside Raft's own modules (`raftlog.boundary`).
+
+An exception that passes through a protected module ends the process, unless all its functions there
+are named as reads. So a function that is missing here errs on the safe side.
+"""
+
+from __future__ import annotations
+
+from partitions.errors import KafkaError
+from raftlog.boundary import Boundary
+
+_COORDINATOR_READS = frozenset(
+    {"all", "at", "by_state", "find", "node_of", "nodes", "partition_for", "partition_of"}
+    | {"describe", "get", "ids", "is_unstable", "offsets", "or_empty", "state"}
+)
+_LOG_READS = frozenset(
+    {"aborted_between", "compactable", "has_garbage", "retention_target"}
+    | {"local_retention_target", "next_sealed", "upload_lag"}
+)
+
+
+def protect_state(boundary: Boundary) -> None:
+    """Name the modules whose state must never be left half changed."""
+    boundary.deliberate(KafkaError)
+    # The logs of partitions.
+    boundary.protect("partitions.storage.log", but=_LOG_READS)
+    boundary.exempt("partitions.storage.log.contents", "partitions.storage.log.fetching")
+    boundary.protect("partitions.storage.states.producers", but={"check", "state", "states"})
+    boundary.protect("partitions.storage.compaction.adoption", but={"compactable"})
+    boundary.protect("partitions.storage.tables.repair", but={"find", "repair_of"})
+    # The metadata: its apply, with all that watches it, and the controller's pending image.
+    boundary.protect("metadata.cluster.machine")
+    boundary.protect("metadata.quorum.proposals", but={"decide"})
+    boundary.protect("partitions.coordinators", but=_COORDINATOR_READS)
