@@ -1,7 +1,8 @@
 """Configures the log of a broker or a store: one event per line, as text or JSON.
 
-A line that cannot be written (a full disk, a closed pipe) is dropped. Logging must never raise,
-because the caller may be in the middle of a write to the write-ahead log.
+A line that cannot be written (a full disk, a closed pipe, a reader that stalls) is dropped. Logging
+must neither raise nor wait, because the caller may be in the middle of a write to the write-ahead
+log.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from contextlib import suppress
 from typing import Any, TextIO
 
 from metadata.input.text import printable
+from raftlog import log_writer
 
 FORMATS = ("text", "json")
 
@@ -23,7 +25,7 @@ def configure(form: str, stream: str = "stdout") -> None:
     from partitions.loggers import LOGGERS
 
     structlog.configure(
-        logger_factory=structlog.PrintLoggerFactory(_Output(stream)),
+        logger_factory=structlog.WriteLoggerFactory(_output(stream)),
         processors=[
             LOGGERS.keep,
             structlog.contextvars.merge_contextvars,
@@ -46,6 +48,34 @@ def _import_structlog() -> Any:
         if unused:
             del sys.modules["rich"]
     return structlog
+
+
+def _output(stream: str) -> Any:
+    file = getattr(sys, stream)
+    with suppress(OSError, RuntimeError):  # without a descriptor or a thread
+        if file is getattr(sys, f"__{stream}__") and log_writer.has_reader(file.fileno()):
+            return _ReadOutput(file)
+    return _Output(stream)
+
+
+class _ReadOutput:
+    """A stream that another process reads. Each write is a whole line."""
+
+    def __init__(self, file: TextIO) -> None:
+        self._encoding = file.encoding
+        self._writer = log_writer.LogWriter(file.fileno(), _tell_dropped)
+
+    def write(self, text: str) -> None:
+        self._writer.write(text.encode(self._encoding, "backslashreplace"))
+
+    def flush(self) -> None:
+        """The writer's thread does that."""
+
+
+def _tell_dropped(lines: int) -> None:
+    import structlog
+
+    structlog.get_logger().warning("log lines dropped: their reader has stalled", lines=lines)
 
 
 class _Output:

@@ -63,6 +63,11 @@ class Fault(NamedTuple):
     """The type of the last one. Its text may have clients' data, and is only in the log."""
     is_recent: bool
 
+    def sentence(self) -> str:
+        """For health."""
+        times = "once" if self.total == 1 else f"{self.total} times"
+        return f"an unexpected {self.error} was contained in {self.place} ({times}): see the log"
+
 
 @dataclass(slots=True)
 class _Place:

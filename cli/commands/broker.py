@@ -13,6 +13,7 @@ from cli import parent_exit
 from cli.commands.reassign import decommission, refill, remove, replace
 from cli.container import variables as container_variables
 from cli.exits import CommandFailed, ExitCode, SettingsRefused
+from cli.input import registries
 from cli.input.paths import InputFile
 from cli.kafka.completion import complete_assignments, complete_brokers
 from cli.logs import FORMATS, configure
@@ -37,6 +38,7 @@ COMMAND_LINE_VARIABLES = (
     *("QUORATE_META", *META_VARIABLES, "QUORATE_LOCK_TOKEN", "QUORATE_PROFILE"),
     *container_variables.ALL,
     launcher.VARIABLE,
+    registries.VARIABLE,
 )
 """Variables with the prefix of settings that belong to other commands."""
 

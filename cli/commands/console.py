@@ -59,6 +59,7 @@ def console(
     from cli.terminal import progress
     from cli.web import running, server
     from cli.web.logins import Logins
+    from raftlog.host.faults import keep_running
 
     logins = Logins(target)
     if dev_fd is None:
@@ -72,7 +73,7 @@ def console(
         async with trio.open_nursery() as nursery:
             dev = None if dev_fd is None else RemoteControl(dev_fd)
             site = Site(logins, nursery, plotted, read_only, dev)
-            nursery.start_soon(site.keep)
+            nursery.start_soon(keep_running, port.boundary, "metrics", site.keep)
             _announce(port.url, logins, read_only, output)
             await server.serve(app.Console(site), port, body_bytes_max=guards.BODY_BYTES_MAX)
 

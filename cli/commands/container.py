@@ -47,7 +47,7 @@ def start(config: Path | None, log_format: str) -> None:
     configure(log_format)
     from cli.container import volume
     from cli.container.settings import read_container
-    from raftlog import launcher
+    from raftlog import launcher, log_writer
     from raftlog.logs import get_logger
 
     here = read_container(config, os.environ)
@@ -68,6 +68,7 @@ def start(config: Path | None, log_format: str) -> None:
         volume.format_workers(here, properties)
     file = () if here.config is None else ("--config", str(here.config))
     command = launcher.quorate("broker", "start", *file, "--log-format", log_format)
+    log_writer.flush()
     os.execve(command[0], command, here.environment)
 
 

@@ -23,8 +23,8 @@ def verdict(summary: Mapping[str, Any]) -> str:
     """One word for a summary.
 
     unavailable: something does not work, for example writes to one partition or the creation of
-    topics. degraded: everything works, but a broker or a replica is missing, or the
-    object store fails.
+    topics. degraded: everything works, but a broker or a replica is missing, the object store
+    fails, or a broker has lately contained an exception.
     """
     store_is_down = summary.get("store") and summary["store"]["leader"] is None
     if summary["controller"] is None or summary["leaderless"] or store_is_down:
@@ -62,6 +62,7 @@ def summarize(found: Found) -> dict[str, Any]:
             for n, view in views.items()
             if view.tiering_problem
         ),
+        *(f"broker {n}: {fault}" for n, view in views.items() for fault in view.faults),
         *store.problems(store_views(found), voters, follows=store_follows(found)),
     ]
     return {

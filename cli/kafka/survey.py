@@ -17,6 +17,7 @@ from cli.kafka.quorum import store
 from cli.kafka.quorum.store import StoreView
 from cli.shared_options import step_s
 from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.settings.table import CONTAINED_EXCEPTIONS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions import wire
 from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs
@@ -27,7 +28,7 @@ ASK_S = 3.0
 ROUNDS_MAX = 3
 """Rounds of discovery: the bootstrap brokers, those they list, and those these list."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
-ASKED = (VOTERS, DRAINING, REMOTE_STATE)
+ASKED = (VOTERS, DRAINING, REMOTE_STATE, CONTAINED_EXCEPTIONS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +49,8 @@ class View:
     """The embedded store; None if the broker has nothing to do with one."""
     tiering_problem: str = ""
     """What fails between the broker and the object store."""
+    faults: tuple[str, ...] = ()
+    """A sentence for each place at which the broker has lately contained an exception."""
 
 
 Found = Mapping[Address, View | ClientError]
@@ -117,6 +120,7 @@ async def view_of(client: Client, address: Address) -> View:
         known_levels,
         own_store,
         own.get(REMOTE_STATE, ""),
+        tuple(own.get(CONTAINED_EXCEPTIONS, "").splitlines()),
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from typing import Final, TypeVar
 
 import trio
@@ -21,8 +22,9 @@ from partitions.registry import topic as own_topic
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import Reader, explained
 from partitions.registry.registry import TIMEOUT_S, Registry
-from partitions.registry.state import State
+from partitions.registry.state import QUESTIONS, State
 from partitions.registry.writer import Writer
+from raftlog.host.faults import keep_running
 from raftlog.logs import get_logger
 
 T = TypeVar("T")
@@ -97,10 +99,12 @@ async def serve(
     finally:
         gc.enable()
     with closing(registry), closing(logins):
+        port.boundary.protect(State.__module__, but=QUESTIONS)
         on_ready(registry.reader.state)
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(_follow, registry.reader)
-            nursery.start_soon(_prepare, registry.writer)
+            follow, prepare = partial(_follow, registry.reader), partial(_prepare, registry.writer)
+            nursery.start_soon(keep_running, port.boundary, "reading the topic", follow)
+            nursery.start_soon(keep_running, port.boundary, "finding the coordinator", prepare)
             await server.serve(
                 app.Api(registry, logins),
                 port,

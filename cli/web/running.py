@@ -8,7 +8,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 import trio
@@ -18,7 +18,9 @@ from cli.exits import CommandFailed, ExitCode
 from cli.web.options import Listener
 from metadata.input.certificates import read_pem
 from raftlog.addresses import Address, is_loopback
+from raftlog.boundary import Boundary
 from raftlog.errors import Misconfigured
+from raftlog.host.faults import plain_boundary
 from raftlog.host.tls_context import Pem, TlsContext, TlsOptions
 
 BACKLOG: Final = 1024
@@ -33,6 +35,8 @@ class Port:
     tls: TlsContext | None = None
     hosts: tuple[str, ...] = ()
     """Those of `--allow-host`."""
+    boundary: Boundary = field(default_factory=plain_boundary)
+    """Of its requests, and of the periodic duties of its process."""
 
     @property
     def is_tls(self) -> bool:

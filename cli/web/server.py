@@ -2,16 +2,17 @@
 
 A request's body is read before the application is called. Unlike in other servers, `path` stays
 percent-encoded, because names of groups and subjects have slashes. There are no WebSockets and no
-lifespan events.
+lifespan events. An unexpected exception ends its request and connection, and `HEALTH_PATH` tells.
 """
 
 from __future__ import annotations
 
+import json
 import socket
 from collections.abc import Awaitable, Callable, MutableMapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import lru_cache, partial
 from http import HTTPStatus
 from typing import Any, Final
 
@@ -19,11 +20,10 @@ import h11
 import trio
 
 from cli.web.running import Port
+from raftlog import log_writer
 from raftlog.addresses import is_loopback, is_name
+from raftlog.host.faults import keep_running
 from raftlog.host.tls_context import follow_files
-from raftlog.logs import get_logger
-
-log = get_logger()
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -32,6 +32,7 @@ Application = Callable[[Message, Receive, Send], Awaitable[None]]
 Refusal = Callable[[int, str], tuple[str, bytes]]
 """The content type and the body for a status and a sentence."""
 
+HEALTH_PATH: Final = b"/healthz"
 HEAD_BYTES_MAX: Final = 64 * 1024
 BODY_BYTES_MAX: Final = 1024 * 1024
 BODIES_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -93,7 +94,8 @@ async def serve(
     server = _Server(app, port, body_bytes_max, refusal, None if is_open else names)
     port.socket.setblocking(False)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(follow_files, [port.tls])
+        follow = partial(follow_files, [port.tls])
+        nursery.start_soon(keep_running, port.boundary, "certificates", follow)
         nursery.start_soon(_end_silent_ones, server)
         while True:
             await trio.lowlevel.wait_readable(port.socket)
@@ -138,8 +140,8 @@ async def _serve_connection(server: _Server, accepted: socket.socket, peer: Any)
                 )
             with trio.CancelScope() as scope:
                 await _Connection(server, stream, peer[:2] if peer else None, scope).serve()
-    except Exception:
-        log.exception("a connection has failed")
+    except Exception as error:
+        server.port.boundary.contain("connection", error)
     finally:
         server.connections -= 1
 
@@ -220,10 +222,29 @@ class _Connection:
             "server": self._server.port.address,
         }
         try:
-            await self._server.app(scope, self._receive, self._send)
+            if path == HEALTH_PATH:
+                await self._tell_health()
+            else:
+                await self._server.app(scope, self._receive, self._send)
         except Exception as error:
-            log.exception("a request has failed", method=scope["method"], path=scope["path"])
-            raise _Refused(500, "An internal error; the server's log has it.") from error
+            self._server.port.boundary.contain("request", error)
+            text = "An internal error; the server's log has it. A change may still take effect."
+            raise _Refused(500, text) from error
+
+    async def _tell_health(self) -> None:
+        """The status is 200 also when it is degraded: a probe must not end the process for that."""
+        faults = self._server.port.boundary.faults()
+        reasons = [fault.sentence() for fault in faults if fault.is_recent]
+        health = {
+            "verdict": "degraded" if reasons else "ok",
+            "reasons": reasons,
+            "contained_exceptions": {fault.place: fault.total for fault in faults},
+            "log_lines_dropped": log_writer.dropped(),
+        }
+        body = json.dumps(health).encode()
+        headers = [("content-type", "application/json"), ("content-length", str(len(body)))]
+        await self._send({"type": "http.response.start", "status": 200, "headers": headers})
+        await self._send({"type": "http.response.body", "body": body})
 
     def _check(self, headers: dict[bytes, bytes]) -> None:
         names = self._server.hosts

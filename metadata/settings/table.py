@@ -22,6 +22,9 @@ from metadata.settings.security import LISTENER_PREFIX, SECURITY, listener_confi
 from metadata.settings.tiering import TIERING
 from metadata.settings.topics import TOPICS
 
+CONTAINED_EXCEPTIONS = "contained.exceptions"
+"""No setting: asked for by this name, a broker describes its recent faults, one in each line."""
+
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(
         TOPICS + BROKERS + REPLICATION + CONSENSUS + SECURITY + TIERING,

@@ -17,6 +17,7 @@ _LOG_READS = frozenset(
     {"aborted_between", "compactable", "has_garbage", "retention_target"}
     | {"local_retention_target", "next_sealed", "upload_lag"}
 )
+_PRODUCER_READS = frozenset({"__len__", "check", "check_end", "state", "states"})
 
 
 def protect_state(boundary: Boundary) -> None:
@@ -25,7 +26,7 @@ def protect_state(boundary: Boundary) -> None:
     # The logs of partitions.
     boundary.protect("partitions.storage.log", but=_LOG_READS)
     boundary.exempt("partitions.storage.log.contents", "partitions.storage.log.fetching")
-    boundary.protect("partitions.storage.states.producers", but={"check", "state", "states"})
+    boundary.protect("partitions.storage.states.producers", but=_PRODUCER_READS)
     boundary.protect("partitions.storage.compaction.adoption", but={"compactable"})
     boundary.protect("partitions.storage.tables.repair", but={"find", "repair_of"})
     # The metadata: its apply, with all that watches it, and the controller's pending image.

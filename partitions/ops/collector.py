@@ -298,3 +298,5 @@ def _state(sources: Sources) -> Iterator[Rows]:
     facts = sources.facts()
     yield one("quorate_ready", int(readiness(facts).ready))
     yield one("quorate_disk_nearly_full", int(facts.disk_nearly_full))
+    faults = [((each.place,), each.total) for each in sources.engine.boundary.faults()]
+    yield Rows("quorate_contained_exceptions_total", lambda: faults)

@@ -576,6 +576,19 @@ TRANSACTIONS = Section(
     ),
 )
 
+FAULTS = Section(
+    "Faults",
+    (
+        Metric(
+            "quorate_contained_exceptions_total",
+            _C,
+            ("place",),
+            "Unexpected exceptions that ended a request, a connection or one turn of a duty. Each "
+            "is a bug; the log has the traceback of the first one.",
+        ),
+    ),
+)
+
 WORKER_UP = Metric(
     "quorate_worker_up", _G, ("broker",), "Whether the broker is among the samples on this page."
 )
@@ -602,6 +615,7 @@ SECTIONS = (
     TRANSACTIONS,
     CONSENSUS,
     CLUSTER,
+    FAULTS,
     PROCESS,
 )
 METRICS = MappingProxyType({m.name: m for section in SECTIONS for m in section.metrics})

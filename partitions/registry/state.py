@@ -24,6 +24,10 @@ CONTEXT_PREFIX: Final = ":."
 """Subjects in Confluent's contexts begin with this. Each context has ids of its own."""
 _REASONS_KEPT: Final = 20
 _ID: Final = re.compile(rb'"id"\s*:\s*"?(\d{1,10})')
+QUESTIONS: Final = frozenset(
+    ["version", "versions", "uses", "referring", "is_referred_to", "next_version", "config", "mode"]
+)
+"""The methods that only read. An unexpected exception in any other ends the process."""
 _UNREADABLE: Final = (MsgspecError, ValueError, RecursionError)
 _key: Final = Decoder(Key).decode
 _schema: Final = Decoder(SchemaValue).decode

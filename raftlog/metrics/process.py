@@ -9,7 +9,7 @@ import resource
 from collections.abc import Iterator
 from functools import cache, partial
 
-from raftlog import __version__, system
+from raftlog import __version__, log_writer, system
 from raftlog.launcher import compiled
 from raftlog.metrics.exposition import Row, Rows, one
 from raftlog.metrics.metric import Kind, Metric, Section
@@ -40,6 +40,13 @@ PROCESS = Section(
             "Always 1; the labels identify the broker or member.",
         ),
         Metric("quorate_compiled", _G, (), "1 if the hot path runs compiled, 0 in plain Python."),
+        Metric(
+            "quorate_log_lines_dropped_total",
+            _C,
+            (),
+            "Lines of the process's own log that were dropped, because its reader had stalled or "
+            "gone.",
+        ),
     ),
 )
 
@@ -67,6 +74,7 @@ def rows(cluster_id: str, node: int) -> Iterator[Rows]:
         lambda: [((__version__, platform.python_version(), cluster_id, str(node)), 1)],
     )
     yield one("quorate_compiled", int(compiled.active()))
+    yield one("quorate_log_lines_dropped_total", log_writer.dropped())
 
 
 def _by_generation(generations: list[dict[str, int]], key: str) -> list[Row]:

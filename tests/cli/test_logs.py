@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import io
 import json
+import subprocess
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import structlog
@@ -73,3 +76,42 @@ def test_names_do_not_command_a_terminal(form, capsys) -> None:
     lines = capsys.readouterr().out.rstrip("\n").split("\n")
     assert all(line.isprintable() and not line.startswith("FORGED") for line in lines)
     assert "".join(lines).count("[2J") == 4
+
+
+CHATTER = """
+import os, sys, structlog
+from cli import logs
+from raftlog import log_writer
+
+logs.configure("json")
+for number in range(300):
+    structlog.get_logger().info("line", number=number, text="x" * 5000)
+print(log_writer.dropped(), file=sys.stderr, flush=True)
+sys.stdin.readline()
+structlog.get_logger().info("last")
+"""
+
+
+def chatter(end: str = "") -> subprocess.Popen[bytes]:
+    """It logs more than a pipe and the queue hold, and ends after a line of input."""
+    pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+    root = Path(__file__).parents[2]
+    return subprocess.Popen([sys.executable, "-c", CHATTER + end], cwd=root, **pipes)
+
+
+def test_a_stalled_reader_delays_neither_the_work_nor_the_exit() -> None:
+    with chatter() as process:
+        assert int(process.stderr.readline()) > 0
+        process.stdin.close()
+        assert process.wait(60) == 0
+
+
+@pytest.mark.parametrize("end", ["", "log_writer.flush(); os._exit(0)"])
+def test_a_reader_that_returns_gets_whole_lines_the_count_and_the_last_one(end) -> None:
+    with chatter(end) as process:
+        dropped, lines = int(process.stderr.readline()), []
+        while not lines or lines[-1]["event"] == "line":
+            lines.append(json.loads(process.stdout.readline()))
+        process.stdin.close()
+        assert json.loads(process.stdout.read())["event"] == "last"
+    assert lines.pop()["lines"] == dropped == 300 - len(lines)

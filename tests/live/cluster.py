@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -20,6 +21,7 @@ from cli.shared_options import Address
 from cli.supervision import processes
 from partitions.client import Client, ClientError
 from partitions.client.sockets import Sockets, run
+from raftlog import boundary
 from tests.live.waiting import wait_for
 
 RECENT_MS = int(time.time() - 3600) * 1000
@@ -212,6 +214,7 @@ class Cluster:
         """Stop everything in order; returns the exit status of `quorate dev`."""
         assert self._dev is not None, "never launched"
         self._stop_all([*self._own.values(), self._dev])
+        assert_nothing_contained(self.root)
         return self._dev.returncode
 
     def _stop_all(self, processes: list[subprocess.Popen[bytes]]) -> None:
@@ -251,6 +254,15 @@ def running(root: Path, **options: Any) -> Iterator[Cluster]:
         yield cluster
     finally:
         cluster.stop()
+
+
+def assert_nothing_contained(folder: Path) -> None:
+    """No bug hides behind the boundary of a process whose log is below `folder`."""
+    for path in folder.rglob("*.log"):
+        if not re.match(r"\d{10}", path.name) and path.is_file():  # no segment
+            with suppress(OSError):
+                _, found, rest = path.read_text(errors="replace").partition(boundary.EVENT)
+                assert not found, f"{path}: {found}{rest[:LOG_CHARACTERS_SHOWN]}"
 
 
 def controller_named_by(address: Address) -> int | None:

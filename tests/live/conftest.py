@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.cluster import ROOT, Cluster, running
+from tests.live.cluster import ROOT, Cluster, assert_nothing_contained, running
 
 COMMAND_S = 120.0
 
@@ -26,6 +26,15 @@ def pytest_runtest_makereport(
         if report.failed and isinstance(cluster, Cluster):
             report.sections += [(f"log of {title}", text) for title, text in cluster.logs()]
     return report
+
+
+@pytest.fixture(autouse=True)
+def no_contained_exception_in_logs(request: pytest.FixtureRequest) -> Iterator[None]:
+    """For the processes that a test starts itself. A `Cluster` checks its own when it stops."""
+    folder = request.getfixturevalue("tmp_path") if "tmp_path" in request.fixturenames else None
+    yield
+    if folder is not None:
+        assert_nothing_contained(folder)
 
 
 @pytest.fixture

@@ -19,6 +19,7 @@ from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_entries
 from metadata.settings.definition import Scope
+from metadata.settings.table import CONTAINED_EXCEPTIONS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions.api.admin import stored_topics
 from partitions.api.admin.list_config_resources import ResourceKind
@@ -28,6 +29,7 @@ from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, Resource, group_resource, topic_resource
 from partitions.wire import describe_configs as schema
+from raftlog.boundary import boundary_of
 
 ENTRIES_MAX = 50_000
 """Settings in one response. Defaults of topics are shared objects and count a quarter. The limit is
@@ -58,7 +60,9 @@ def handle(
             room -= cost
             result.configs = [shown[entry] for entry in entries]
             if REMOTE_STATE in (resource.configuration_keys or ()):
-                result.configs += _remote_state(services, resource)
+                result.configs += _as_settings(_remote_state(services, resource))
+            if CONTAINED_EXCEPTIONS in (resource.configuration_keys or ()):
+                result.configs += _as_settings(_faults(services, resource))
         except KafkaError as error:
             result.error_code = error.code.value
             result.error_message = error.message
@@ -97,11 +101,22 @@ class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
 
 def _remote_state(
     services: AdminServices, resource: schema.DescribeConfigsResource
-) -> list[schema.DescribeConfigsResourceResult]:
+) -> Mapping[str, str]:
     kind, name = resource.resource_type, resource.resource_name
     if not name or kind not in (ResourceKind.TOPIC, ResourceKind.BROKER):
-        return []
-    state = services.configs.remote_state(name if kind == ResourceKind.TOPIC else None)
+        return {}
+    return services.configs.remote_state(name if kind == ResourceKind.TOPIC else None)
+
+
+def _faults(services: AdminServices, resource: schema.DescribeConfigsResource) -> Mapping[str, str]:
+    if not resource.resource_name or resource.resource_type != ResourceKind.BROKER:
+        return {}
+    faults = boundary_of(services.reactor).faults()
+    recent = [fault.sentence() for fault in faults if fault.is_recent]
+    return {CONTAINED_EXCEPTIONS: "\n".join(recent)} if recent else {}
+
+
+def _as_settings(state: Mapping[str, str]) -> list[schema.DescribeConfigsResourceResult]:
     return [
         schema.DescribeConfigsResourceResult(
             name=key,

@@ -53,7 +53,7 @@ from partitions.server.host.tls import BrokerTls
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
-from raftlog import system
+from raftlog import log_writer, system
 from raftlog.addresses import split
 from raftlog.boundary import Boundary
 from raftlog.disk.fs import OsFileSystem
@@ -265,6 +265,7 @@ class _Process:
             log.critical(
                 "broker stops", reason=reason, directory=str(self._fs.root), exc_info=cause
             )
+            log_writer.flush()
         finally:
             os._exit(EXIT_BROKEN)
 

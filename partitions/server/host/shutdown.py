@@ -20,6 +20,7 @@ from partitions.broker.broker import Broker
 from partitions.server.host.connections import Connections
 from partitions.server.host.listener import Listener
 from partitions.server.host.systemd import Notifier
+from raftlog import log_writer
 from raftlog.errors import Misconfigured
 
 log = structlog.get_logger()
@@ -57,6 +58,7 @@ async def end_at_next(signals: AsyncIterator[int]) -> NoReturn:
     """End the process at the next signal."""
     number = await anext(signals)
     log.warning("second signal: ending at once", signal=signal.Signals(number).name)
+    log_writer.flush()
     os._exit(128 + number)
 
 

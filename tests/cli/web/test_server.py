@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import ssl
 from contextlib import asynccontextmanager
 from functools import partial
@@ -15,6 +16,7 @@ from cli.web import extras, server
 from cli.web.options import Listener
 from cli.web.running import listening
 from raftlog.addresses import Address
+from raftlog.boundary import watching
 
 ANY_PORT = Address("127.0.0.1", 0)
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -66,7 +68,6 @@ def request(line: str = "GET /", *headers: str, host: str = "localhost:1", body:
         (request("PUT /", "Transfer-Encoding: chunked", body="b\r\n" + "x" * 11), 413, b"s.\n"),
         (request("GET /" + "x" * 3 * server.HEAD_BYTES_MAX), 431, b"bytes.\n"),
         (b"\x16\x03\x01\x02\x00\r\n\r\n", 400, b"HTTP/1.1.\n"),
-        (request("GET /fail"), 500, b"has it.\n"),
     ],
     ids=lambda value: value if isinstance(value, int) else "",
 )
@@ -74,6 +75,22 @@ async def test_responses(sent: bytes, status: int, end: bytes) -> None:
     async with serving(hosts=("kafka.example",)) as connect:
         received = await exchange(await connect(), sent)
     assert (int(received[9:12]), received[-len(end) :]) == (status, end)
+
+
+async def test_an_exception_ends_its_request_and_health_tells() -> None:
+    async def health():
+        answer = await exchange(await connect(), request("GET /healthz"))
+        return json.loads(answer.partition(b"\r\n\r\n")[2])
+
+    async with serving() as connect:
+        assert (await health())["verdict"] == "ok"
+        with watching(expected="request"):
+            kept_open = b"GET /fail HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            received = await exchange(await connect(), kept_open)
+        assert received[9:12] == b"500" and b"may still take effect" in received
+        told = await health()
+    assert (told["verdict"], told["contained_exceptions"]) == ("degraded", {"request": 1})
+    assert "ZeroDivisionError" in told["reasons"][0]
 
 
 async def test_silent_connections_make_room(monkeypatch) -> None:

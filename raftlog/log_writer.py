@@ -1,0 +1,116 @@
+"""Writes a process's log to a pipe, a socket or a terminal, without ever waiting for its reader.
+
+A thread does the writing. While the reader stalls, lines wait up to `WAITING_BYTES_MAX`; further
+ones are dropped and counted. Whoever ends the process without Python's clean-up calls `flush`.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import select
+import stat
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+
+WAITING_BYTES_MAX = 1024 * 1024
+STALLED_S = 1.0
+"""`flush` gives up when the reader has taken nothing for so long."""
+FLUSH_S = 5.0
+"""It also gives up after this time, however slowly the reader goes on."""
+
+_writers: list[LogWriter] = []
+
+
+def has_reader(descriptor: int) -> bool:
+    """Does a write wait for another process? One to a file does not."""
+    mode = os.fstat(descriptor).st_mode
+    return stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor)
+
+
+def dropped() -> int:
+    """The lines that this process has dropped."""
+    return sum(writer.dropped for writer in _writers)
+
+
+@atexit.register
+def flush() -> None:
+    """Wait until the last lines are written, unless their reader stalls."""
+    for writer in _writers:
+        writer.flush()
+
+
+class LogWriter:
+    """Any thread may write."""
+
+    def __init__(self, descriptor: int, tell_dropped: Callable[[int], object]) -> None:
+        """`tell_dropped(lines)` is called when the reader has caught up after lines were dropped.
+        Raises RuntimeError if the system allows no thread."""
+        self.dropped = 0
+        self._descriptor = descriptor
+        self._tell_dropped = tell_dropped
+        self._untold = 0
+        self._waiting: deque[bytes] = deque()
+        """The first ones are being written."""
+        self._waiting_bytes = 0
+        self._changed = threading.Condition()
+        threading.Thread(target=self._run, name="log", daemon=True).start()
+        _writers.append(self)
+
+    def write(self, line: bytes) -> None:
+        """Have a whole line written, or drop it."""
+        with self._changed:
+            if self._waiting_bytes >= WAITING_BYTES_MAX:
+                self.dropped += 1
+                self._untold += 1
+                return
+            self._waiting.append(line)
+            self._waiting_bytes += len(line)
+            self._changed.notify_all()
+
+    def flush(self) -> None:
+        """See the function of this name."""
+        until_s = time.monotonic() + FLUSH_S
+        with self._changed:
+            while self._waiting and time.monotonic() < until_s and self._changed.wait(STALLED_S):
+                pass
+
+    def _run(self) -> None:
+        while True:
+            with self._changed:
+                self._changed.wait_for(lambda: self._waiting)
+                lines = self._next_lines()
+            is_written = self._write_all(b"".join(lines))
+            with self._changed:
+                for _ in lines:
+                    self._waiting_bytes -= len(self._waiting.popleft())
+                self.dropped += 0 if is_written else len(lines)
+                untold = 0
+                if not self._waiting:
+                    untold, self._untold = self._untold, 0
+                self._changed.notify_all()
+            if untold:
+                self._tell_dropped(untold)
+
+    def _next_lines(self) -> list[bytes]:
+        """As many as a pipe takes in one piece: several processes may share it."""
+        lines: list[bytes] = []
+        room = select.PIPE_BUF
+        for line in self._waiting:
+            room -= len(line)
+            if lines and room < 0:
+                break
+            lines.append(line)
+        return lines
+
+    def _write_all(self, data: bytes) -> bool:
+        while data:
+            try:
+                data = data[os.write(self._descriptor, data) :]
+            except BlockingIOError:  # another process has made the descriptor non-blocking
+                select.select([], [self._descriptor], [])
+            except OSError:
+                return False
+        return True

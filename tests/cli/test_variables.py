@@ -1,0 +1,30 @@
+"""A shell that is set up for the commands can start a broker."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from cli.commands.broker import COMMAND_LINE_VARIABLES
+from metadata.settings import load_settings
+from metadata.settings.errors import InvalidConfig
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_no_documented_variable_is_refused_as_unknown():
+    pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("cli/**/*.py")]
+    text = "".join(page.read_text() for page in pages)
+    variables = set(re.findall(r"\bQUORATE_[A-Z0-9_]*[A-Z0-9]\b", text))
+    assert {"QUORATE_SCHEMA_REGISTRY", "QUORATE_META_KEY", "QUORATE_NODE_ID"} <= variables
+
+    def is_unknown(variable):
+        environment = {variable: "tcp://10.0.0.1:1"}
+        try:
+            load_settings(environment=environment, ignored_environment=COMMAND_LINE_VARIABLES)
+        except InvalidConfig as error:
+            return "is not a setting's variable" in str(error)
+        return False
+
+    assert is_unknown("QUORATE_LOG_DRIS")
+    assert [variable for variable in sorted(variables) if is_unknown(variable)] == []

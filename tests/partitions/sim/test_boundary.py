@@ -1,0 +1,237 @@
+"""A bug in a request or a duty ends no broker. One in a log, an apply or a coordinator does."""
+
+from __future__ import annotations
+
+import pkgutil
+
+import pytest
+
+from cli.kafka import health, survey
+from partitions.broker import broker
+from partitions.client import (
+    Client,
+    ClientError,
+    TopicPartition,
+    offsets,
+    records,
+    topics,
+)
+from partitions.client.retry import NO_RETRY
+from partitions.records import Record, build_batch
+from partitions.testing import SimCluster
+from raftlog import boundary
+from raftlog.boundary import Boundary, watching
+from tests.partitions.sim.test_operations import told
+from tests.partitions.sim.test_times import wait
+
+PARTITION = TopicPartition("t", 0)
+OFTEN = {
+    "leader.imbalance.check.interval.seconds": "1",
+    "log.retention.check.interval.ms": "1000",
+    "log.cleaner.backoff.ms": "1000",
+    "log.scrub.interval.ms": "1000",
+    "auto.replica.rebalance.enable": "true",
+}
+
+
+class Bug(Exception):
+    pass
+
+
+def plant(monkeypatch, where):
+    """The method raises once. Returns the list of its calls."""
+    owner, _, name = where.rpartition(".")
+    owner = pkgutil.resolve_name(owner)
+    sound, calls = getattr(owner, name), []
+
+    def faulty(*args, **more):
+        calls.append(args)
+        if len(calls) == 1:
+            raise Bug(where)
+        return sound(*args, **more)
+
+    monkeypatch.setattr(owner, name, faulty)
+    return calls
+
+
+def started(nodes=1, **configs):
+    cluster = SimCluster(1, nodes, settings=OFTEN)
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", 1, nodes, configs))
+    return cluster, Client(cluster.network(), cluster.bootstrap)
+
+
+async def produce(cluster, client):
+    now_ms = cluster.reactor.wall_ms()
+    producer = {"producer_id": now_ms, "producer_epoch": 0, "base_sequence": 0}
+    batch = build_batch([Record(key=b"k", value=b"v")], base_timestamp=now_ms, **producer)
+    await records.produce(client, PARTITION, bytes(batch))
+
+
+async def commit(cluster, client):
+    await offsets.commit(client, "g", {PARTITION: 0})
+
+
+async def create(cluster, client):
+    await topics.create(client, "u", 1, 1)
+
+
+async def idle(cluster, client):
+    await cluster.sleep(3_000_000)
+
+
+@pytest.mark.parametrize(
+    ("where", "duty"),
+    [
+        ("partitions.replicas.preferred_leaders:PreferredLeaders._transfer", "preferred leaders"),
+        ("partitions.storage.retention.retention_target", "retention"),
+        ("partitions.replicas.manager:ReplicaManager.enforce_retention", "retention"),
+        ("partitions.replicas.compaction:CompactedPartition.look", "compaction"),
+        ("partitions.replicas.times:Times._next_file", "timestamps"),
+        ("partitions.replicas.slow_disk:SyncWatch.check", "slow disk"),
+        ("partitions.replicas.full_disk:DiskGuard.check", "free space"),
+        ("partitions.storage.scrub:LogScrub.step", "scrub"),
+        ("partitions.tiering.service:Tiering.look", "tiering"),
+        ("metadata.quorum.controller_placement:ControllerPlacement._heard", "placement"),
+        ("metadata.cluster.decisions:Sessions.expired", "fencing"),
+    ],
+)
+def test_a_duty_is_tried_again(monkeypatch, where, duty):
+    cluster, client = started(**{"cleanup.policy": "compact,delete"})
+    cluster.run(produce(cluster, client))
+    calls = plant(monkeypatch, where)
+    with watching(expected=f"duty {duty}") as seen:
+        cluster.reactor.run_until(lambda: len(calls) > 1, limit_us=60_000_000)
+    assert len(seen) == 1 and len(calls) > 1
+    cluster.run(produce(cluster, client))
+
+
+@pytest.mark.parametrize("where", ["Balancer._members", "next_moves"])
+def test_balancing_is_tried_again(monkeypatch, where):
+    calls = plant(monkeypatch, f"metadata.quorum.balancer.{where}")
+    with watching(expected="duty balancing") as seen:
+        cluster, _ = started()
+        wait(cluster, 12)
+    assert len(seen) == 1 and len(calls) > 1
+
+
+@pytest.mark.parametrize(
+    ("where", "work", "place"),
+    [
+        ("partitions.api.data.produce.accepted", produce, "request PRODUCE"),
+        ("partitions.api.data.produce:_Produce.fill", produce, "request PRODUCE"),
+        ("partitions.api.framework.gather:Gather.arrived", commit, "request OFFSET_COMMIT"),
+        ("partitions.security:AuditLog.changed", create, "request CREATE_TOPICS"),
+        ("metadata.cluster.decisions.create_topic", create, "call decision"),
+        ("metadata.quorum.controller:Controller._each", create, "call create_topics"),
+    ],
+)
+def test_a_request_fails_alone_and_its_outcome_is_unknown(monkeypatch, where, work, place):
+    cluster, client = started()
+    cluster.run(commit(cluster, client))
+    client.retry = NO_RETRY
+    plant(monkeypatch, where)
+    with watching(expected=place) as seen, pytest.raises(ClientError) as failed:
+        cluster.run(work(cluster, client))
+    assert len(seen) == 1
+    assert failed.value.unknown
+    cluster.run(produce(cluster, cluster.client()))
+
+
+def test_a_call_of_another_broker_fails_alone(monkeypatch):
+    cluster, client = started(3)
+    plant(monkeypatch, "metadata.quorum.leader_notices:LeaderTable.apply")
+    calls = plant(monkeypatch, "metadata.cluster.decisions:Heartbeat.__new__")
+    with watching(expected="") as seen:
+        cluster.run(create(cluster, client))
+        wait(cluster, 10)
+    assert {each.place.partition(" ")[0] for each in seen} == {"call", "notice"}
+    assert len(calls) > 3
+    assert len(cluster.controller().broker.metadata.image.unfenced()) == 3
+
+
+def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
+    monkeypatch.setattr(boundary, "RECENT_US", 5_000_000)
+    cluster, client = started()
+    plant(monkeypatch, "partitions.replicas.slow_disk:SyncWatch.check")
+    with watching(expected="duty"):
+        wait(cluster, 2)
+
+    def summary():
+        return health.summarize(cluster.run(survey.survey(client)))
+
+    assert health.verdict(summary()) == health.DEGRADED
+    said = "broker 1: an unexpected Bug was contained in duty slow disk (once): see the log"
+    assert summary()["reasons"] == [said]
+    wait(cluster, 5)
+    assert summary()["healthy"]
+    counted = told(cluster.brokers[1])["quorate_contained_exceptions_total"]
+    assert counted.value(place="duty slow disk") == 1
+
+
+# --- the line
+
+CROSSINGS = {
+    "core": ("raftlog.core.log:Log.append", produce),
+    "producers": ("partitions.storage.states.producers:ProducerTable._note", produce),
+    "log in a duty": ("partitions.storage.segment:Segment.began_ms", idle),
+    "coordinator": ("partitions.coordinators.runtime.appending:Appender.submit", commit),
+    "pending image": ("metadata.cluster.decisions:Pipeline.proposed", create),
+    "apply": ("partitions.replicas.manager:ReplicaManager.image_changed", create),
+}
+
+
+def ends_the_process(monkeypatch, crossing):
+    cluster, client = started(**{"cleanup.policy": "compact"})
+    cluster.run(commit(cluster, client))
+    cluster.run(produce(cluster, client))
+    where, work = CROSSINGS[crossing]
+    calls = plant(monkeypatch, where)
+    with watching(expected="") as seen:
+        try:
+            cluster.run(work(cluster, client))
+        except Bug:  # that is how a simulated broker ends
+            return not seen
+        except ClientError:
+            pass
+    assert calls and seen
+    return False
+
+
+@pytest.mark.parametrize("crossing", CROSSINGS)
+def test_the_line_is_not_crossed(monkeypatch, crossing):
+    assert ends_the_process(monkeypatch, crossing)
+
+
+def contain_everything(monkeypatch):
+    monkeypatch.setattr(Boundary, "is_fatal", lambda self, error: False)
+
+
+def protect_only_raft(monkeypatch):
+    monkeypatch.setattr(broker, "protect_state", lambda boundary: None)
+
+
+def judge_by_where_it_was_raised(monkeypatch):
+    frames = boundary._frames
+    monkeypatch.setattr(boundary, "_frames", lambda error: frames(error)[-1:])
+
+
+def take_bugs_for_refusals(monkeypatch):
+    monkeypatch.setattr(boundary, "_REFUSALS", (Exception,))
+    monkeypatch.setattr(boundary, "_REFUSERS", (*boundary._REFUSERS, __name__))
+
+
+@pytest.mark.parametrize(
+    ("mutant", "crossing"),
+    [
+        (contain_everything, "core"),
+        (take_bugs_for_refusals, "core"),
+        (judge_by_where_it_was_raised, "log in a duty"),
+        (protect_only_raft, "coordinator"),
+        (protect_only_raft, "producers"),
+        (protect_only_raft, "pending image"),
+    ],
+)
+def test_a_mutant_that_crosses_it_is_caught(monkeypatch, mutant, crossing):
+    mutant(monkeypatch)
+    assert not ends_the_process(monkeypatch, crossing)
