@@ -16,7 +16,7 @@ def test_no_documented_variable_is_refused_as_unknown():
     pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("cli/**/*.py")]
     text = "".join(page.read_text() for page in pages)
     variables = set(re.findall(r"\bQUORATE_[A-Z0-9_]*[A-Z0-9]\b", text))
-    assert {"QUORATE_SCHEMA_REGISTRY", "QUORATE_META_KEY", "QUORATE_NODE_ID"} <= variables
+    assert {"QUORATE_SCHEMA_REGISTRY", "QUORATE_META_KEY", "QUORATE_BOOTSTRAP"} <= variables
 
     def is_unknown(variable):
         environment = {variable: "tcp://10.0.0.1:1"}

@@ -374,19 +374,6 @@ def test_the_brokers_budget_counts_what_is_unsent(services: FakeServices) -> Non
 # --- faults
 
 
-def test_an_exception_after_a_proposal_closes_without_a_response(services: FakeServices) -> None:
-    first, second = services.add_topic("t", 2)
-    second.refusal = ZeroDivisionError("a bug")
-    client = Client(services)
-    with watching(expected="request PRODUCE") as seen:
-        client.send(0, 9, produce(("t", 0, batch()), ("t", 1, batch())))
-    first.commit()
-    assert first.high_watermark > 0
-    assert isinstance(seen[0].error, ZeroDivisionError)
-    assert client.session.close_reason is not None
-    assert client.receive() == []
-
-
 def test_an_exception_in_a_check_of_rights_denies(
     services: FakeServices, replica: FakeReplica
 ) -> None:

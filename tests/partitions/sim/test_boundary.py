@@ -26,6 +26,7 @@ from tests.partitions.sim.test_times import wait
 
 PARTITION = TopicPartition("t", 0)
 OFTEN = {
+    "offsets.topic.replication.factor": "1",
     "leader.imbalance.check.interval.seconds": "1",
     "log.retention.check.interval.ms": "1000",
     "log.cleaner.backoff.ms": "1000",

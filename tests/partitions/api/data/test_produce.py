@@ -12,6 +12,7 @@ from partitions.api.data.produce import SUCCESSOR_WAIT_US
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, Codec, Record, build_batch, parse_header
 from partitions.security import Operation
+from raftlog.boundary import watching
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeReplica, FakeServices, ManualReactor
 from tests.partitions.api.requests import batch, produce
@@ -349,8 +350,9 @@ def test_a_failure_half_way_leaves_nothing_behind(services: FakeServices) -> Non
     first, second = services.add_topic("t", 2)
     second.refusal = ZeroDivisionError("a bug")
     client = Client(services)
-    body = client.ask(0, 9, produce(("t", 0, batch()), ("t", 1, batch())))
-    assert [p.error_code for p in body.responses[0].partition_responses] == [-1, -1]
+    with watching(expected="request PRODUCE"):
+        client.send(0, 9, produce(("t", 0, batch()), ("t", 1, batch())))
+    assert client.session.close_reason is not None, 'an error code would say "not written"'
     first.commit()
     assert client.receive() == []
     assert len(services.timeouts) == 0

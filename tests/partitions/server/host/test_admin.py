@@ -14,6 +14,7 @@ from partitions.ops import http
 from partitions.ops.endpoints import Answer
 from partitions.server.host.admin import CONNECTIONS_MAX, AdminPort
 from partitions.server.host.tls import BrokerTls
+from raftlog.boundary import watching
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.tls_context import TlsContext
 from tests.partitions.server.host import test_tls as tls
@@ -140,7 +141,7 @@ async def test_a_failure_is_a_500_and_a_line_in_the_log() -> None:
         raise RuntimeError("a bug")
 
     port.body = broken()
-    with capture_logs() as lines:
+    with capture_logs() as lines, watching(expected="admin port"):
         async with serving(port):
             answer = await port.ask(GET)
             port.body = iter((b"well",))

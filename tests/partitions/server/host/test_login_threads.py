@@ -10,6 +10,7 @@ from trio.testing import MockClock, wait_all_tasks_blocked
 from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
 from partitions.security.sasl.logins import Logins
 from partitions.server.host.login_threads import THREADS_MAX, run_checks
+from raftlog.boundary import watching
 from raftlog.host import TrioReactor
 from raftlog.timeouts import Timeouts
 
@@ -50,7 +51,8 @@ async def test_results() -> None:
         checks.add(Blocking(lambda: _raise(refusal)))
         assert await checks.next() is refusal
         checks.add(Blocking(lambda: _raise(KeyError("secret"))))
-        broken = await checks.next()
+        with watching(expected="login"):
+            broken = await checks.next()
         assert isinstance(broken, NotReady) and "secret" not in str(broken)
         nursery.cancel_scope.cancel()
 
