@@ -157,7 +157,9 @@ class Boundary:
 
         True: end the request or the turn, and go on. False: the process ends, so answer nothing.
         """
-        if self.is_fatal(error) or (not _tell_watchers(place, error) and self.strict):
+        is_fatal = self.is_fatal(error)
+        is_expected = not is_fatal and _tell_watchers(place, error)
+        if is_fatal or (self.strict and not is_expected):
             self._fatal(error)
             return False
         if place not in self._places and len(self._places) >= PLACES_MAX:
@@ -169,6 +171,8 @@ class Boundary:
         if cause not in known.logged and len(known.logged) < CAUSES_MAX:
             known.logged.add(cause)
             log.error(EVENT, place=place, exc_info=error)
+        if is_expected:  # the test keeps it, and its frames would keep the request's bytes
+            error.__traceback__ = None
         return True
 
     def run(self, place: str, callback: Callable[..., object], *args: object) -> bool:

@@ -29,7 +29,6 @@ def protect_state(boundary: Boundary) -> None:
     boundary.protect("partitions.storage.states.producers", but=_PRODUCER_READS)
     boundary.protect("partitions.storage.compaction.adoption", but={"compactable"})
     boundary.protect("partitions.storage.tables.repair", but={"find", "repair_of"})
-    # The metadata: its apply, with all that watches it, and the controller's pending image.
+    # The apply of the metadata, with all that watches it, and the coordinators.
     boundary.protect("metadata.cluster.machine")
-    boundary.protect("metadata.quorum.proposals", but={"decide"})
     boundary.protect("partitions.coordinators", but=_COORDINATOR_READS)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cli.commands.broker import COMMAND_LINE_VARIABLES
 from metadata.settings import load_settings
-from metadata.settings.errors import InvalidConfig
+from metadata.settings.loading import InvalidSettings
 
 ROOT = Path(__file__).parents[2]
 
@@ -22,7 +22,7 @@ def test_no_documented_variable_is_refused_as_unknown():
         environment = {variable: "tcp://10.0.0.1:1"}
         try:
             load_settings(environment=environment, ignored_environment=COMMAND_LINE_VARIABLES)
-        except InvalidConfig as error:
+        except InvalidSettings as error:
             return "is not a setting's variable" in str(error)
         return False
 

@@ -61,9 +61,9 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     """Show the cluster's health in one word, with the reasons.
 
     ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
-    works, but a broker or a replica is missing. unavailable (6): there is no controller, or a
-    partition or the brokers' store has no leader; 3 or 4 when no broker responds at all. `cluster
-    status` shows details.
+    works, but a broker or a replica is missing, or a broker has contained an unexpected exception
+    in the last 15 minutes. unavailable (6): there is no controller, or a partition or the brokers'
+    store has no leader; 3 or 4 when no broker responds at all. `cluster status` shows details.
     """
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, verdict
 

@@ -46,7 +46,7 @@ def plant(monkeypatch, where):
     sound, calls = getattr(owner, name), []
 
     def faulty(*args, **more):
-        calls.append(args)
+        calls.append(where)
         if len(calls) == 1:
             raise Bug(where)
         return sound(*args, **more)
@@ -177,7 +177,7 @@ CROSSINGS = {
     "producers": ("partitions.storage.states.producers:ProducerTable._note", produce),
     "log in a duty": ("partitions.storage.segment:Segment.began_ms", idle),
     "coordinator": ("partitions.coordinators.runtime.appending:Appender.submit", commit),
-    "pending image": ("metadata.cluster.decisions:Pipeline.proposed", create),
+    "core of the metadata": ("raftlog.core.log:Log.append", create),
     "apply": ("partitions.replicas.manager:ReplicaManager.image_changed", create),
 }
 
@@ -230,7 +230,6 @@ def take_bugs_for_refusals(monkeypatch):
         (judge_by_where_it_was_raised, "log in a duty"),
         (protect_only_raft, "coordinator"),
         (protect_only_raft, "producers"),
-        (protect_only_raft, "pending image"),
     ],
 )
 def test_a_mutant_that_crosses_it_is_caught(monkeypatch, mutant, crossing):
