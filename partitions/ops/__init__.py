@@ -4,7 +4,7 @@ A broker with the setting `admin.listener` serves HTTP there: GET `/metrics` (Pr
 format, or OpenMetrics on request), `/livez` and `/readyz`. Sockets and time-outs are in
 `partitions.server.host.admin`; everything here is synchronous.
 
-- `table`: every metric's name, type, labels and meaning. A scrape writes only what is in it, and
+- `exported_metrics`: every metric's name, type, labels and meaning. A scrape writes only these, and
   docs/reference/metrics.md is generated from it (`document`).
 - `requests`: the counters that sessions keep. Other metrics are plain integers, counted where the
   event happens and read by the scrape.
