@@ -57,7 +57,7 @@ live: $(VENV)/.installed-dev        ## real processes, real clients
 soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds
 	@$(BIN)/python .ci/checks.py --level soak
 
-fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers (FRAMES=how many, SEED=one), then the store's parsers, SECONDS=600 each; TARGET=only brokers, http2, grpc, gateway, snapshots or peers
+fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers (FRAMES=how many, SEED=one), then the store's parsers, SECONDS=600 each; TARGET=only brokers, http2, grpc, gateway, snapshots, peers or fields
 ifeq ($(filter-out brokers,$(TARGET)),)
 	@$(BIN)/python -m tests.live.fuzz \
 		$(if $(FRAMES),--frames $(FRAMES)) $(if $(SEED),--seed $(SEED))

@@ -24,6 +24,7 @@ from metadata.host import client, opening
 from metadata.host import store as on_trio
 from metadata.host.leases import Lease
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
+from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
 from metadata.store.values import Event, Key
 
@@ -44,6 +45,8 @@ def open(  # as `metadata.open`
 
     The wait for the other members ends with Closed when another thread sets `cancel`.
     """
+    if cancel is not None and not hasattr(cancel, "is_set"):
+        raise wrong_type("cancel", "a threading.Event", cancel)
     return Store(lambda: opening.open_store(directory, address, peers, **options), cancel)
 
 
@@ -213,6 +216,7 @@ class Store:
         An iteration raises TimeoutError after `timeout` seconds without an event. The watch goes
         on, and loses nothing.
         """
+        timeout = wait_s("timeout", timeout)
         following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
         with _left(following.holding):
             following.holding.entered.result()

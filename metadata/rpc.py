@@ -126,11 +126,12 @@ class Rpc:
             on_answer(Answer(error=UNREACHABLE, message="too many calls between nodes are pending"))
             return
         number = self._next
+        request = cbor2.dumps([number, operation, arguments])  # if this raises, no call is left
         self._next += 1
         due = self._reactor.now_us() + timeout_us
         timer = self._reactor.call_at(due, lambda: self._expire(number))
         self._open[number] = _Call(node, operation, answer, on_answer, timer)
-        self._send(node, [bytes([REQUEST]), cbor2.dumps([number, operation, arguments])])
+        self._send(node, [bytes([REQUEST]), request])
 
     def _call_here(self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind) -> None:
         """After the answer, an exception may be the caller's own, so it is left to the caller."""

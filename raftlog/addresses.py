@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from raftlog.errors import Misconfigured
 
 _ADDRESS: Final = re.compile(r"(?:\[([0-9A-Za-z:.%_-]+)\]|([\w.-]*)):([0-9]{1,5})")
+_PLAIN_HOST: Final = re.compile(r"[\w.-]*")
 
 
 class InvalidAddress(Misconfigured, ValueError):
@@ -35,7 +36,7 @@ def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:
     match = _ADDRESS.fullmatch(address)
     if match is not None:
         host, port = match[1] or match[2], int(match[3])
-        if (to_bind or (host and port)) and port < 65_536 and (match[1] or _is_valid(host)):
+        if (to_bind or (host and port)) and port < 65_536 and (":" in host or _is_valid(host)):
             return host, port
     is_ipv6 = address.count(":") > 1 and "/" not in address
     brackets = ", with an IPv6 host in brackets" if is_ipv6 else ""
@@ -43,11 +44,29 @@ def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:
 
 
 def _is_valid(host: str) -> bool:
+    """Whether the host can stand without brackets, as `join` writes it."""
     try:
         host.encode("idna")
     except UnicodeError:  # for example, two dots in a row
         return False
+    return _PLAIN_HOST.fullmatch(host) is not None
+
+
+def is_address(text: str) -> bool:
+    """Whether `split` takes the text."""
+    try:
+        split(text)
+    except InvalidAddress:
+        return False
     return True
+
+
+def is_misspelt(text: str) -> bool:
+    """Whether the text is no address, but earlier releases made it of one with brackets."""
+    host, _, port = text.rpartition(":")
+    bracketed = f"[{host.removeprefix('[').removesuffix(']')}]:{port}"
+    match = _ADDRESS.fullmatch(bracketed)
+    return match is not None and ":" not in host and not _is_valid(match[1])
 
 
 def is_name(host: str) -> bool:

@@ -34,11 +34,18 @@ RESOURCE_EXHAUSTED, FAILED_PRECONDITION, OUT_OF_RANGE = 8, 9, 11
 UNIMPLEMENTED, INTERNAL, UNAVAILABLE, DATA_LOSS = 12, 13, 14, 15
 
 
+FAILED: Final = Status(
+    INTERNAL, "etcdserver: internal error, see the member's log; a write may have been applied"
+)
 _ROOT: Final = Need.ROOT
 
 
 def _nothing() -> None:
     """The default of a call's events."""
+
+
+def _raise(error: Exception) -> bool:
+    raise error
 
 
 class Call(ABC):
@@ -55,6 +62,7 @@ class Call(ABC):
         "common_name",
         "user",
         "need",
+        "contain",
     )
 
     def __init__(self) -> None:
@@ -78,6 +86,8 @@ class Call(ABC):
         """The user of one of these, once it was needed."""
         self.need = _ROOT
         """What the method needs of the user."""
+        self.contain: Callable[[Exception], bool] = _raise
+        """`Boundary.contain`, at the place of the call's method."""
 
     @abstractmethod
     def send(self, response: Any) -> None:
@@ -115,6 +125,14 @@ class Call(ABC):
         """Send the only response, and end the call."""
         self.send(response)
         self.end()
+
+    def fail(self, error: Exception) -> None:
+        """End the call for an unexpected exception, unless that ends the process."""
+        if self.contain(error):
+            try:
+                self.end(FAILED)
+            except Exception as further:
+                self.contain(further)
 
 
 Serve = Callable[[Call, Any], None]

@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 import trio
 
+from metadata.store import arguments
 from metadata.store.auth import changes, passwords, rights
 from metadata.store.auth.changes import ACCESSES, ChangeAuth
 from metadata.store.errors import InvalidRequest
@@ -127,7 +128,7 @@ class AuthMethods(ABC):
 def checked_name(name: str) -> str:
     """The name of a user or role. Raises InvalidRequest."""
     try:
-        name.encode()
+        arguments.text("a name", name).encode()
     except UnicodeEncodeError:
         raise InvalidRequest(f"the name {name!r} is not text in UTF-8") from None
     if len(name) > changes.NAME_CHARACTERS_MAX:
@@ -149,7 +150,7 @@ def _of_range(action: int, role: str, *where: Key | None) -> ChangeAuth:
 
 async def _hashed(password: str) -> bytes:
     """The caller computes the hash: a new password is never sent."""
-    if not password:
+    if not arguments.text("a password", password):
         raise InvalidRequest("a password must not be empty")
     given = password_bytes(password)
     passwords.check_length(given)
@@ -170,7 +171,7 @@ def hash_in_threads(member: Member) -> None:
 
         try:
             trio.lowlevel.start_thread_soon(job, deliver, "passwords")
-        except RuntimeError as error:  # no further thread is allowed
-            member.reactor.call_soon(partial(done, error))
+        except RuntimeError:
+            member.reactor.call_soon(partial(done, passwords.NoThread()))
 
     member.logins.hashing.run = run

@@ -19,6 +19,7 @@ from metadata.host.client_connections import (
     ask_once,
     serve_connections,
 )
+from metadata.host.peers import usable_addresses
 from metadata.host.protection import Protection
 from metadata.rpc import Answer, OnAnswer, Rpc
 from metadata.store.auth.guests import Guest
@@ -31,6 +32,7 @@ from metadata.store.bootstrap import (
     decide,
 )
 from raftlog.addresses import normal, split
+from raftlog.boundary import Boundary
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.disk.peer_addresses import write_addresses
@@ -84,7 +86,7 @@ async def ensure_founded(
         addresses = sorted({normal(address), *map(normal, peers)}, key=split)
         me = New(normal(address), _directory_id(fs, addresses), tuple(addresses))
         store = await _NewMember(me, protection, listen).meet()
-        write_addresses(fs, {member.node: member.address for member in store.members})
+        write_addresses(fs, usable_addresses(store.members, {}))
         write_properties(fs, _properties(store, me.directory))
         fs.unlink(FILE_NAME)
 
@@ -146,7 +148,14 @@ class _NewMember:
                 rpc.serve(INTRODUCE, INTRODUCTION, self._introduce)
                 self._connections.rpc = rpc
                 complaints = Complaints(reactor)
-                self._guests = Guests(self._connections, "", self._ended, complaints, self._begun)
+                self._guests = Guests(
+                    self._connections,
+                    "",
+                    self._ended,
+                    complaints,
+                    self._begun,
+                    Boundary(reactor.now_us),
+                )
                 nursery.start_soon(
                     serve_connections, listener, self._serve, STRANGERS_MAX, complaints
                 )

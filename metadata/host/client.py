@@ -20,17 +20,18 @@ from metadata.host.client_connections import Connections, dial
 from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
-from metadata.rpc import UNSUPPORTED, Answer, Rpc
+from metadata.rpc import INVALID_REQUEST, UNSUPPORTED, Answer, Rpc
 from metadata.store import errors
+from metadata.store.arguments import checked_timeout, text
 from metadata.store.auth.client import ClientLogin
 from metadata.store.auth.guests import REFUSED
 from metadata.store.client_session import Session
-from metadata.store.errors import LeaseNotFound, OutcomeUnknown, StoreError, Unavailable
+from metadata.store.errors import OutcomeUnknown, StoreError, Unavailable
 from metadata.store.large_answers import Assembly
-from metadata.store.lessor import GONE
 from metadata.store.operations import Operation, Range
 from metadata.store.service import WAIT_US
 from metadata.store.state.machine import Answer as Written
+from metadata.store.state.machine import refuse_invalid
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes
@@ -248,6 +249,8 @@ class RemoteStore(Store):
                 call(error=errors.decode(answer.value))
             elif answer.error == UNSUPPORTED:
                 call(error=errors.InvalidRequest(f"{answer.message}: upgrade the member"))
+            elif answer.error == INVALID_REQUEST:
+                call(error=errors.InvalidRequest(answer.message))
             elif once:
                 call(error=Unavailable(answer.message))
             elif not call.ended:
@@ -319,6 +322,7 @@ class RemoteStore(Store):
         return assembly.whole(result["result"])
 
     def _submit(self, operation: Operation, call: Call) -> None:
+        refuse_invalid(operation)
         self._session.write(operation, call, None)
 
     def _give_up(self, call: Call) -> bool:
@@ -332,7 +336,8 @@ class RemoteStore(Store):
         )
 
     async def status(self) -> Status:
-        return Status(*await self.ask("status", len(Status._fields)))
+        status = Status(*await self.ask("status", len(Status._fields)))
+        return status._replace(warnings=tuple(status.warnings))
 
     async def _snapshot(self, stale: bool) -> AsyncIterator[bytes]:
         self._saving += stale
@@ -350,11 +355,9 @@ class RemoteStore(Store):
         found: list[list[int]] = await self.ask("leases", after)
         return found
 
-    async def keep_alive(self, lease: int) -> float:
+    async def _keep_alive(self, lease: int) -> int:
         left_ms: int = await self.ask("keep_alive", lease)
-        if left_ms == GONE:
-            raise LeaseNotFound(f"there is no lease {lease}: did it expire?")
-        return left_ms / 1000
+        return left_ms
 
     @asynccontextmanager
     async def _watch(
@@ -437,6 +440,9 @@ async def connect(
     if not addresses:
         raise TypeError("give the address of a member: connect('host:port', ...)")
     reactor, protection = TrioReactor(), Protection.of_client(secret, tls)
+    timeout = checked_timeout(timeout)
+    for name, given in (("user", user), ("password", password)):
+        text(name, given or "")
     if bool(user) != bool(password):
         raise TypeError("give both user and password; a certificate needs neither")
     protection.logs_in = bool(user)

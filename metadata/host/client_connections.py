@@ -9,7 +9,7 @@ import socket
 import ssl
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from resource import RLIM_INFINITY, RLIMIT_NOFILE, getrlimit
 from typing import Any, Final, NoReturn
@@ -25,6 +25,7 @@ from metadata.store.member import Member
 from metadata.store.service import StoreService
 from raftlog import system
 from raftlog.addresses import join, split
+from raftlog.boundary import Boundary
 from raftlog.cbor_schema import ANYTHING, Kind
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault
@@ -45,6 +46,8 @@ log = get_logger()
 MAGIC: Final = b"quorate-store"
 VERSION: Final = 2
 """Version of the protocol. Version 2 added reads by age, and changes in parts."""
+PLACE: Final = "connection store"
+"""Where exceptions are counted that belong to no single request."""
 HELLO_S: Final = 3.0
 ANSWER_S: Final = 1.0
 """Time limit of a single request with its own connection, once that is made."""
@@ -163,6 +166,11 @@ class Connections:
             log.warning("a connection reads its responses too slowly", bytes=stream.pending_bytes)
             stream.close()
 
+    def close(self, number: int) -> None:
+        """Close a connection, if it is still there."""
+        if number in self._streams:
+            self._streams[number].close()
+
     def _pending_bytes(self) -> int:
         return sum(each.pending_bytes for each in self._streams.values() if not each.closed)
 
@@ -240,8 +248,10 @@ class Guests:
         ended: Callable[[int], None],
         complaints: Complaints,
         begun: Callable[[int, Guest], None],
+        boundary: Boundary,
     ) -> None:
         """`begun` and `ended` are called with the numbers of connections."""
+        self._boundary = boundary
         self._begun = begun
         self.connections = connections
         self._cluster_id = cluster_id
@@ -261,15 +271,23 @@ class Guests:
                 except OSError:
                     pass  # it has gone
             if hello.startswith(MAGIC):
-                await self.serve(sock, hello)
+                await self._serve(sock, hello)
             elif hello:
                 other()
+        except Exception as error:
+            self._boundary.contain(PLACE, error)
         finally:
             sock.close()
 
     async def serve(self, sock: socket.socket, hello: bytes) -> None:
-        """Serve one client until it disconnects."""
-        with sock:
+        """Serve one client until it disconnects, or an exception ends its connection."""
+        try:
+            await self._serve(sock, hello)
+        except Exception as error:
+            self._boundary.contain(PLACE, error)
+
+    async def _serve(self, sock: socket.socket, hello: bytes) -> None:
+        with sock, ExitStack() as ending:
             peer = peer_of(sock)
             try:
                 with trio.fail_after(HELLO_S):
@@ -278,7 +296,12 @@ class Guests:
                 reason = str(error) or "no proof in time"
                 self.complaints.warning("client refused", peer=peer, reason=reason)
                 return
-            self._ended(await self.connections.run(sock, lambda number: self._begun(number, guest)))
+
+            def begun(number: int) -> None:
+                ending.callback(self._ended, number)
+                self._begun(number, guest)
+
+            await self.connections.run(sock, begun)
 
     async def _admit(self, sock: socket.socket, hello: bytes) -> Guest:
         protection = self.connections.protection
@@ -319,8 +342,15 @@ def guests_of(
     connections = Connections(run_pass, protection)
     rpc = connections.rpc = Rpc(member.reactor, ReplicaId(0, b""), connections.send)
     hash_in_threads(member)
-    service = StoreService(member.reactor, rpc, member, cluster_id)
-    return Guests(connections, cluster_id, service.disconnected, complaints, service.connected)
+    service = StoreService(member.reactor, rpc, member, cluster_id, connections.close)
+    return Guests(
+        connections,
+        cluster_id,
+        service.disconnected,
+        complaints,
+        service.connected,
+        member.boundary,
+    )
 
 
 async def serve_guests(listener: socket.socket, guests: Guests, connections_max: int) -> NoReturn:

@@ -29,10 +29,12 @@ from metadata.host.client_connections import (
     serve_connections,
 )
 from metadata.host.protection import Protection, common_name, etcd_context
+from metadata.store.arguments import wrong_type
 from metadata.store.member import Member
 from metadata.store.tls import Tls
 from raftlog import system
-from raftlog.addresses import is_loopback, join, split
+from raftlog.addresses import is_address, is_loopback, join, split
+from raftlog.boundary import Duty
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host import RaftHost
 from raftlog.host.limited_log import Complaints
@@ -54,6 +56,8 @@ FIRST_BYTES_US: Final = 10_000_000
 """A client that has not begun to speak a protocol after this time is disconnected."""
 MONITORS_MAX: Final = 64
 """Maximum connections to a port for metrics."""
+PLACE: Final = "connection etcd"
+"""Where exceptions are counted that belong to no single call."""
 IDLE_S: Final = 30
 """The kernel checks whether a client still exists after this much silence."""
 
@@ -108,7 +112,7 @@ async def start_metrics(
     nursery: trio.Nursery, member: Member, host: RaftHost, address: str | int
 ) -> str:
     """Serve them in the background, as `Store.serve_metrics`; returns the URL."""
-    name, number = ("", address) if isinstance(address, int) else split(address, to_bind=True)
+    name, number = _to_bind(address)
     listener, mesh = await listen(name or LOOPBACK, number), host.mesh
     assert mesh is not None
     api = monitoring_of(member, host.properties.cluster_id)
@@ -131,7 +135,9 @@ async def start(
     tls: Tls | bool,
 ) -> str:
     """Serve the API of one member in the background, as `Store.serve_etcd`; returns the URL."""
-    name, port = ("", address) if isinstance(address, int) else split(address, to_bind=True)
+    name, port = _to_bind(address)
+    if not isinstance(tls, Tls | bool | None):
+        raise wrong_type("tls", "True, False or a metadata.Tls", tls)
     chosen = tls if isinstance(tls, Tls) else protection.tls if tls else None
     context = None if chosen is None else etcd_context(chosen)
     if protection.secret and not (is_loopback(name or LOOPBACK) or (context and context.verifies)):
@@ -148,12 +154,18 @@ async def start(
     return url_of(listener, member, "http" if context is None else "https")
 
 
+def _to_bind(address: str | int) -> tuple[str, int]:
+    """Host and port. Raises InvalidAddress."""
+    return split(f":{address}" if isinstance(address, int) else address, to_bind=True)
+
+
 def url_of(listener: socket.socket, member: Member, scheme: str = "http") -> str:
     """The URL for clients. A listener on all interfaces is reached where the member is."""
     host, port, *_ = listener.getsockname()
     if ip_address(host).is_unspecified:
-        listed = member.membership.listed
-        host, _ = split(next(each.address for each in listed if each.node == member.me.node))
+        for each in member.membership.listed:
+            if each.node == member.me.node and is_address(each.address):
+                host, _ = split(each.address)
     return f"{scheme}://{join(host, port)}"
 
 
@@ -191,25 +203,30 @@ class EtcdPort:
         self._complaints = complaints
         self._tls = tls
         self._clients: dict[_Client, None] = {}
+        self._boundary = member.boundary
+        self._memory_check = Duty(member.reactor, "store memory check", self._check_memory)
 
     def _check_memory(self) -> None:
         """Disconnect clients that do not read, when memory is short."""
         for client in list(self._clients):
             client.end_if_slow()
-        self._reactor.call_at(self._reactor.now_us() + CHECK_US, self._check_memory)
+        self._memory_check.after(CHECK_US)
 
     async def serve(self, listener: socket.socket, connections_max: int) -> NoReturn:
         """Serve clients until cancelled."""
-        self._check_memory()
+        self._memory_check.run()
         await serve_connections(listener, self._meet, connections_max, self._complaints)
 
     async def _meet(self, sock: socket.socket) -> None:
-        system.keep_alive(sock, IDLE_S)
-        system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
-        if self._tls is None:
-            await self._serve(sock)
-        else:
-            await self._serve_encrypted(sock, self._tls)
+        try:
+            system.keep_alive(sock, IDLE_S)
+            system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
+            if self._tls is None:
+                await self._serve(sock)
+            else:
+                await self._serve_encrypted(sock, self._tls)
+        except Exception as error:
+            self._boundary.contain(PLACE, error)
 
     async def _serve_encrypted(self, sock: socket.socket, tls: TlsContext) -> None:
         refuse = partial(self._complaints.warning, "client refused", peer=peer_of(sock))
@@ -238,10 +255,20 @@ class EtcdPort:
 
     def connection(self, client: _Client, first: bytes) -> Connection:
         """The transport for a client that begins with these bytes."""
-        api, ways = self._api, (client.write, self._reactor.call_soon, client.finish)
+        api, ways = self._api, (client.write, partial(self._soon, client), client.finish)
         if first == HTTP2:
             return GrpcConnection(api.paths, *ways)
         return GatewayConnection(api.routes, api.pages, *ways, api.probes)
+
+    def _soon(self, client: _Client, callback: Callable[[], None]) -> None:
+        self._reactor.call_soon(partial(self._attempt, client, callback))
+
+    def _attempt(self, client: _Client, callback: Callable[[], None]) -> None:
+        try:
+            callback()
+        except Exception as error:
+            self._boundary.contain(PLACE, error)
+            client.stream.close()
 
     def has_too_much(self, queued_bytes: int) -> bool:
         """Whether a client with so many queued bytes has to go, because memory is short."""

@@ -21,7 +21,7 @@ from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked
 from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Put, Range
 from metadata.store.state.rows import CREATED, KEY, LEASE
-from metadata.store.values import KeyValue, TxnResult
+from metadata.store.values import Key, KeyValue, TxnResult, as_bytes
 
 
 class LockStore(LeaseStore, Protocol):
@@ -57,10 +57,10 @@ class Leadership(Held):
         super().__init__(held.name, held.key, held.lease, held.token)
         self._store = store
 
-    async def proclaim(self, value: bytes) -> None:
+    async def proclaim(self, value: Key) -> None:
         """Change the leader's value. LeaseLost if this process is no longer the leader."""
         mine = Compare(self.key, None, CREATED, EQUAL, self.token)
-        put = Put(self.key, value, self.lease.id)
+        put = Put(self.key, as_bytes(value), self.lease.id)
         if not (await self._store.txn([mine], [put])).succeeded:
             raise LeaseLost(f"this process is no longer the leader of {self.name!r}")
 

@@ -14,8 +14,7 @@ from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
 from metadata.store.auth.changes import MEMBER
-from metadata.store.errors import LeaseNotFound, Unavailable
-from metadata.store.lessor import GONE
+from metadata.store.errors import Unavailable
 from metadata.store.member import Member
 from metadata.store.operations import Operation, Range
 from metadata.store.stale_snapshots import parts_of_replica
@@ -169,15 +168,13 @@ class LocalStore(Store):
         found: list[list[int]] = call.value
         return found
 
-    async def keep_alive(self, lease: int) -> float:
+    async def _keep_alive(self, lease: int) -> int:
         call = Call()
         self.member.lessor.keep_alive(lease, call)
         if not await self._calls.wait(call) or call.value is None:
             raise Unavailable(self._late(f"lease {lease} was not kept alive"))
         left_ms: int = call.value
-        if left_ms == GONE:
-            raise LeaseNotFound(f"there is no lease {lease}: did it expire?")
-        return left_ms / 1000
+        return left_ms
 
     @asynccontextmanager
     async def _watch(

@@ -17,10 +17,14 @@ from metadata.host.peers import Peers
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store.level_mark import LevelMark
-from metadata.store.member import Member, StoreLimits, member_of
+from metadata.store import arguments
+from metadata.store.member import Member, StoreLimits, checked_limits, member_of
+from metadata.store.membership import check_address
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
+from metadata.store.state.members import Listed
 from metadata.store.tls import Tls
 from raftlog.addresses import is_loopback, split
+from raftlog.boundary import Duty
 from raftlog.disk.fs import OsFileSystem
 from raftlog.engine import Engine, MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
@@ -72,8 +76,11 @@ class _Opened:
         engine.on_peer_lost = lambda peer: rpc.disconnected(peer.node)
         properties = self._peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
-        self.member.membership.on_present = self._peers.changed
         self.member.upgrades.on_raised = self._mark.applied
+        self._addresses = Duty(
+            reactor, "store addresses", lambda: self._peers.changed(*self._present)
+        )
+        self.member.membership.on_present = self._use_addresses
         mesh = self._host.mesh
         assert mesh is not None
         guests = mesh.guests = guests_of(
@@ -83,6 +90,10 @@ class _Opened:
         if self._is_open:
             self.member.open_port = OPEN_PORT
             self.member.machine.auth.on_changed.append(self._warn_if_enabled)
+
+    def _use_addresses(self, members: tuple[Listed, ...], last: int) -> None:
+        self._present = members, last
+        self._addresses.run()
 
     def _warn_if_enabled(self) -> None:
         if self._is_open and self.member.machine.auth.enabled:
@@ -127,19 +138,23 @@ async def open_store(
     Without `sync`, writes do not wait for the disk: a power loss may lose acknowledged ones.
     `objects` are for `metadata.syncobj`.
     """
-    if isinstance(peers, str):
-        raise TypeError(f"peers are a list of addresses, not {peers!r}")
-    where = split(listen or address)
+    directory = arguments.path("directory", directory)
+    peers = arguments.listed("peers", peers, str, "addresses")
+    for each in (address, *peers):
+        check_address(each)
+    where = split(arguments.text_option("listen", listen) or address)
+    timeout, limits = arguments.checked_timeout(timeout), checked_limits(limits)
+    sync = arguments.flag("sync", sync)
+    if objects is not None and not hasattr(objects, "captured"):
+        raise arguments.wrong_type("objects", "the table of `metadata.syncobj`", objects)
+    protection = Protection.of_member(secret, peer_secret, tls)
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
-    protection = Protection.of_member(secret, peer_secret, tls)
     await ensure_founded(directory, address, peers, protection, where)
     peer_tls = protection if tls else None
     host = RaftHost(directory, listen=where, secret=protection.peer_secret, sync=sync, tls=peer_tls)
     others = Peers(OsFileSystem(directory), host, address)
-    opened = _Opened(
-        host, others, limits or StoreLimits(), protection, objects, is_loopback(where[0])
-    )
+    opened = _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(host.run)

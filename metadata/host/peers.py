@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 import trio
@@ -14,7 +14,7 @@ from metadata.store.errors import Removed
 from metadata.store.member import Member
 from metadata.store.operations import Operation, UpdateMember
 from metadata.store.state.members import Listed
-from raftlog.addresses import normal, split
+from raftlog.addresses import is_address, normal, split
 from raftlog.disk.peer_addresses import read_addresses, update_addresses
 from raftlog.disk.properties import Properties, Voter
 from raftlog.errors import Misconfigured
@@ -27,6 +27,21 @@ log = get_logger()
 
 PATIENCE_S: Final = 2.0
 """Time without a leader after which this member asks whether it was removed."""
+
+
+def usable_addresses(members: Iterable[Listed], known: Mapping[int, str]) -> dict[int, str]:
+    """The addresses by node id. Earlier releases could list a text that is no address: such a
+    member is looked for where it was `known` before, if anywhere."""
+    found = {}
+    for node, _, address in members:
+        if is_address(address):
+            found[node] = address
+            continue
+        cure = hint("quorate meta member update", address, "HOST:PORT")
+        log.warning("a member's address is invalid: correct it, or remove the member", run=cure)
+        if node in known:
+            found[node] = known[node]
+    return found
 
 
 class Peers:
@@ -52,7 +67,7 @@ class Peers:
         """Update the members up to node id `last`. While this member catches up, later ones are
         kept."""
         later = {node: address for node, address in self._addresses.items() if node > last}
-        self._set({member.node: member.address for member in members} | later)
+        self._set(usable_addresses(members, self._addresses) | later)
         update_addresses(self.fs, self._addresses)
         self._changed.set()
 
@@ -134,7 +149,11 @@ class Peers:
         """False once another member answers that this one was removed."""
         for node, address in list(self._addresses.items()):
             if node != member.me.node:
-                answer = await ask_once(connections, address, IS_NEEDED, member.me.directory)
+                try:
+                    answer = await ask_once(connections, address, IS_NEEDED, member.me.directory)
+                except Exception as error:
+                    member.boundary.contain("duty store removal check", error)
+                    continue
                 if answer.error is None and answer.value is False:
                     return False
         return True

@@ -15,6 +15,7 @@ from typing import NoReturn
 from trio.lowlevel import wait_readable
 
 from metadata.input.certificates import read_pem
+from metadata.store import arguments
 from metadata.store.tls import MEMBER_URI, Tls
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.mesh import listed_names
@@ -49,7 +50,7 @@ class Protection:
     @classmethod
     def of_client(cls, secret: str, tls: Tls | None) -> Protection:
         """Raises Misconfigured."""
-        made = cls(secret)
+        made = cls(_checked(secret, tls))
         if tls is not None:
             made.dialling = TlsContext(
                 _options(tls), ssl.CERT_REQUIRED, server=False, check_hostname=True
@@ -59,7 +60,8 @@ class Protection:
     @classmethod
     def of_member(cls, secret: str, peer_secret: str, tls: Tls | None) -> Protection:
         """Raises Misconfigured."""
-        made = cls(secret)
+        made = cls(_checked(secret, tls))
+        peer_secret = arguments.text_option("peer_secret", peer_secret)
         made.peer_secret, made.is_member, made.tls = peer_secret or secret, True, tls
         if tls is not None:
             others = ssl.CERT_OPTIONAL if tls.trusted_ca_file else ssl.CERT_NONE
@@ -150,6 +152,13 @@ class Protection:
         return common_name(sock) if self._names_users else ""
 
 
+def _checked(secret: object, tls: object) -> str:
+    """The secret. None is refused: a variable that is not set must not leave the store open."""
+    if not isinstance(tls, Tls | None):
+        raise arguments.wrong_type("tls", "a metadata.Tls", tls)
+    return arguments.text_option("secret", arguments.text("secret", secret))
+
+
 def common_name(sock: socket.socket) -> str:
     """The common name in the other side's verified certificate, or ""."""
     return sock.session.common_name() if isinstance(sock, TlsSocket) else ""
@@ -166,8 +175,6 @@ def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> Tl
         raise Misconfigured("a member with TLS needs a certificate: give cert_file")
     if tls.client_cert_auth and not tls.trusted_ca_file:
         raise Misconfigured("client_cert_auth needs the CAs of clients: give trusted_ca_file")
-    if isinstance(tls.peer_cert_allowed_cn, str):
-        raise TypeError("peer_cert_allowed_cn is a list of names")
     verification = ssl.CERT_REQUIRED if tls.client_cert_auth else others
     return TlsContext(_options(tls), verification, alpn=alpn)
 
@@ -175,7 +182,7 @@ def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> Tl
 def _options(tls: Tls) -> TlsOptions:
     files = {"cert_file": tls.cert_file, "key_file": tls.key_file}
     own = tuple([Pem(name, os.fspath(file)) for name, file in files.items() if file])
-    trusted = Pem("trusted_ca_file", os.fspath(tls.trusted_ca_file))
+    trusted = Pem("trusted_ca_file", os.fspath(tls.trusted_ca_file or ""))
     return TlsOptions("", own, trusted, read_pem, tls.key_password, "key_password")
 
 

@@ -14,7 +14,8 @@ import trio
 
 from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import MIB, InvalidFile, Kind, read_bytes
-from metadata.store import level_mark
+from metadata.store import arguments, level_mark
+from metadata.store.membership import check_address
 from metadata.store.snapshots import MAGIC, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
 from metadata.store.state.machine import GROUP, StoreMachine
@@ -88,7 +89,8 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
     Its revisions start far above the saved ones, so that watchers of the old store get Compacted.
     Open it at `address`. This call blocks. Raises Misconfigured and OSError.
     """
-    directory = Path(directory)
+    file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
+    check_address(address)
     if directory.exists():
         raise Misconfigured(f"{directory} exists: a store can only be restored to a new directory")
     state = b"".join(_read(Path(file)).snapshot())

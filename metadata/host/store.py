@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import os
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Sequence
@@ -18,11 +17,21 @@ from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
 from metadata.host.locks import Held, Leadership, elect, lock
 from metadata.host.snapshots import save_parts
-from metadata.store.errors import Closed, NotAMember, OutcomeUnknown, Unavailable
-from metadata.store.lessor import LISTED_MAX
+from metadata.store import arguments
+from metadata.store.errors import (
+    Closed,
+    InvalidRequest,
+    LeaseNotFound,
+    NotAMember,
+    OutcomeUnknown,
+    Unavailable,
+)
+from metadata.store.lessor import GONE, LISTED_MAX
 from metadata.store.locks import oldest
 from metadata.store.membership import check_removal
 from metadata.store.operations import (
+    KEY_BYTES_MAX,
+    KINDS,
     AddMember,
     Compact,
     Compare,
@@ -76,7 +85,8 @@ class Store(AuthMethods):
         `max_age`: accept an answer that is stale by so many seconds; math.inf reads from one member
         only.
         """
-        row = await self._get(as_bytes(key), revision, _in_ms(max_age))
+        wanted, _ = _readable(as_bytes(key), None)
+        row = await self._get(wanted, _unless_none("revision", revision), _in_ms(max_age))
         return None if row is None else KeyValue._make(row)
 
     async def _get(self, key: bytes, revision: int, max_age_ms: int | None) -> Row | None:
@@ -96,21 +106,26 @@ class Store(AuthMethods):
     ) -> list[KeyValue]:
         """Read keys in order: those with a prefix, from `start` to before `end`, or all; see
         `get`."""
-        low, high = span(None, prefix, start, end)
-        wanted = Range(low, high, limit, revision, keys_only)
+        wanted = Range(
+            *_readable(*span(None, prefix, start, end)),
+            limit=_unless_none("limit", limit),
+            revision=_unless_none("revision", revision),
+            keys_only=_flag_unless_none("keys_only", keys_only),
+        )
         _, (found, _, _) = await self._read(wanted, _in_ms(max_age))
         return key_values(found)
 
     async def count(self, *, prefix: Key | None = None, revision: int = 0) -> int:
         """The number of keys with this prefix; without one, of all keys."""
-        low, high = span(None, prefix, None, None)
-        wanted = Range(low, high, 0, revision, count_only=True)
+        low, high = _readable(*span(None, prefix, None, None))
+        wanted = Range(low, high, 0, _unless_none("revision", revision), count_only=True)
         _, (_, _, count) = await self._read(wanted, 0)
         return int(count)
 
     async def put(self, key: Key, value: Key, *, lease: Lease | int = 0) -> int:
         """Write a key, attached to `lease` if given; returns the revision of the write."""
-        revision, _ = await self._write(Put(as_bytes(key), as_bytes(value), int(lease)))
+        held = lease if type(lease) is int else arguments.lease_id(lease)
+        revision, _ = await self._write(Put(as_bytes(key), as_bytes(value), held))
         return revision
 
     async def delete(
@@ -122,10 +137,13 @@ class Store(AuthMethods):
         end: Key | None = None,
     ) -> int:
         """Delete a key, or all with a prefix, or from `start` to before `end`; returns their
-        number."""
+        number. An empty `end` is refused: leave it out for all keys from `start` on."""
         if (key, prefix, start, end) == (None, None, None, None):
             raise TypeError("give the keys to delete: a key, a prefix, or start and end")
-        _, answer = await self._write(Delete(*span(key, prefix, start, end)))
+        low, high = span(key, prefix, start, end)
+        if end is not None and not high:
+            raise InvalidRequest("end is empty: leave it out to delete all keys from start on")
+        _, answer = await self._write(Delete(low, high))
         return int(answer[0])
 
     async def txn(
@@ -135,7 +153,11 @@ class Store(AuthMethods):
         otherwise: Sequence[Operation] = (),
     ) -> TxnResult:
         """Apply `then` if all conditions are true, else `otherwise`, as one revision."""
-        txn = Txn(tuple(when), tuple(then), tuple(otherwise))
+        txn = Txn(
+            arguments.listed("when", when, Compare, "conditions"),
+            arguments.listed("then", then, KINDS, "operations"),
+            arguments.listed("otherwise", otherwise, KINDS, "operations"),
+        )
         revision, (succeeded, answers) = await self._write(txn)
         done = txn.then if succeeded else txn.otherwise
         results = [_result(*pair, revision) for pair in zip(done, answers, strict=True)]
@@ -163,7 +185,9 @@ class Store(AuthMethods):
         continue after an interruption, watch again after `events.revision`. If the history does not
         go back that far, Compacted has the oldest possible revision.
         """
-        async with self._watch(*span(key, prefix, start, end), after) as events:
+        low, high = _readable(*span(key, prefix, start, end))
+        after = None if after is None else arguments.whole("after", after)
+        async with self._watch(low, high, after) as events:
             yield events
 
     # --- leases, locks and elections
@@ -185,18 +209,18 @@ class Store(AuthMethods):
 
         Raises Locked if another process still holds it after `wait` seconds; 0: do not wait.
         """
-        return lock(self, name, ttl, wait)
+        return lock(self, _lock_name(name), ttl, arguments.wait_s("wait", wait))
 
     def elect(
         self, name: str, value: Key = b"", *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
         """Wait to become the leader of `name`, and lead while the block runs; like `lock`."""
-        return elect(self, name, as_bytes(value), ttl, wait)
+        return elect(self, _lock_name(name), as_bytes(value), ttl, arguments.wait_s("wait", wait))
 
     async def leader(self, name: str) -> KeyValue | None:
         """The leader of `name`, or the holder of that lock: its key, with the value given to
         `elect`."""
-        _, (found, _, _) = await self._read(oldest(name.encode()), 0)
+        _, (found, _, _) = await self._read(oldest(_lock_name(name).encode()), 0)
         return KeyValue(*found[0]) if found and found[0][LEASE] else None
 
     async def grant(self, ttl: int) -> int:
@@ -206,9 +230,17 @@ class Store(AuthMethods):
         await self._write(Grant(lease, ttl))
         return lease
 
-    async def revoke(self, lease: int) -> None:
+    async def keep_alive(self, lease: Lease | int) -> float:
+        """Renew a lease for its full time; returns the seconds. Raises LeaseNotFound."""
+        lease = arguments.lease_id(lease)
+        left_ms = await self._keep_alive(lease)
+        if left_ms == GONE:
+            raise LeaseNotFound(f"there is no lease {lease}: did it expire?")
+        return left_ms / 1000
+
+    async def revoke(self, lease: Lease | int) -> None:
         """Revoke a lease, and delete its keys. Raises LeaseNotFound."""
-        await self._write(Revoke(lease))
+        await self._write(Revoke(arguments.lease_id(lease)))
 
     async def leases(self) -> list[LeaseStatus]:
         """List all leases, sorted by id."""
@@ -230,11 +262,11 @@ class Store(AuthMethods):
 
         Without a majority, this saves what one member has, and the result's `stale` is True.
         """
-        stale = True
+        path, stale = Path(arguments.path("file", file)), True
         with trio.move_on_after(min(MAJORITY_US / 1e6, self._timeout_s / 2)):
             await self._read(Range(b"\0", count_only=True), 0)
             stale = False
-        return await save_parts(self._snapshot(stale), Path(file))
+        return await save_parts(self._snapshot(stale), path)
 
     async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
         """Serve etcd's API, gRPC and JSON, until this store is closed; returns the URL.
@@ -304,7 +336,6 @@ class Store(AuthMethods):
 
     async def _write(self, operation: Operation) -> tuple[int, Any]:
         """Apply a write; returns the revision, and the operation's answer."""
-        refuse_invalid(operation)
         self._calls.check_open()
         call = Call()
         self._submit(operation, call)
@@ -337,7 +368,8 @@ class Store(AuthMethods):
 
     @abstractmethod
     def _submit(self, operation: Operation, call: Call) -> None:
-        """Apply a write exactly once, and answer `call` with the revision and the result."""
+        """Apply a write exactly once, and answer `call` with the revision and the result. Raises
+        Refused for one that is invalid."""
 
     @abstractmethod
     def _give_up(self, call: Call) -> bool:
@@ -354,8 +386,8 @@ class Store(AuthMethods):
         """Watch a range for changes after revision `after`; `watch` has the details."""
 
     @abstractmethod
-    async def keep_alive(self, lease: int) -> float:
-        """Renew a lease for its full time; returns the seconds. Raises LeaseNotFound."""
+    async def _keep_alive(self, lease: int) -> int:
+        """Renew a lease; returns its remaining milliseconds, or GONE."""
 
     @abstractmethod
     async def _leases(self, after: int) -> list[list[int]]:
@@ -367,14 +399,41 @@ class Store(AuthMethods):
 
 
 def _member_at(members: Sequence[MemberStatus], address: str) -> MemberStatus:
-    found = next((member for member in members if member.address == normal(address)), None)
+    """An earlier release may have listed a member at a text that is no address."""
+    listed = {member.address: member for member in members}
+    as_given = arguments.text("an address", address).replace("[", "").replace("]", "")
+    found = listed.get(as_given) or listed.get(normal(address))
     if found is None:
         raise NotAMember(f"there is no member at {address}")
     return found
 
 
+def _readable(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
+    """A range, if it is valid. Raises Refused."""
+    if not key or len(key) + len(end or b"") > KEY_BYTES_MAX // 2:  # the others are, for sure
+        refuse_invalid(Range(key, end))
+    return key, end
+
+
+def _unless_none(name: str, number: int | None) -> int:
+    return 0 if number is None else arguments.whole(name, number)
+
+
+def _flag_unless_none(name: str, flag: bool | None) -> bool:
+    return flag is not None and arguments.flag(name, flag)
+
+
+def _lock_name(name: str) -> str:
+    _readable(*oldest(arguments.text("name", name).encode())[:2])
+    return name
+
+
 def _in_ms(max_age: float) -> int | None:
-    return None if max_age == math.inf else int(max_age * 1000)
+    if type(max_age) is int and not max_age:
+        return 0
+    if (seconds := arguments.number("max_age", max_age)) < 0:
+        raise InvalidRequest(f"max_age is a number of seconds from 0 on, not {seconds}")
+    return None if seconds > arguments.SECONDS_MAX else int(seconds * 1000)
 
 
 def _result(operation: Operation, answer: Any, revision: int) -> object:

@@ -42,6 +42,10 @@ class Sender(Protocol):
         """Stop waiting for a write, as `Writes.forget` does."""
 
 
+def _unknown(refusal: StoreError) -> OutcomeUnknown:
+    return OutcomeUnknown(f"{refusal}; the write may have been applied before")
+
+
 class Session:
     """A session that opens with the first write, and again after it has expired."""
 
@@ -110,6 +114,8 @@ class Session:
         revision, error, value = answer
         if error is None:
             on_result((revision, value), None)
+        elif again and not revision:  # a member has refused it, without a look at the session
+            on_result(None, _unknown(errors.decode(error)))
         else:
             self._refused(errors.decode(error), again, session, asked, on_result)
         self._send()
@@ -135,7 +141,7 @@ class Session:
                 self._id = 0
             self._refused_before[on_result] = asked
         elif again and isinstance(refusal, SessionExpired | LoginRequired | LoginFailed):
-            on_result(None, OutcomeUnknown(f"{refusal}; the write may have been applied before"))
+            on_result(None, _unknown(refusal))
         else:
             on_result(None, refusal)
 

@@ -18,10 +18,11 @@ from metadata.store.operations import Expire
 from metadata.store.state.leases import unsigned
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.writes import Writes
+from raftlog.boundary import Duty, boundary_of
 from raftlog.cbor_schema import Int
 from raftlog.engine import MachineReplica, Outcome
 from raftlog.errors import GroupOffline, NotLeader
-from raftlog.seams import Reactor, Timer
+from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 KEEP_ALIVE: Final = "store_keep_alive"
@@ -66,7 +67,9 @@ class Lessor:
         self._ends_us: dict[int, int] = {}
         self._due: list[tuple[int, int]] = []
         self._ending: set[int] = set()
-        self._timer: Timer | None = None
+        self._boundary = boundary_of(reactor)
+        self._expiry = Duty(reactor, "store lease expiry", self._look)
+        self._due_us = 0
         machine.on_lease = self._changed
         replica.watch_leadership(lambda state: self._leadership())
         self.expired = 0
@@ -136,24 +139,33 @@ class Lessor:
     def _arm(self) -> None:
         """Set the timer for the lease that may expire first."""
         if len(self._due) > 2 * len(self._ends_us) + 1_000:  # leases that were revoked long before
-            self._due = sorted([(end_us, lease) for lease, end_us in self._ends_us.items()])
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+            self._sort_anew()
+        self._expiry.cancel()
         if self._due and self._term:
             self._look_at(self._due[0][0])
 
-    def _look_at(self, due_us: int) -> None:
-        self._timer = self._reactor.call_at(due_us, lambda: self._look(due_us))
+    def _sort_anew(self) -> None:
+        self._due = sorted([(end_us, lease) for lease, end_us in self._ends_us.items()])
 
-    def _look(self, due_us: int) -> None:
+    def _look_at(self, due_us: int) -> None:
+        self._due_us = due_us
+        self._expiry.after(due_us - self._reactor.now_us())
+
+    def _look(self) -> None:
         """Propose the expiry of leases whose time is over."""
         if not self._term:
             return  # another member is the leader; this one starts again when it is elected
         now_us = self._reactor.now_us()
-        if now_us - due_us > LATE_US:  # first read messages that arrived during the pause
+        if now_us - self._due_us > LATE_US:  # first read messages that arrived during the pause
             self._look_at(now_us + LATE_US)
             return
+        try:
+            self._expire(now_us)
+        except Exception:
+            self._sort_anew()  # the next turn finds the leases that this one has taken
+            raise
+
+    def _expire(self, now_us: int) -> None:
         over = self._take_due(now_us)
         if not over:
             self._arm()
@@ -214,7 +226,13 @@ class Lessor:
             if outcome is not Outcome.DONE or not term or term != self._term:
                 on_answer(Answer(error="NOT_LEADER", message="this member does not lead"))
                 return
-            on_answer(Answer(answer()))
+            try:
+                value = answer()
+            except Exception as error:
+                if self._boundary.contain("request store leases", error):
+                    on_answer(Answer(error="FAILED", message="see the leader's log"))
+            else:
+                on_answer(Answer(value))
 
         try:
             self._replica.read(told)

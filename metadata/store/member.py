@@ -10,11 +10,12 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from metadata.rpc import Rpc
+from metadata.store import arguments
 from metadata.store.auth.changes import ENABLE, MEMBER, Actor, ChangeAuth
 from metadata.store.auth.logins import Logins
 from metadata.store.auth.restart import UnappliedUsers
 from metadata.store.client_session import OnResult, Session
-from metadata.store.errors import InvalidRequest, NoSpace, TooLarge
+from metadata.store.errors import InvalidRequest, NoSpace, Refused, TooLarge
 from metadata.store.lessor import Lessor
 from metadata.store.membership import Membership
 from metadata.store.metrics.calls import CallCounters
@@ -30,13 +31,15 @@ from metadata.store.operations import (
 )
 from metadata.store.pending import PendingRequests
 from metadata.store.reads import Reads
-from metadata.store.state.machine import StoreMachine, encode_write
+from metadata.store.state import keyspace
+from metadata.store.state.machine import StoreMachine, encode_write, refuse_invalid
 from metadata.store.state.members import Listed
 from metadata.store.state.transactions import visited
 from metadata.store.upgrades import Survey, Upgrades, ask_members
 from metadata.store.values import Status
 from metadata.store.watchers import Watchers
 from metadata.store.writes import Writes
+from raftlog.boundary import Duty, boundary_of
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, MachineReplica
 from raftlog.ready import SoftState
@@ -76,6 +79,19 @@ class StoreLimits(NamedTuple):
     """Maximum size of writes over etcd's API that wait for a majority."""
 
 
+def checked_limits(given: object) -> StoreLimits:
+    """The option `limits`, with whole numbers. Raises TypeError and InvalidOption."""
+    if given is None:
+        return StoreLimits()
+    if not isinstance(given, StoreLimits):
+        raise arguments.wrong_type("limits", "a StoreLimits", given)
+    limits = {name: arguments.number(name, each) for name, each in given._asdict().items()}
+    for name, limit in limits.items():
+        if limit < (low := 1 if name.endswith("_bytes") else 0):
+            raise arguments.InvalidOption(f"{name} is at least {low}, not {limit}")
+    return StoreLimits(*map(int, limits.values()))
+
+
 class Member:
     """A member, created with its replica before that is started."""
 
@@ -97,6 +113,9 @@ class Member:
         self.machine = replica.machine
         self.me = me
         self.reactor = reactor
+        self.boundary = boundary_of(reactor)
+        self.boundary.protect(keyspace.__name__, but=keyspace.READS)
+        self.boundary.deliberate(Refused)
         self.replica = replica
         self.rpc = rpc
         self.limits = limits
@@ -116,6 +135,7 @@ class Member:
         self.open_port = ""
         """Why clients could act as members, if they could."""
         self.pending = PendingRequests(reactor)
+        self._compaction = Duty(reactor, "store compaction", self._compact)
         self._compacting = 0
         """The revision that this leader has proposed to compact to."""
         self._users_changed = self._saves_users = False
@@ -130,7 +150,11 @@ class Member:
         self.machine.auth.on_changed.append(self._save_users_soon)
 
     def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
-        """Apply the operation exactly once. Raises Refused."""
+        """Apply the operation exactly once. Raises Refused, also if it is invalid: no API of this
+        process has another way into the log."""
+        refuse_invalid(operation)
+        if actor is not MEMBER:
+            self.check_ranges(operation)
         self.check(operation)
         self.session.write(operation, on_result, actor)
 
@@ -181,6 +205,18 @@ class Member:
             quota_bytes=self.limits.quota_bytes,
             age_ms=None if age_us is None else age_us // 1000,
             feature_level=self.machine.level,
+            warnings=self.recent_faults(),
+        )
+
+    def recent_faults(self) -> tuple[str, ...]:
+        """A sentence for each place at which an exception was contained lately."""
+        return tuple(
+            [
+                f"{fault.place}: {fault.total} unexpected exceptions, the last a {fault.error}; "
+                "see the log"
+                for fault in self.boundary.faults()
+                if fault.is_recent
+            ]
         )
 
     def _count_leaders(self, state: SoftState) -> None:
@@ -191,7 +227,7 @@ class Member:
         self.watchers.applied()
         self.membership.applied()
         self.upgrades.applied()
-        self._compact()
+        self._compaction.run()
 
     def _save_users_soon(self) -> None:
         """A restarted member has the users of its snapshot until it hears from a leader."""

@@ -12,12 +12,14 @@ from operator import is_
 from typing import Final
 
 from metadata.store.bootstrap import Founded
-from metadata.store.errors import Unavailable
-from metadata.store.operations import FoundMembers
-from metadata.store.state.machine import StoreMachine, encode_write
+from metadata.store.errors import InvalidRequest, Unavailable
+from metadata.store.operations import AddMember, FoundMembers
+from metadata.store.state.machine import StoreMachine, encode_write, refuse_invalid
 from metadata.store.state.members import Listed
 from metadata.store.values import MemberStatus
 from metadata.store.writes import Writes
+from raftlog.addresses import InvalidAddress, normal
+from raftlog.cbor_schema import shown
 from raftlog.core import members_of, voters_of
 from raftlog.engine import MachineReplica
 from raftlog.engine.reconfiguration import Reconfiguration
@@ -26,6 +28,15 @@ from raftlog.seams import Reactor
 from raftlog.types import Configuration, ReplicaId
 
 EMPTY: Final = Configuration(())
+
+
+def check_address(address: str) -> None:
+    """Raises InvalidAddress unless a member can be listed at this address."""
+    try:
+        refuse_invalid(AddMember(normal(address)))
+    except InvalidRequest as error:
+        reason = str(error).partition(": ")[2]
+        raise InvalidAddress(f"{shown(address)} is not an address: {reason}") from None
 
 
 def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:

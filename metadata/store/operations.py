@@ -19,7 +19,7 @@ from metadata.store.auth import changes
 from metadata.store.auth.changes import NAME, AddToken, ChangeAuth, PasswordHash
 from metadata.store.errors import DuplicateKey, InvalidRequest, TooLarge, TooManyOperations
 from metadata.store.state.rows import FIELDS, KEY, LEASE, VALUE
-from raftlog.addresses import normal
+from raftlog.addresses import is_address, is_name, normal, split
 from raftlog.cbor_schema import (
     ANYTHING,
     BOOL,
@@ -35,7 +35,6 @@ from raftlog.cbor_schema import (
     tuple_of,
 )
 from raftlog.disk.properties import DIRECTORY_ID_BYTES, NODE_ID_MAX
-from raftlog.errors import Misconfigured
 
 REQUEST_BYTES_MAX: Final = 1536 * 1024
 """Maximum size of one operation with its content; etcd's limit."""
@@ -429,13 +428,18 @@ def shown(key: bytes) -> str:
 class _Address:
     """A member's address, written as `normal` writes it."""
 
+    is_new: bool = False
+    """Whether it enters the list now. Earlier releases let any text pass for an IPv6 address."""
+
     def unpack(self, raw: object) -> str:
-        try:
-            if type(raw) is str and len(raw) <= ADDRESS_CHARACTERS_MAX and normal(raw) == raw:
-                return raw
-        except Misconfigured:
-            pass
-        raise SchemaError("not an address: write host:port")
+        if type(raw) is not str or not is_address(raw) or normal(raw) != raw:
+            raise SchemaError("not an address: write host:port")
+        if len(raw) > ADDRESS_CHARACTERS_MAX:
+            raise SchemaError(f"an address has at most {ADDRESS_CHARACTERS_MAX} characters")
+        host, _ = split(raw)
+        if self.is_new and ":" in host and is_name(host):
+            raise SchemaError(f"{host} is not an IPv6 address")
+        return raw
 
     pack = unpack
 
@@ -482,10 +486,10 @@ _SHAPES: Final = {
         _fields(Expire, Items(_LEASE, _MANY)),
         _fields(OpenSession),
         _fields(FoundMembers, Items(_FOUNDER, low=1, high=_MANY)),
-        _fields(AddMember, _Address()),
+        _fields(AddMember, _Address(is_new=True)),
         _fields(JoinMember, _Address(), _DIRECTORY),
         _fields(RemoveMember, _NUMBER, BOOL),
-        _fields(UpdateMember, _NUMBER, _Address()),
+        _fields(UpdateMember, _NUMBER, _Address(is_new=True)),
         _fields(Call, Items(_CALL, _MANY)),
         _fields(
             ChangeAuth,

@@ -113,12 +113,21 @@ class _Watch:
 class StoreService:
     """Serves all clients of one member. A client's node id is the number of its connection."""
 
-    def __init__(self, reactor: Reactor, rpc: Rpc, member: Member, cluster_id: str) -> None:
+    def __init__(
+        self,
+        reactor: Reactor,
+        rpc: Rpc,
+        member: Member,
+        cluster_id: str,
+        close: Callable[[int], None],
+    ) -> None:
+        """`close` closes the connection with a number."""
         self._reactor = reactor
         self._cluster_id = cluster_id
         self._member = member
         self._auth, self._rights = member.machine.auth, member.machine.rights
-        self._users = GuestUsers(member)
+        self._users = GuestUsers(member, close)
+        self._contained = self._users.contained
         self._guests: dict[int, Guest] = {}
         self._watches: dict[tuple[int, int], _Watch] = {}
         self._snapshots = Snapshots(reactor, member.machine)
@@ -202,7 +211,7 @@ class StoreService:
 
         forget = self._member.writes.forget
         number = self._wait(sender.node, lambda: forget(key), on_answer, len(write))
-        self._member.writes.submit(key, write, answered)
+        self._member.writes.submit(key, write, self._contained(sender.node, answered))
 
     def _checked(self, client: int, write: Any) -> tuple[int, int]:
         """Validate a write; returns its session and number. Raises Refused."""
@@ -254,7 +263,7 @@ class StoreService:
     def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
         """As `UnappliedUsers.defer`, for a client that is still connected by then."""
         return self._member.unapplied_users.defer(
-            lambda: retry() if sender.node in self._guests else None
+            self._contained(sender.node, lambda: retry() if sender.node in self._guests else None)
         )
 
     def _confirmed(
@@ -276,9 +285,9 @@ class StoreService:
             ):
                 then()
 
-        reads = self._member.reads
-        number = self._wait(sender.node, lambda: reads.forget(current), on_answer)
-        reads.confirm(current)
+        reads, told = self._member.reads, self._contained(sender.node, current)
+        number = self._wait(sender.node, lambda: reads.forget(told), on_answer)
+        reads.confirm(told)
 
     def _answer_read(self, sender: ReplicaId, wanted: Range, on_answer: OnAnswer) -> None:
         client = sender.node
@@ -307,15 +316,17 @@ class StoreService:
         if is_plain_key(wanted):
             answer(read(keys, wanted))
         else:
-            self._continue(select(keys, wanted), answer)
+            self._continue(client, select(keys, wanted), answer)
 
-    def _continue(self, steps: Steps[list[Any]], then: Callable[[list[Any]], None]) -> None:
+    def _continue(
+        self, client: int, steps: Steps[list[Any]], then: Callable[[list[Any]], None]
+    ) -> None:
         try:
             next(steps)
         except StopIteration as stop:
             then(stop.value)
         else:
-            self._work.later(lambda: self._continue(steps, then))
+            self._work.later(self._contained(client, lambda: self._continue(client, steps, then)))
 
     # --- members
 
@@ -345,9 +356,13 @@ class StoreService:
             if self._member.pending.end(number):
                 self._introduce(sender, newcomer, on_answer)
 
-        session = self._member.session
-        number = self._wait(sender.node, lambda: session.give_up(joined), on_answer)
-        session.write(JoinMember(newcomer.address, newcomer.directory), joined)
+        session, told = self._member.session, self._contained(sender.node, joined)
+        try:
+            self._member.write(JoinMember(newcomer.address, newcomer.directory), told)
+        except Refused as error:
+            _refuse(error, on_answer)
+            return
+        number = self._wait(sender.node, lambda: session.give_up(told), on_answer)
 
     def _is_needed(self, sender: ReplicaId, directory: bytes, on_answer: OnAnswer) -> None:
         self._guests[sender.node].check_member()
@@ -372,14 +387,15 @@ class StoreService:
         if len(self._watches) >= self._member.limits.watches:
             on_answer(Answer(error=UNAVAILABLE, message="too many watches on this member"))
             return
-        watch = self._watches[sender.node, number] = _Watch(sender.node)
+        watch = _Watch(sender.node)
 
         def wake() -> None:
             watch.has_news = True
             if watch.poll is not None:
-                self._reactor.call_soon(lambda: self._answer_poll(watch))
+                self._reactor.call_soon(self._poll_answer(watch))
 
         watch.watcher = self._member.watchers.add(key, end, after, wake)
+        self._watches[sender.node, number] = watch
         on_answer(Answer())
 
     def _changes(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
@@ -391,7 +407,10 @@ class StoreService:
             self._answer_poll(watch)
         else:
             due_us = self._reactor.now_us() + POLL_US
-            watch.timer = self._reactor.call_at(due_us, lambda: self._answer_poll(watch))
+            watch.timer = self._reactor.call_at(due_us, self._poll_answer(watch))
+
+    def _poll_answer(self, watch: _Watch) -> Callable[[], None]:
+        return self._contained(watch.client, lambda: self._answer_poll(watch))
 
     def _answer_poll(self, watch: _Watch) -> None:
         on_answer, watch.poll = watch.poll, None
@@ -430,7 +449,8 @@ class StoreService:
     def _keep_alive(self, sender: ReplicaId, lease: int, on_answer: OnAnswer) -> None:
         leases = self._member.machine.keys.leases
         if self._users.allows(sender.node, on_answer, self._rights.check_renewal, lease, leases):
-            self._member.lessor.keep_alive(lease, lambda left: on_answer(_left(left)))
+            renewed = self._contained(sender.node, lambda left: on_answer(_left(left)))
+            self._member.lessor.keep_alive(lease, renewed)
 
     def _leases(self, sender: ReplicaId, after: int, on_answer: OnAnswer) -> None:
         def listed(found: list[list[int]] | None) -> None:
@@ -438,7 +458,7 @@ class StoreService:
             if self._users.allows(sender.node, on_answer, self._rights.check_listing, ids, leases):
                 on_answer(_left(found))
 
-        self._member.lessor.leases(after, listed)
+        self._member.lessor.leases(after, self._contained(sender.node, listed))
 
     # --- users
 

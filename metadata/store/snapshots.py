@@ -20,7 +20,7 @@ from crc32c import crc32c
 from metadata.store.errors import Unavailable
 from metadata.store.stale_snapshots import STALE, unframed
 from metadata.store.state.feature_levels import LEVEL_MAX
-from metadata.store.state.machine import StoreMachine
+from metadata.store.state.machine import PART_BYTES_MAX, StoreMachine
 from metadata.store.state.rows import MODIFIED
 from metadata.store.state.untrusted import restored
 from raftlog.errors import CannotSave
@@ -75,6 +75,13 @@ def successor(saved: StoreMachine) -> StoreMachine:
     return new
 
 
+def _cut(parts: Iterator[bytes]) -> Iterator[bytes]:
+    """The same bytes, in pieces that fit into a frame: a part with one item may have any size."""
+    for part in parts:
+        for start in range(0, len(part), PART_BYTES_MAX):
+            yield part[start : start + PART_BYTES_MAX]
+
+
 class Snapshots:
     """Snapshots that clients of one member are reading, one per client."""
 
@@ -89,7 +96,7 @@ class Snapshots:
         if len(self._open) >= OPEN_MAX:
             raise Unavailable(f"{OPEN_MAX} snapshots are being read from this member already")
         try:
-            self._keep(client, (parts or self._machine.snapshot)())
+            self._keep(client, _cut((parts or self._machine.snapshot)()))
         except CannotSave as error:
             raise Unavailable(str(error)) from error
 

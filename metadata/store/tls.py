@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from os import PathLike
 from typing import Final
 
+from metadata.store import arguments
+
 MEMBER_URI: Final = "quorate:member"
 """The alternative name in the certificates of members."""
 
@@ -33,3 +35,14 @@ class Tls:
     optional: bool = False
     """Of a member, while a running store is changed to TLS: members and clients without TLS are
     accepted too."""
+
+    def __post_init__(self) -> None:
+        for name in ("cert_file", "key_file", "trusted_ca_file"):
+            if (file := getattr(self, name)) not in ("", None):
+                arguments.path(name, file)
+        if not isinstance(self.key_password, str | bytes | None):
+            raise arguments.wrong_type("key_password", "text", self.key_password)
+        arguments.flag("client_cert_auth", self.client_cert_auth)
+        arguments.flag("optional", self.optional)
+        names = arguments.listed("peer_cert_allowed_cn", self.peer_cert_allowed_cn, str, "names")
+        object.__setattr__(self, "peer_cert_allowed_cn", names)

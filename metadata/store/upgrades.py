@@ -19,10 +19,11 @@ from metadata.rpc import TEXT, UNSUPPORTED, Answer, OnAnswer, Rpc
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN
 from metadata.store.state.machine import StoreMachine, encode_entry
 from metadata.store.state.members import Listed
+from raftlog.boundary import Duty
 from raftlog.cbor_schema import ANYTHING, Int
 from raftlog.engine import MachineReplica
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
-from raftlog.seams import Reactor, Timer
+from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 SUPPORTED: Final = "store_level"
@@ -84,7 +85,7 @@ class Upgrades:
         self._replica = replica
         self._me = me
         self._survey = survey
-        self._timer: Timer | None = None
+        self._polling = Duty(reactor, "store upgrade", self._poll)
         self._proposed = (0, 0)
         """Term and level of the last proposal."""
         self._applied = LEVEL_MIN
@@ -92,7 +93,7 @@ class Upgrades:
         """Called when this member has applied a higher level, also after a restart."""
         rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(Answer(LEVEL_MAX)))
         rpc.serve(RAISE, Int(1), self._serve_raise)
-        replica.watch_leadership(lambda state: self._poll())
+        replica.watch_leadership(lambda state: self._leadership())
 
     def applied(self) -> None:
         """Entries were applied."""
@@ -135,11 +136,13 @@ class Upgrades:
     def _leads(self) -> bool:
         return self._replica.state.leader == self._me and self._replica.state.confirmed
 
+    def _leadership(self) -> None:
+        self._polling.cancel()
+        self._polling.run()
+
     def _poll(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
         if self._machine.level < LEVEL_MAX and self._leads():
-            self._timer = self._reactor.call_at(self._reactor.now_us() + INTERVAL_US, self._poll)
+            self._polling.after(INTERVAL_US)
             self._survey(self._propose)
 
     def _propose(self, support: Support) -> None:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from metadata.store.arguments import lease_id
 from metadata.store.operations import (
     EQUAL,
     GREATER,
@@ -19,6 +20,7 @@ from metadata.store.operations import (
 )
 from metadata.store.state import rows
 from metadata.store.state.rows import Row
+from raftlog.cbor_schema import shown
 
 Key = str | bytes
 """Text is encoded as UTF-8."""
@@ -114,6 +116,8 @@ class Status(NamedTuple):
     no read."""
     feature_level: int = 1
     """Which formats the members may use; it rises when all of them support a higher one."""
+    warnings: Sequence[str] = ()
+    """The requests and duties that an unexpected exception has ended within the last minutes."""
 
 
 class Saved(int):
@@ -128,7 +132,7 @@ def as_bytes(key: Key) -> bytes:
     if isinstance(key, str):
         return key.encode()
     if not isinstance(key, bytes | bytearray | memoryview):
-        raise TypeError(f"keys and values are text or bytes, not {key!r}")
+        raise TypeError(f"keys and values are text or bytes, not {shown(key)}")
     return bytes(key)
 
 
@@ -194,7 +198,7 @@ def get(key: Key) -> Operation:
 
 def put(key: Key, value: Key, lease: int = 0) -> Operation:
     """Write a key in a transaction."""
-    return Put(as_bytes(key), as_bytes(value), lease)
+    return Put(as_bytes(key), as_bytes(value), lease_id(lease))
 
 
 def delete(key: Key) -> Operation:
@@ -214,7 +218,8 @@ def span(
     if prefix is not None:
         low = as_bytes(prefix)
         return (low or b"\0"), prefix_end(low)
-    return as_bytes(start) if start else b"\0", as_bytes(end) if end else b""
+    low = b"" if start is None else as_bytes(start)
+    return (low or b"\0"), (b"" if end is None else as_bytes(end))
 
 
 def key_values(found: Iterable[Row]) -> list[KeyValue]:

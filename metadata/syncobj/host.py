@@ -14,7 +14,7 @@ from pysyncobj.config import FAIL_REASON, SyncObjConf
 
 from metadata.host.member import LocalStore
 from metadata.host.opening import open_store
-from metadata.store.errors import Closed, StoreError, TooLarge
+from metadata.store.errors import Closed, Refused, StoreError, TooLarge
 from metadata.store.operations import Call
 from metadata.store.values import MemberStatus
 from metadata.syncobj.loops import Loop, ThreadLoop, TickedLoop
@@ -86,7 +86,13 @@ class Batch:
             log.warning("calls of replicated methods have no response", reason=str(error))
             self.fail(FAIL_REASON.UNKNOWN_OUTCOME)
             return
-        for asked, result in zip(self.calls, results_of(value[1]), strict=True):
+        try:
+            results = list(zip(self.calls, results_of(value[1]), strict=True))
+        except Exception as failure:
+            self._host.contain(failure)
+            self.fail(FAIL_REASON.UNKNOWN_OUTCOME)
+            return
+        for asked, result in results:
             if type(result) is Raised:
                 tell(asked.on_done, result.error, FAIL_REASON.REQUEST_DENIED)
             else:
@@ -179,6 +185,9 @@ class Host:
                 await change(self.store)
             except StoreError as error:
                 tell(on_done, error, FAIL_REASON.REQUEST_DENIED)
+            except Exception as error:
+                self.contain(error)
+                tell(on_done, None, FAIL_REASON.UNKNOWN_OUTCOME)
             else:
                 tell(on_done, None, FAIL_REASON.SUCCESS)
 
@@ -295,14 +304,19 @@ class Host:
             self._refuse(FAIL_REASON.MISSING_LEADER)
         if self._calls and self._under_way is None:
             self._under_way = batch = Batch(self, self._take())
-            member.session.write(Call([(a.method, a.arguments) for a in batch.calls]), batch)
+            try:
+                member.write(Call([(a.method, a.arguments) for a in batch.calls]), batch)
+            except Refused as error:
+                log.warning("calls of replicated methods are refused", reason=str(error))
+                batch.fail(FAIL_REASON.REQUEST_DENIED)
+                member.reactor.call_soon(self.answered)
 
     def _take(self) -> list[PendingCall]:
         """Take the next calls that fit into one write from the queue."""
         calls, size = list[PendingCall](), 0
         with self._lock:
             while self._calls and len(calls) < BATCH_MAX:
-                size += len(self._calls[0].arguments) + CALL_BYTES
+                size += len(self._calls[0].arguments) + len(self._calls[0].method) + CALL_BYTES
                 if calls and size > ARGUMENTS_BYTES_MAX:
                     break
                 calls.append(self._calls.popleft())
@@ -322,6 +336,11 @@ class Host:
                 self._calls.remove(asked)
                 self._bytes -= len(asked.arguments)
 
+    def contain(self, error: Exception) -> None:
+        """An unexpected exception has ended a request."""
+        assert self.store is not None
+        self.store.member.boundary.contain("request syncobj", error)
+
     def answered(self) -> None:
         """The pending write is answered: send the calls that were queued meanwhile."""
         self._under_way = None
@@ -338,4 +357,4 @@ class Host:
             member = self.store.member
             if member.replica.state.leader == member.me:
                 arguments = encode_arguments((applied, digests), {})
-                member.session.write(Call([(COMPARE, arguments)]), lambda value, error: None)
+                member.write(Call([(COMPARE, arguments)]), lambda value, error: None)

@@ -18,6 +18,16 @@ from pysyncobj.node import Node, TCPNode
 from pysyncobj.syncobj import SyncObjConsumer, SyncObjException, replicated_sync
 
 from metadata.host.member import LocalStore
+from metadata.store.arguments import (
+    InvalidOption,
+    flag,
+    number,
+    path,
+    text_option,
+    wait_s,
+    wrong_type,
+)
+from metadata.store.membership import check_address
 from metadata.store.values import MemberStatus
 from metadata.syncobj import state_file
 from metadata.syncobj.host import Host, MemberLocation, OnDone, tell
@@ -42,6 +52,19 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
         super().__init__(**settings)
         self.directory: str | None = settings.get("directory")
         self.fsync: bool = settings.get("fsync", True)
+
+    def validate(self) -> None:
+        """Check also what only the member's thread would find, or try again for ever."""
+        super().validate()
+        flag("fsync", self.fsync)
+        text_option("password", self.password)
+        if text_option("bindAddress", self.bindAddress):
+            normal(self.bindAddress)
+        if self.directory not in (None, ""):
+            path("directory", self.directory)
+        for name in ("autoTickPeriod", "bindRetryTime"):
+            if number(name, getattr(self, name)) < 0:
+                raise InvalidOption(f"{name} is a number of seconds from 0 on")
 
     def directory_of(self, address: str) -> str:
         """The data directory of the member at this address."""
@@ -218,8 +241,8 @@ class SyncObj(metaclass=_StartAfterInit):
         """Replace the state of all objects, for `migration.restore`."""
         self.__objects.check_that_it_fits(*state_file.decode(file))
         parts = [file[at : at + PART_BYTES] for at in range(0, len(file), PART_BYTES)]
-        for number, part in enumerate([*parts, b""]):
-            self.__wait(REPLACE, (number, part), {}, timeout)
+        for place, part in enumerate([*parts, b""]):
+            self.__wait(REPLACE, (place, part), {}, timeout)
 
     def _call(
         self, target: object, method: _Method, arguments: tuple[Any, ...], named: dict[str, Any]
@@ -228,6 +251,10 @@ class SyncObj(metaclass=_StartAfterInit):
         callback: OnDone | None = named.pop("callback", None)
         waits = named.pop("sync", method.waits) and callback is None
         timeout: float | None = named.pop("timeout", None)
+        if timeout is not None:
+            timeout = wait_s("timeout", timeout)
+        if callback is not None and not callable(callback):
+            raise wrong_type("callback", "a function", callback)
         if named.pop("_doApply", False) or self.__objects.is_applying:
             return self.__call_within(target, method, arguments, named, callback)
         command = self.__objects.name(target, method.name)
@@ -292,6 +319,8 @@ class SyncObj(metaclass=_StartAfterInit):
             callback()
 
     def addOnTickCallback(self, callback: Callable[[], None]) -> None:
+        if not callable(callback):
+            raise wrong_type("callback", "a function", callback)
         self.__ticks.append(callback)
 
     def removeOnTickCallback(self, callback: Callable[[], None]) -> None:
@@ -344,6 +373,8 @@ class SyncObj(metaclass=_StartAfterInit):
     def setCodeVersion(self, newVersion: int, callback: OnDone | None = None) -> None:
         """Call methods up to this version from now on; all members must have them."""
         newest, version = self.__objects.newest, self.__objects.version
+        if type(newVersion) is not int:
+            raise wrong_type("newVersion", "a whole number", newVersion)
         if not version <= newVersion <= newest:
             raise SyncObjException(f"version {newVersion} is not within {version} and {newest}")
         self.__host.call(SET_VERSION, (newVersion,), {}, callback or _nobody)
@@ -444,7 +475,9 @@ class SyncObj(metaclass=_StartAfterInit):
 
 
 def _address(node: str | Node) -> str:
-    return normal(str(node.id if isinstance(node, Node) else node))
+    address = str(node.id if isinstance(node, Node) else node)
+    check_address(address)
+    return normal(address)
 
 
 def _consumer(given: Any) -> SyncObjConsumer:

@@ -7,7 +7,7 @@ adds lengths and checksums, so that mutations get past them. No store outlives i
 
 from __future__ import annotations
 
-TARGETS = ("http2", "grpc", "gateway", "snapshots", "peers")
+TARGETS = ("http2", "grpc", "gateway", "snapshots", "peers", "fields")
 SEPARATOR = b"\xfe~\xfd"
 ITEMS_MAX = 64
 

@@ -35,6 +35,8 @@ def fuzz(name: str, seconds: int) -> None:
     corpus.mkdir(parents=True, exist_ok=True)
     for number, seed in enumerate(target.seeds()):
         (corpus / f"seed-{number}").write_bytes(seed)
+    for number in range(64 if hasattr(target, "drawn") else 0):
+        (corpus / f"drawn-{number}").write_bytes(target.drawn(number))
     resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_BYTES, ADDRESS_SPACE_BYTES))
     options = {
         "max_total_time": seconds,

@@ -15,7 +15,7 @@ _PAGES = ("/version", "/metrics", "/health?serializable=true&exclude=NOSPACE", "
 _CHUNKED = b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n"
 
 
-def _routes() -> list[str]:
+def routes() -> list[str]:
     return [route for method in methods() for route in method.routes]
 
 
@@ -30,15 +30,15 @@ def run(given: bytes) -> bytes:
 
 
 def _request(options: int, item: bytes) -> bytes:
-    routes, token = _routes(), TOKENS[item[1] % 4] if options & AUTH else ""
-    return post(routes[item[0] % len(routes)], item[2:], f"Authorization: {token}")
+    paths, token = routes(), TOKENS[item[1] % 4] if options & AUTH else ""
+    return post(paths[item[0] % len(paths)], item[2:], f"Authorization: {token}")
 
 
 def seeds() -> list[bytes]:
     found = []
     for session in sessions():
         items = [
-            bytes([_routes().index(method.routes[0]), 0]) + write(request)
+            bytes([routes().index(method.routes[0]), 0]) + write(request)
             for method, request in session
             if method.routes
         ]

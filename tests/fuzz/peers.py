@@ -7,7 +7,7 @@ entry: members trust the content of their leader's log, which is checked before 
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 import cbor2
@@ -92,18 +92,20 @@ def _raft(kind: int, items: list[bytes]) -> None:
 
 def _calls(kind: int, options: int, items: list[bytes]) -> bytes:
     answers: list[Any] = []
+    closed: list[int] = []
     with running(options) as store:
         member = store.members[1]
         api_of(member, "fuzz", "http://member:2379")  # it serves calls of members too
         store.service.nodes[1].send = lambda _, buffers, bulk: answers.extend(buffers)
         guests = rpc.Rpc(member.reactor, member.me, lambda _, body: answers.extend(body))
-        service = StoreService(member.reactor, guests, member, "fuzz")
+        service = StoreService(member.reactor, guests, member, "fuzz", closed.append)
         service.connected(_GUEST.node, Guest())
         receive = (member.rpc if kind == MEMBER else guests).receive
         with suppress(PeerFault):
             _deliver(store.service, items, partial(receive, _IDS[1] if kind == MEMBER else _GUEST))
             answers.append(b"accepted")
         service.disconnected(_GUEST.node)
+        assert not closed
     return b"".join(answers)
 
 
@@ -113,10 +115,9 @@ def seeds() -> list[bytes]:
     found += [joined((TO_FOLLOWER, TO_LEADER)[n % 2], *each) for n, each in enumerate(_messages())]
     greeting = client_connections.encode_hello(nonce=bytes(32), member=False, login=True)
     found.append(joined(CLIENT_HELLO | AUTH, greeting[4:]))
-    login = _requests(("login", ["root", PASSWORD]))
-    for each in _of_clients():
-        found += [joined(CLIENT, *each), joined(CLIENT | AUTH, *login, *each)]
-    return found + [joined(MEMBER | auth, *each) for each in _of_members() for auth in (0, AUTH)]
+    for each in of_clients():
+        found += [joined(CLIENT, *each), joined(CLIENT | AUTH, *LOGIN, *each)]
+    return found + [joined(MEMBER | auth, *each) for each in of_members() for auth in (0, AUTH)]
 
 
 def _messages() -> list[list[bytes]]:
@@ -148,6 +149,9 @@ def _requests(*calls: tuple[str, Any]) -> list[bytes]:
     return [bytes([rpc.REQUEST]) + cbor2.dumps([1, *call]) for call in calls]
 
 
+LOGIN = _requests(("login", ["root", PASSWORD]))
+
+
 def _writes() -> list[bytes]:
     """In the session that the first one opens."""
     everything, put = op.Range(b"a", b""), op.Put(b"a", b"2", LEASE, True)
@@ -168,7 +172,8 @@ def _session() -> int:
         return store.members[1].machine.sessions.open(1, "")
 
 
-def _of_clients() -> list[list[bytes]]:
+@cache
+def of_clients() -> list[list[bytes]]:
     opening, *others = [("write", each) for each in _writes()]
     newcomer = INTRODUCTION.pack(New("member:2", bytes(16), ()))
     read = ("read", [list(op.Range(b"a", b"", 1, 3)), None])
@@ -182,7 +187,8 @@ def _of_clients() -> list[list[bytes]]:
     ]
 
 
-def _of_members() -> list[list[bytes]]:
+@cache
+def of_members() -> list[list[bytes]]:
     opening, *others = _writes()
     leases = [(name, LEASE) for name in (lessor.KEEP_ALIVE, lessor.LEASES, lessor.LEFT)]
     internal = (op.Expire([LEASE]), changes.AddToken(bytes(32), "ann", 1, 0))

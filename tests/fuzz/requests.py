@@ -65,6 +65,7 @@ def methods() -> list[Method]:
         return list(api_of(store.members[1], "fuzz", "").paths.values())
 
 
+@cache
 def sessions() -> list[list[tuple[Method, Any]]]:
     named = {each.path.rpartition("/")[2]: each for each in reversed(methods())}
     return [

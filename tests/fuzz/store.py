@@ -6,15 +6,20 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import cache
 from hashlib import sha256
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from metadata.etcd.gateway.connection import GatewayConnection
 from metadata.etcd.grpc.connection import GrpcConnection
 from metadata.host.etcd import api_of
+from metadata.host.peers import Peers
 from metadata.store.auth import changes, passwords
 from metadata.store.auth.changes import AddToken, ChangeAuth
+from metadata.store.member import Member
+from metadata.store.metrics import collector
 from metadata.store.operations import Delete, Grant, Put
 from metadata.store.state.feature_levels import LEVEL_MAX
+from metadata.store.state.untrusted import restored
+from raftlog.addresses import is_address
 from raftlog.types import Buffer
 from tests.metadata.store.virtual import VirtualStore
 
@@ -36,9 +41,10 @@ def password_hash() -> bytes:
 
 @contextmanager
 def running(options: int, nodes: int = 1) -> Iterator[VirtualStore]:
-    """A store with keys, history and a lease. Its clients must leave nothing behind."""
+    """A store with keys, history and a lease. Its clients must leave nothing behind, and nothing
+    that keeps it from being saved, loaded and started again. Its boundary contains nothing."""
     store = VirtualStore(1, nodes=nodes)
-    member = store.members[1]
+    member = _hosted(store)
     store.run_until(lambda: member.machine.level == LEVEL_MAX)
     writes = [
         Grant(LEASE, 60),
@@ -57,6 +63,28 @@ def running(options: int, nodes: int = 1) -> Iterator[VirtualStore]:
         yield store
         store.service.run(STEP_S)
         store.service.run_until(lambda: not len(member.pending) and not len(member.watchers), 40)
+    _check_state(member)
+    store.service.nodes[1].kill()
+    store.start(1)
+    again = _hosted(store)
+    if len(member.replica.group.node.configuration.voters) == nodes:
+        store.run_until(lambda: again.replica.applied >= member.replica.applied)
+        assert again.machine.keys.revision >= member.machine.keys.revision
+
+
+def _hosted(store: VirtualStore) -> Member:
+    """The first member, with what its host does for the list of members. Nothing is dialled."""
+    member, disk = store.members[1], store.service.nodes[1].disk
+    host = Mock(me=member.me, properties=Mock(voters=()))
+    member.membership.on_present = Peers(disk, host, "member:1").changed
+    return member
+
+
+def _check_state(member: Member) -> None:
+    assert all(is_address(each.address) for each in member.membership.listed)
+    assert collector.page(member, "fuzz")
+    saved = b"".join(member.machine.snapshot())
+    assert b"".join(restored(saved).snapshot()) == saved
 
 
 def _users() -> list[ChangeAuth]:

@@ -39,6 +39,8 @@ def test_listeners_may_leave_out_the_host_or_the_port(text: str) -> None:
         "host:0",
         "a b:1",
         "a..b:1",
+        "[a..b]:1",
+        "[a%b]:1",
         "http://a:1",
         "*:1",
         "$(x):1",

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from cli.commands.meta.connecting import ask
 from cli.shared_options import Address, AddressText, Members, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
+from raftlog.addresses import is_misspelt
 
 _COLUMNS = {
     "member": "MEMBER",
@@ -15,7 +18,19 @@ _COLUMNS = {
     "leads": "LEADS",
     "reachable": "REACHABLE",
 }
+
+
+class _ListedAddress(AddressText):
+    """Also takes what an earlier release has listed, although it is no address."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if isinstance(value, str) and is_misspelt(value):
+            return value
+        return super().convert(value, param, ctx)
+
+
 address_argument = click.argument("member", type=AddressText(), metavar="HOST:PORT")
+listed_argument = click.argument("member", type=_ListedAddress(), metavar="HOST:PORT")
 
 
 @click.group()
@@ -49,7 +64,7 @@ def add(member: Address, output: str, members: Members) -> None:
 
 
 @member.command(epilog="Example: quorate meta member remove 10.0.0.4:7001")
-@address_argument
+@listed_argument
 @output_option
 @members_options
 def remove(member: Address, output: str, members: Members) -> None:
@@ -69,7 +84,7 @@ def replace(member: Address, output: str, members: Members) -> None:
 
 
 @member.command(epilog="Example: quorate meta member update 10.0.0.3:7001 10.0.1.3:7001")
-@address_argument
+@listed_argument
 @click.argument("new_address", type=AddressText(), metavar="NEW_HOST:PORT")
 @output_option
 @members_options

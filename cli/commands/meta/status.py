@@ -48,7 +48,8 @@ def status(ctx: click.Context, output: str, members: Members) -> None:
     emit_rows(output, rows, _COLUMNS)
     problems = [f"{row['address']}: {row['error']}" for row in rows if row["error"]]
     if output == "table":
-        for problem in problems:
+        warnings = [f"{row['address']}: {each}" for row in rows for each in row["warnings"]]
+        for problem in (*warnings, *problems):
             note(f"quorate: {problem}")
     if problems:
         ctx.exit(ExitCode.FAILED)
@@ -79,6 +80,7 @@ async def _ask(member: Members) -> dict[str, Any]:
     from metadata.store.errors import PermissionDenied, StoreError
 
     row: dict[str, Any] = {"address": str(member), **dict.fromkeys(list(_COLUMNS)[1:])}
+    row["warnings"] = ()
 
     async def look(store: Store) -> None:
         row.update((await store.status())._asdict())

@@ -66,7 +66,7 @@ def read(kind: Any, body: bytes) -> list[Any]:
         return [kind(**_arguments(kind.DESCRIPTOR, each, 0)) for each in _documents(body.decode())]
     except RecursionError:
         raise Malformed("nested too deeply") from None
-    except (TypeError, ValueError) as error:
+    except (TypeError, ValueError, OverflowError) as error:
         raise Malformed(str(error)) from error
 
 
@@ -116,11 +116,28 @@ def _read_bytes(value: Any, _depth: int) -> bytes:
     return a2b_base64(text if "=" in text else text + "=" * (-len(text) % 4), strict_mode=True)
 
 
-def _read_integer(value: Any, _depth: int) -> Any:
-    return _integer(value) if isinstance(value, str) else value
+def _read_integer(value: Any, _depth: int) -> int:
+    """The message's constructor checks its range."""
+    if type(value) is str:
+        return _integer(value)
+    if type(value) is not int and not (type(value) is float and value.is_integer()):
+        raise TypeError("an integer must be a whole number, or a string with one")
+    return int(value)
 
 
-def _read_same(value: Any, _depth: int) -> Any:
+def _read_enum(value: Any, depth: int) -> int | str:
+    return value if type(value) is str else _read_integer(value, depth)
+
+
+def _read_flag(value: Any, _depth: int) -> bool:
+    if value not in (False, True):
+        raise TypeError("a flag must be true or false")
+    return bool(value)
+
+
+def _read_text(value: Any, _depth: int) -> str:
+    if type(value) is not str:
+        raise TypeError("text must be a string")
     return value
 
 
@@ -134,9 +151,13 @@ def _reader(field: FieldDescriptor) -> Callable[[Any, int], Any]:
     if field.message_type is not None:
         message = field.message_type
         return lambda value, depth: _arguments(message, value, depth + 1)
-    if field.type == field.TYPE_BYTES:
-        return _read_bytes
-    return _read_integer if field.type in _STRINGS else _read_same
+    readers: dict[int, Callable[[Any, int], Any]] = {
+        field.TYPE_BYTES: _read_bytes,
+        field.TYPE_STRING: _read_text,
+        field.TYPE_BOOL: _read_flag,
+        field.TYPE_ENUM: _read_enum,
+    }
+    return readers.get(field.type, _read_integer)
 
 
 # --- responses

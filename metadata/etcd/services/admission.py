@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from metadata.etcd.call import REQUEST_BYTES_MAX, Call, Method, Serve
 from metadata.etcd.errors import TOO_MANY_REQUESTS
-from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.etcd.services.backend import Backend, Rejected, end_for, guarded
 from metadata.store.auth.rights import Need
 from metadata.store.errors import LoginRequired
 
@@ -50,16 +51,19 @@ class Admission:
         self._logins = backend.member.logins
 
     def checked(self, method: Method) -> Method:
-        """The method, for those who have what it needs."""
+        """The method, for those who have what it needs, with its exceptions as answers."""
         auth, need, serve = self._backend.auth, need_of(method.path), method.serve
-        admit = guarded(lambda call, request: self._admit(call, request, serve))
+        contain = partial(self._backend.member.boundary.contain, f"request {method.path[1:]}")
 
         def check(call: Call, request: Any) -> None:
-            call.need = need
-            if auth.enabled or call.token:
-                admit(call, request)
-            else:
-                serve(call, request)
+            call.need, call.contain = need, contain
+            try:
+                if auth.enabled or call.token:
+                    self._admit(call, request, serve)
+                else:
+                    serve(call, request)
+            except Exception as error:
+                end_for(call, error)
 
         return method._replace(serve=check)
 

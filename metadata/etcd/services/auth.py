@@ -16,7 +16,6 @@ from metadata.etcd.users import permission_of
 from metadata.store.auth import changes, passwords, rights
 from metadata.store.auth.changes import MEMBER, ChangeAuth, Reason, User
 from metadata.store.errors import StoreError, Unavailable
-from metadata.store.state.machine import refuse_invalid
 
 
 class AuthService:
@@ -31,7 +30,6 @@ class AuthService:
         call.reply(kind(header=self._backend.header(), **fields))
 
     def _change(self, call: Call, response: str, change: ChangeAuth) -> None:
-        refuse_invalid(change)
         self._backend.write(call, change, lambda *result: self._reply(call, response))
 
     def _describe(

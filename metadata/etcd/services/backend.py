@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from metadata.etcd.alarms import Alarms
-from metadata.etcd.call import Call, Serve, Status
+from metadata.etcd.call import UNAVAILABLE, Call, Serve, Status
 from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import ResponseHeader
 from metadata.store.auth.changes import Actor, User
@@ -18,6 +18,8 @@ from metadata.store.operations import Operation
 from metadata.store.pending import PendingRequests
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.members import etcd_cluster_id, etcd_member_id
+from raftlog.errors import GroupOffline
+from raftlog.seams import Timer
 from raftlog.time_slices import TimeSlices
 
 REQUEST_US: Final = 7_000_000
@@ -36,16 +38,35 @@ class Rejected(Exception):
         self.status = status
 
 
+def end_for(call: Call, error: Exception) -> None:
+    """Answer a call with the exception that its service has raised."""
+    if isinstance(error, Rejected):
+        call.end(error.status)
+    elif isinstance(error, Refused):
+        call.end(status_of(error))
+    elif isinstance(error, GroupOffline):
+        call.end(Status(UNAVAILABLE, f"etcdserver: {error}"))
+    else:
+        call.fail(error)
+
+
+def attempt(call: Call, step: Callable[..., object], *arguments: Any) -> None:
+    """Do a part of a call's work. Every callback of a service goes through here or `guarded`, so
+    that an exception ends only its call."""
+    try:
+        step(*arguments)
+    except Exception as error:
+        end_for(call, error)
+
+
 def guarded(serve: Serve) -> Serve:
     """The service, with its exceptions as answers."""
 
     def guard(call: Call, request: Any) -> None:
         try:
             serve(call, request)
-        except Rejected as rejected:
-            call.end(rejected.status)
-        except Refused as error:
-            call.end(status_of(error))
+        except Exception as error:
+            end_for(call, error)
 
     return guard
 
@@ -83,7 +104,7 @@ class _Waiting:
         self._number = self._pending.add(self._call, REQUEST_US, give_up, self._late, size)
 
     def _late(self) -> None:
-        self._call.end(TIMED_OUT)
+        attempt(self._call, self._call.end, TIMED_OUT)
 
     def written(self, result: Any, error: StoreError | None) -> None:
         """The write has its result."""
@@ -92,7 +113,10 @@ class _Waiting:
         if error is None:
             self._continue(result)
         else:
-            self._call.end(status_of(error))
+            attempt(self._call, self._refused, error)
+
+    def _refused(self, error: StoreError) -> None:
+        self._call.end(status_of(error))
 
     def current(self) -> None:
         """The read is confirmed."""
@@ -102,10 +126,8 @@ class _Waiting:
     def _continue(self, arguments: Sequence[Any]) -> None:
         try:
             self._then(*arguments)
-        except Rejected as rejected:
-            self._call.end(rejected.status)
-        except Refused as error:
-            self._call.end(status_of(error))
+        except Exception as error:
+            end_for(self._call, error)
 
 
 class Backend:
@@ -118,13 +140,22 @@ class Backend:
         self.cluster_id = etcd_cluster_id(cluster_id)
         self.member_id = self.id_of(member.me.node)
         self._header: tuple[object, Any] = None, None
-        self.work = _Work(member)
+        self._work = _Work(member)
         self.alarms = Alarms(member, self.member_id)
 
     @property
     def keys(self) -> Keyspace:
         """The present state of this member."""
         return self.member.machine.keys
+
+    def later(self, call: Call, step: Callable[[], None]) -> None:
+        """Continue a call after other work."""
+        self._work.later(partial(attempt, call, step))
+
+    def after(self, delay_us: int, call: Call, step: Callable[[], None]) -> Timer:
+        """Continue a call after some time."""
+        reactor = self.member.reactor
+        return reactor.call_at(reactor.now_us() + delay_us, partial(attempt, call, step))
 
     def id_of(self, node: int) -> int:
         """A member's id in etcd's API."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from metadata.etcd.call import Call
@@ -20,14 +21,14 @@ from metadata.etcd.messages import (
     MemberRemoveResponse,
     MemberUpdateResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected
-from metadata.store.errors import Unavailable
+from metadata.etcd.services.backend import Backend, Rejected, attempt
+from metadata.store.errors import InvalidRequest, Unavailable
 from metadata.store.membership import check_removal
 from metadata.store.operations import AddMember, RemoveMember, UpdateMember
+from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.members import Listed
 from metadata.store.values import MemberStatus
 from raftlog.addresses import normal
-from raftlog.errors import Misconfigured
 
 SCHEME = "http://"
 
@@ -64,7 +65,7 @@ class ClusterService:
             )
 
         def refresh(call: Call, request: Any) -> None:
-            self._urls.refresh(answer)
+            self._urls.refresh(partial(attempt, call, answer))
 
         if request.linearizable:
             self._backend.confirmed(call, refresh, request)
@@ -76,7 +77,8 @@ class ClusterService:
         try:
             (url,) = request.peerURLs
             address = normal(url.removeprefix(SCHEME).removeprefix("https://"))
-        except (ValueError, Misconfigured):
+            refuse_invalid(AddMember(address))
+        except (ValueError, InvalidRequest):
             raise Rejected(MEMBER_BAD_URLS) from None
         listed = self._backend.member.membership.listed
         if any(member.address == address and member.node != owner for member in listed):

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from metadata.etcd import messages
 from metadata.etcd.alarms import CORRUPT_ALARM, NO_SPACE_ALARM
-from metadata.etcd.call import NOT_FOUND, Call, Method, Status
+from metadata.etcd.call import FAILED, NOT_FOUND, Call, Method, Status
 from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS
 from metadata.etcd.gateway.connection import Page, Probe, Query
 from metadata.etcd.gateway.responses import PLAIN
@@ -22,6 +22,7 @@ CHECKS: Final = {
     "/readyz": ("data_corruption", "serializable_read", "linearizable_read", "non_learner"),
 }
 _ALARMS: Final = {NO_SPACE_ALARM: "NOSPACE", CORRUPT_ALARM: "CORRUPT"}
+_PLACE: Final = "request store probe"
 
 Show = Callable[[Page], None]
 
@@ -37,7 +38,9 @@ def probes_of(backend: Backend) -> dict[str, Probe]:
 
 def _health(backend: Backend, query: Query, show: Show) -> None:
     def answer(reason: str) -> None:
-        fields = {"health": "false" if reason else "true", "reason": reason}
+        fields: dict[str, Any] = {"health": "false" if reason else "true", "reason": reason}
+        if faults := backend.member.recent_faults():
+            fields["warnings"] = faults
         body = json.dumps(fields, separators=(",", ":")).encode()
         show(Page(PLAIN, 503, body + b"\n") if reason else Page(PLAIN, 200, body))
 
@@ -50,7 +53,7 @@ def _health(backend: Backend, query: Query, show: Show) -> None:
     elif backend.member.replica.state.leader is None:
         answer("RAFT NO LEADER")
     else:
-        _read(backend, lambda problem: answer(problem and f"RANGE ERROR:{problem}"))
+        _read(backend, show, lambda problem: answer(problem and f"RANGE ERROR:{problem}"))
 
 
 def _all_but_excluded(backend: Backend, names: Sequence[str], query: Query, show: Show) -> None:
@@ -82,14 +85,19 @@ def _checks(backend: Backend, names: Sequence[str], query: Query, show: Show) ->
         return
     node = backend.member.replica.group.node
     if "linearizable_read" in names:
-        _read(backend, answer)
+        _read(backend, show, answer)
     else:
         answer("")
 
 
-def _read(backend: Backend, then: Callable[[str], None]) -> None:
-    """Have a read confirmed by a majority; `then` gets the problem, or ""."""
-    pending, reads = backend.member.pending, backend.member.reads
+def _read(backend: Backend, show: Show, answer: Callable[[str], None]) -> None:
+    """Have a read confirmed by a majority; `answer` gets the problem, or ""."""
+    pending, reads, boundary = backend.member.pending, backend.member.reads, backend.member.boundary
+
+    def then(problem: str) -> None:
+        if not boundary.run(_PLACE, answer, problem):
+            boundary.run(_PLACE, show, Page(PLAIN, 500, f"{FAILED.text}\n".encode()))
+
     if backend.overloaded:
         then(TOO_MANY_REQUESTS.text)
         return

@@ -116,11 +116,11 @@ class KeyService:
     def txn(self, call: Call, request: Any) -> None:
         """Apply a transaction. One that only reads is not written to the log."""
         operation, respond = txn_of(request), partial(txn_response, request)
-        refuse_invalid(operation)
-        self._backend.member.check_ranges(operation)
         if writes(operation):
             self._write(call, request, operation, respond)
         else:
+            refuse_invalid(operation)
+            self._backend.member.check_ranges(operation)
             self._backend.confirmed(call, partial(self._read_only, respond), operation)
 
     def _read_only(self, respond: Respond, call: Call, operation: Operation) -> None:

@@ -17,7 +17,7 @@ from metadata.etcd.messages import (
     LeaseTimeToLiveResponse,
 )
 from metadata.etcd.pieces import Large, Mapped
-from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.etcd.services.backend import Backend, Rejected, attempt, guarded
 from metadata.etcd.services.sending import reply_in_pieces
 from metadata.store.lessor import GONE
 from metadata.store.operations import TTL_SECONDS_MAX, Grant, Revoke
@@ -86,7 +86,7 @@ class LeaseService:
                 call.end(NO_LEADER)
                 return
             if self._backend.member.machine.busy:
-                self._backend.work.later(lambda: guarded(told)(call, left_ms))
+                self._backend.later(call, lambda: told(call, left_ms))
                 return
             leases, header = self._backend.keys.leases, self._backend.header()
             granted = leases.ttl(lease)
@@ -146,7 +146,7 @@ class _KeepAlives:
             if self._last:
                 self._finish()
 
-        self._backend.member.lessor.keep_alive(lease, renewed)
+        self._backend.member.lessor.keep_alive(lease, partial(attempt, self._call, renewed))
 
     def _finish(self) -> None:
         self._last = True

@@ -21,7 +21,6 @@ from metadata.etcd.services.responses import key_value
 from metadata.etcd.services.waiting import Waiting, next_change
 from metadata.store.locks import oldest
 from metadata.store.operations import EQUAL, Compare, Delete, Operation, Put, Txn, prefix_end
-from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.rows import CREATED, MODIFIED, Row
 from metadata.store.state.transactions import read
 
@@ -46,9 +45,7 @@ class LockService:
         def deleted(revision: int, answer: Any) -> None:
             call.reply(UnlockResponse(header=self._backend.header(revision)))
 
-        operation = Delete(request.key)
-        refuse_invalid(operation)
-        self._backend.write(call, operation, deleted)
+        self._backend.write(call, Delete(request.key), deleted)
 
 
 class ElectionService:
@@ -87,7 +84,6 @@ class ElectionService:
             raise Rejected(MISSING_LEADER_KEY)
         leader = request.leader
         txn = Txn((Compare(leader.key, None, CREATED, EQUAL, leader.rev),), (operation,))
-        refuse_invalid(txn)
 
         def applied(revision: int, answer: Any) -> None:
             if answer[0] or otherwise is None:
@@ -133,6 +129,7 @@ class ElectionService:
             if call.queued_bytes:
                 call.on_drained = look
             else:
+                call.on_drained = lambda: None
                 guarded(partial(self._observe, told=told))(call, request)
 
-        call.on_ended = next_change(self._backend, prefix, prefix_end(prefix), look)
+        call.on_ended = next_change(self._backend, call, prefix, prefix_end(prefix), look)

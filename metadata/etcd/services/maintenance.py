@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
@@ -29,7 +30,7 @@ from metadata.etcd.messages import (
     SnapshotResponse,
     StatusResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.etcd.services.backend import Backend, Rejected, attempt
 from metadata.etcd.snapshots import saved
 from metadata.store.auth.rights import Need
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
@@ -94,7 +95,9 @@ class MaintenanceService:
         known = 0 <= request.action <= DEACTIVATE and 0 <= request.alarm <= CORRUPT_ALARM
         if not known or request.memberID > ID_MAX:
             raise Rejected(INVALID_ALARM)
-        self._backend.alarms.ask(request.action, (request.memberID, request.alarm), told)
+        self._backend.alarms.ask(
+            request.action, (request.memberID, request.alarm), partial(attempt, call, told)
+        )
 
     def defragment(self, call: Call, request: Any) -> None:
         """Nothing to do: a store has no file that could be fragmented."""
@@ -139,39 +142,43 @@ class MaintenanceService:
         self._hash(call, max(0, request.revision), reply)
 
     def _hash(self, call: Call, revision: int, reply: Any) -> None:
-        keys, work = self._backend.keys, self._backend.work
+        keys = self._backend.keys
         keys.check(revision or keys.revision)
         if self._hashes >= HASHES_MAX:
             raise Rejected(TOO_MANY_REQUESTS)
         last, compacted = revision or keys.revision, keys.compacted
         rows: Iterator[Row] = (row for row in keys.captured() if row[MODIFIED] <= last)
         value = 0
-        self._hashes += 1
 
         def step() -> None:
             nonlocal value
             some = [] if call.ended else list(islice(rows, HASHED_ROWS))
             if some:
                 value = crc32c(cbor2.dumps(some), value)
-                work.later(step)
+                self._backend.later(call, step)
             else:
-                self._hashes -= 1
                 reply(value, compacted, last)
 
-        work.later(step)
+        if not call.ended:
+            self._hashes += 1
+            call.on_ended = self._hash_ended
+            self._backend.later(call, step)
+
+    def _hash_ended(self) -> None:
+        self._hashes -= 1
 
     # --- snapshots
 
     def snapshot(self, call: Call, request: Any) -> None:
         """Send the store as a snapshot file of etcd; without a majority, what this member has."""
-        member = self._backend.member
+        backend, member = self._backend, self._backend.member
 
         def current() -> None:
             if member.pending.end(number):
-                self._snapshot(call, lambda: saved(self._backend.keys, self._backend.auth))
+                attempt(call, self._snapshot, call, lambda: saved(backend.keys, backend.auth))
 
         def late() -> None:
-            self._snapshot(call, lambda: _saved_stale(member.replica))
+            attempt(call, self._snapshot, call, lambda: _saved_stale(member.replica))
 
         if member.pending.full:
             raise Rejected(TOO_MANY_REQUESTS)
@@ -179,14 +186,15 @@ class MaintenanceService:
         number = member.pending.add(call, MAJORITY_US, lambda: member.reads.forget(current), late)
 
     def _snapshot(self, call: Call, parts: Callable[[], Iterator[tuple[int, bytes]]]) -> None:
-        guarded(lambda *_: self._backend.admit(call))(call, None)  # this member may have caught up
+        self._backend.admit(call)  # this member may have caught up
         if call.ended:
             return
         if self._snapshots >= OPEN_MAX:
             call.end(TOO_MANY_REQUESTS)
             return
+        snapshot = _Snapshot(self._backend, call, parts(), self._ended)
         self._snapshots += 1
-        _Snapshot(self._backend, call, parts(), self._ended).send_soon()
+        snapshot.send_soon()
 
     def _ended(self) -> None:
         self._snapshots -= 1
@@ -211,7 +219,6 @@ class _Snapshot:
     ) -> None:
         self._backend = backend
         self._call = call
-        self._reactor = backend.member.reactor
         self._parts = parts
         self._scheduled = False
         self._on_ended = on_ended
@@ -231,13 +238,13 @@ class _Snapshot:
             self._call.end(TIMED_OUT)
             return
         self._proceeded = False
-        self._timer = self._reactor.call_at(self._reactor.now_us() + IDLE_US, self._check_progress)
+        self._timer = self._backend.after(IDLE_US, self._call, self._check_progress)
 
     def send_soon(self) -> None:
         """Continue after other work."""
         if not self._scheduled:
             self._scheduled = True
-            self._backend.work.later(self._send)
+            self._backend.later(self._call, self._send)
 
     def _send(self) -> None:
         self._scheduled = False

@@ -50,8 +50,8 @@ def key_value(row: Row) -> Any:
 
 
 def large_key_value(row: Row) -> Any:
-    """Like `key_value`, without a copy of a large value."""
-    if len(row[VALUE]) <= VIEW_BYTES:
+    """Like `key_value`, without a copy of a large value. A view is one, whatever its length."""
+    if type(row[VALUE]) is bytes and len(row[VALUE]) <= VIEW_BYTES:
         return key_value(row)
     return Large(key_value((row[KEY], b"", *row[2:])), ("value", [memoryview(row[VALUE])]))
 

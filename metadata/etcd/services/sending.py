@@ -61,7 +61,7 @@ class Sender:
         """Continue after other work."""
         if not self._scheduled and self._steps is not None:
             self._scheduled = True
-            self._backend.work.later(self._step)
+            self._backend.later(self._call, self._step)
 
     def stop(self) -> None:
         """Free the rows now: this object is in a cycle with its call."""
@@ -80,8 +80,7 @@ class Sender:
             self._on_sent()
 
     def _check_later(self) -> None:
-        reactor = self._backend.member.reactor
-        self._timer = reactor.call_at(reactor.now_us() + STALLED_US, self._check)
+        self._timer = self._backend.after(STALLED_US, self._call, self._check)
 
     def _check(self) -> None:
         if self._proceeded or self._backend.keys.compacted == self._compacted:

@@ -10,7 +10,7 @@ from metadata.etcd.call import Method, Serve
 from metadata.etcd.client_urls import ClientUrls
 from metadata.etcd.services.admission import Admission
 from metadata.etcd.services.auth import AuthService
-from metadata.etcd.services.backend import Backend, guarded
+from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.cluster import ClusterService
 from metadata.etcd.services.health import health_methods
 from metadata.etcd.services.keys import KeyService
@@ -47,9 +47,7 @@ def _service(name: str, route: str) -> Callable[..., Method]:
         rpc: str, path: str, request: str, serve: Serve, *others: str, **streams: Any
     ) -> Method:
         routes = (f"/v3/{route}{path}", *others)
-        return Method(
-            f"/{name}/{rpc}", routes, getattr(messages, request), guarded(serve), **streams
-        )
+        return Method(f"/{name}/{rpc}", routes, getattr(messages, request), serve, **streams)
 
     return method
 

@@ -9,10 +9,9 @@ from collections.abc import Callable
 from typing import Final
 
 from metadata.etcd.call import Call
-from metadata.etcd.errors import SESSION_EXPIRED, status_of
+from metadata.etcd.errors import SESSION_EXPIRED
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.leases import LEASE_MAX, new_id
-from metadata.store.errors import Refused
 from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Delete, Grant, Put, Txn, prefix_end
 from metadata.store.state.machine import refuse_invalid
@@ -24,10 +23,10 @@ TTL_SECONDS: Final = 60
 
 
 def next_change(
-    backend: Backend, key: bytes, end: bytes | None, then: Callable[[], None]
+    backend: Backend, call: Call, key: bytes, end: bytes | None, then: Callable[[], None]
 ) -> Callable[[], None]:
     """Call `then` once after the next change in the range; returns a function to cancel that."""
-    watchers, work = backend.member.watchers, backend.work
+    watchers = backend.member.watchers
     cancelled = False
 
     def changed() -> None:
@@ -40,7 +39,7 @@ def next_change(
         cancelled = True
         watchers.remove(watcher)
 
-    watcher = watchers.add(key, end, backend.keys.revision, lambda: work.later(changed))
+    watcher = watchers.add(key, end, backend.keys.revision, lambda: backend.later(call, changed))
     return cancel
 
 
@@ -63,7 +62,9 @@ class Waiting:
 
     def begin(self, lease: int, value: bytes = b"") -> None:
         """Create the key, with a new lease if the client has none. Raises Refused and Rejected."""
-        refuse_invalid(Put(key_of(self._name, lease or LEASE_MAX), value))
+        key = key_of(self._name, lease or LEASE_MAX)
+        refuse_invalid(Put(key, value, lease or LEASE_MAX))
+        refuse_invalid(_withdrawal(key, LEASE_MAX))  # nobody could be told of its refusal
         self._check_rights()
         if lease:
             self._enter(lease, value)
@@ -81,9 +82,7 @@ class Waiting:
     def _enter(self, lease: int, value: bytes) -> None:
         """A client that repeats its request keeps its place: the key exists already."""
         self.lease, self.key = lease, key_of(self._name, lease)
-        put = Put(self.key, value, lease, previous=True)
-        refuse_invalid(put)
-        self._backend.write(self._call, put, self._entered)
+        self._backend.write(self._call, Put(self.key, value, lease, previous=True), self._entered)
 
     def _entered(self, revision: int, previous: Row | None) -> None:
         self.created = previous[CREATED] if previous is not None else revision
@@ -91,20 +90,16 @@ class Waiting:
         if self._call.ended:
             self._ended()
         else:
-            self._backend.work.later(self._look)
+            self._backend.later(self._call, self._look)
 
     def _look(self) -> None:
         """Wait for the next older key, or end the wait if there is none."""
         if self._call.ended:
             return
-        try:
-            self._check_rights()
-        except Refused as error:
-            self._call.end(status_of(error))
-            return
+        self._check_rights()
         older = read(self._backend.keys, before(self._name, self.created))[0]
         if older:
-            self._forget = next_change(self._backend, older[0][KEY], None, self._look)
+            self._forget = next_change(self._backend, self._call, older[0][KEY], None, self._look)
             return
         self._waits = False
         row = self._backend.keys.get(self.key)
@@ -117,5 +112,9 @@ class Waiting:
         if self._waits:
             self._waits = False
             self._forget()
-            mine = Compare(self.key, None, CREATED, EQUAL, self.created)
-            self._backend.member.write(Txn((mine,), (Delete(self.key),)), lambda *result: None)
+            self._backend.member.write(_withdrawal(self.key, self.created), lambda *result: None)
+
+
+def _withdrawal(key: bytes, created: int) -> Txn:
+    """Deletes the key of a call that waits no longer."""
+    return Txn((Compare(key, None, CREATED, EQUAL, created),), (Delete(key),))

@@ -12,7 +12,7 @@ from metadata.etcd.call import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICA
 from metadata.etcd.errors import COMPACTED, NO_LEADER, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import Event, KeyValue, WatchResponse
 from metadata.etcd.pieces import Large, as_protobuf
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import Backend, attempt
 from metadata.etcd.services.requests import end_of
 from metadata.etcd.services.responses import key_value, large_key_value
 from metadata.etcd.services.sending import STEP_PIECES, Sender, whole_bytes
@@ -73,7 +73,7 @@ class WatchService:
     def _end_leaderless(self) -> None:
         if self.backend.member.replica.state.leader is None:
             for call in list(self._leader_required):
-                call.end(NO_LEADER)
+                attempt(call, call.end, NO_LEADER)
 
 
 class _Watch:
@@ -206,15 +206,13 @@ class WatchStream:
             self._sender.resume()
         elif not self._scheduled and (self._woken or self._progress_wanted):
             self._scheduled = True
-            self._backend.work.later(self._send)
+            self._backend.later(self._call, self._send)
 
     def _send(self) -> None:
         """Send changes until the client has enough to read; continued by `on_drained`."""
         if self._member.unapplied_users.exist() and not self._call.ended:
-            reactor = self._member.reactor
-            reactor.call_at(
-                reactor.now_us() + RIGHTS_US, partial(self._backend.work.later, self._send)
-            )
+            backend, call = self._backend, self._call
+            backend.after(RIGHTS_US, call, partial(backend.later, call, self._send))
             return
         self._scheduled = False
         call = self._call
@@ -269,9 +267,8 @@ class WatchStream:
     # --- progress
 
     def _notify_later(self) -> None:
-        reactor = self._member.reactor
-        due_us = reactor.now_us() + PROGRESS_US + reactor.random.randrange(PROGRESS_US // 10)
-        reactor.call_at(due_us, self._notify)
+        delay_us = PROGRESS_US + self._member.reactor.random.randrange(PROGRESS_US // 10)
+        self._backend.after(delay_us, self._call, self._notify)
 
     def _notify(self) -> None:
         """Tell the clients of silent watches up to which revision nothing has changed."""

@@ -45,7 +45,8 @@ def refusal(error: StoreError) -> Answer:
 class GuestUsers:
     """The users by the number of their connection."""
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: Member, close: Callable[[int], None]) -> None:
+        self._close = close
         self._member = member
         self._auth, self._rights = member.machine.auth, member.machine.rights
         self._users: dict[int, User | None] = {}
@@ -63,14 +64,35 @@ class GuestUsers:
         return self._users.get(client)
 
     def guarded(self, serve: Handler, need: Need) -> Handler:
-        """The handler, for those who have what it needs."""
-        auth = self._auth
+        """The handler, for those who have what it needs. It is `contained`."""
+        auth, check = self._auth, self._rights.check
 
         def guard(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-            if not auth.enabled or self.allows(sender.node, on_answer, self._rights.check, need):
-                serve(sender, arguments, on_answer)
+            try:
+                if not auth.enabled or self.allows(sender.node, on_answer, check, need):
+                    serve(sender, arguments, on_answer)
+            except PeerFault:
+                raise
+            except Exception as error:
+                self._fail(sender.node, error)
 
         return guard
+
+    def contained(self, client: int, step: Callable[..., object]) -> Callable[..., None]:
+        """A later part of a request. An unexpected exception closes the client's connection, which
+        claims nothing about a write: the client sends it again, and it is applied once."""
+
+        def run(*arguments: Any) -> None:
+            try:
+                step(*arguments)
+            except Exception as error:
+                self._fail(client, error)
+
+        return run
+
+    def _fail(self, client: int, error: Exception) -> None:
+        if self._member.boundary.contain("request store", error):
+            self._close(client)
 
     def allows(
         self, client: int, on_answer: OnAnswer, check: Callable[..., None], *arguments: Any
@@ -95,7 +117,7 @@ class GuestUsers:
 
         try:
             self._member.logins.check_password(
-                name, password, lambda: client in self._users, checked
+                name, password, lambda: client in self._users, self.contained(client, checked)
             )
         except StoreError as error:
             on_answer(refusal(error))

@@ -60,7 +60,7 @@ class Logins:
             if right:
                 done(User(known, generation))
             elif right is None:
-                done(Unavailable("the password could not be checked: there is no thread for it"))
+                done(Unavailable("the password could not be checked: retry"))
             else:
                 self._failed(known)
                 done(LoginFailed("the user or the password is wrong", Reason.WRONG_PASSWORD))

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from metadata.store.auth.changes import Reason
 from metadata.store.errors import AuthRefused, Unavailable
+from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 
 COST = 10
@@ -21,6 +22,10 @@ WAITING_PER_USER_MAX: Final = 256
 
 Run = Callable[[Callable[[], object], Callable[[BaseException | None], None]], None]
 """Runs a job in a thread, as `Reactor.offload`."""
+
+
+class NoThread(Exception):
+    """The system allows no further thread."""
 
 
 def check_length(password: bytes) -> None:
@@ -62,6 +67,7 @@ class Hashing:
     def __init__(self, reactor: Reactor) -> None:
         self.run: Run = partial(reactor.offload, background=True)
         """Hosts give it threads of its own."""
+        self._boundary = boundary_of(reactor)
         self._waiting: dict[str, deque[_Job]] = {}
         self._count = self._running = 0
 
@@ -96,6 +102,8 @@ class Hashing:
 
         def finished(error: BaseException | None) -> None:
             self._running -= 1
+            if isinstance(error, Exception) and not isinstance(error, NoThread):
+                self._boundary.contain("request store password", error)
             job.done(results[0] if results else None)
             self._start()
 

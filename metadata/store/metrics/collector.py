@@ -7,7 +7,7 @@ from typing import Final
 
 from metadata.store.member import Member
 from metadata.store.metrics.calls import CODES
-from metadata.store.metrics.table import SECTIONS
+from metadata.store.metrics.table import FAULTS, SECTIONS
 from metadata.store.state.members import etcd_cluster_id, etcd_member_id
 from raftlog.core import members_of, voters_of
 from raftlog.engine import Engine
@@ -16,12 +16,17 @@ from raftlog.metrics.exposition import Rows, Table, Value, one, pieces
 from raftlog.types import ReplicaId
 
 WATCH: Final = "/etcdserverpb.Watch/Watch"
-_TABLE: Final = Table(*SECTIONS, process.PROCESS)
+_TABLE: Final = Table(*SECTIONS, FAULTS, process.PROCESS)
 
 
 def page(member: Member, cluster_id: str) -> bytes:
     """The metrics of a member and its process, as text."""
-    families = [*rows(member, cluster_id), *process.rows(cluster_id, member.me.node)]
+    faults = [((each.place,), each.total) for each in member.boundary.faults()]
+    families = [
+        *rows(member, cluster_id),
+        Rows("quorate_contained_exceptions_total", lambda: faults),
+        *process.rows(cluster_id, member.me.node),
+    ]
     return b"".join(pieces(_TABLE, families, openmetrics=False))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from metadata.store.metrics.table import SECTIONS
+from metadata.store.metrics.table import FAULTS, SECTIONS
 from raftlog.metrics.metric import markdown
 from raftlog.metrics.process import PROCESS
 
@@ -41,7 +41,7 @@ Generated from `metadata/store/metrics/table.py` by
 
 def document() -> str:
     """The whole page."""
-    return "\n".join([_INTRODUCTION, *map(markdown, (*SECTIONS, PROCESS))])
+    return "\n".join([_INTRODUCTION, *map(markdown, (*SECTIONS, FAULTS, PROCESS))])
 
 
 if __name__ == "__main__":

@@ -71,3 +71,13 @@ DATA: Final = _section(
     ("quorate_store_feature_level", _G, "The store's feature level."),
 )
 SECTIONS: Final = (CONSENSUS, PEERS, CALLS, DATA)
+FAULTS: Final = _section(
+    "Faults",
+    Metric(
+        "quorate_contained_exceptions_total",
+        _C,
+        ("place",),
+        "Unexpected exceptions that ended a request, a connection or one turn of a duty.",
+    ),
+)
+"""Of the whole process: a broker's admin port has its own."""

@@ -46,6 +46,15 @@ not trigger it, so it is called after so many versions: else it would scan all o
 RUN_BYTES: Final = 2**30
 """The size that a `Run` is taken to have: it is not measured."""
 
+READS: Final = (
+    *("__len__", "get", "packed", "at", "check", "rows", "batches", "count", "counts", "captured"),
+    *("versions_in", "changed_keys", "changes", "changes_in", "compaction_step"),
+    *("bytes_used", "busy", "_is_past", "_first_of", "_place_in", "_add_pairs", "_names"),
+    *("_drained", "_as_of", "_differences"),
+)
+"""The functions that change nothing themselves. An exception in any other ends the process, also
+if a read has called it to finish long work (`raftlog.boundary`)."""
+
 StoredRows = Iterable[Sequence[Any]]
 """The fields of each `Row`. Those from CBOR are lists."""
 

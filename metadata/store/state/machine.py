@@ -72,7 +72,9 @@ ENTRY_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * 1024
 """Size of the largest request with its envelope."""
 SLICE_ITEMS: Final = 500
 SLICE_BYTES: Final = 512 * 1024
-"""Maximum items and bytes of one part of a snapshot, which takes about a millisecond."""
+"""Maximum items and estimated bytes of one part of a snapshot, which takes about a millisecond."""
+PART_BYTES_MAX: Final = 2 * SLICE_BYTES
+"""Maximum encoded size of a part that has several items."""
 ALLOCATED_BYTES: Final = 2 * 1024 * 1024
 _WRITE: Final = tuple_of(session=Int(0), number=Int(0), arrived=Int(0), operation=ANYTHING)
 WRITE_HEAD_BYTES_MAX: Final = 32
@@ -463,10 +465,18 @@ def _slices(table: int, items: Iterable[Item], weigh: Callable[[Item], int]) -> 
         slice_.append(item)
         weight += weigh(item)
         if len(slice_) == SLICE_ITEMS or weight > SLICE_BYTES:
-            yield _part([table, slice_])
+            yield from _fitting_parts(table, slice_)
             slice_, weight = [], 0
     if slice_:
-        yield _part([table, slice_])
+        yield from _fitting_parts(table, slice_)
+
+
+def _fitting_parts(table: int, items: list[Item]) -> list[bytes]:
+    """One part, or several if the items are larger than estimated."""
+    part, half = _part([table, items]), len(items) // 2
+    if len(part) <= PART_BYTES_MAX or not half:
+        return [part]
+    return _fitting_parts(table, items[:half]) + _fitting_parts(table, items[half:])
 
 
 def _part(value: Any) -> bytes:

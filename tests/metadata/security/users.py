@@ -90,6 +90,7 @@ class Client:
 
     def __init__(self, store: VirtualStore, number: int, certified: str = "") -> None:
         self._store, self._number, member = store, number, store.members[number]
+        self.closed: list[int] = []
         me, client = member.me, ReplicaId(77, b"")
         self.served: Rpc = Rpc(
             member.reactor, me, lambda _, body: self._rpc.receive(me, memoryview(b"".join(body)))
@@ -99,7 +100,9 @@ class Client:
             client,
             lambda _, body: self.served.receive(client, memoryview(b"".join(body))),
         )
-        StoreService(member.reactor, self.served, member, "").connected(77, Guest(False, certified))
+        StoreService(member.reactor, self.served, member, "", self.closed.append).connected(
+            77, Guest(False, certified)
+        )
 
     def send(self, operation: str, arguments: Any) -> list[Answer]:
         answers: list[Answer] = []

@@ -23,10 +23,13 @@ class Client:
 
     def __init__(self, store: VirtualStore) -> None:
         member = store.members[1]
+        self.closed: list[int] = []
         me, reactor = member.me, member.reactor
         self._served = Rpc(reactor, me, lambda _, body: _carry(self._rpc, me, body))
         self._rpc = Rpc(reactor, CLIENT, lambda _, body: _carry(self._served, CLIENT, body))
-        StoreService(reactor, self._served, member, "").connected(CLIENT.node, Guest())
+        StoreService(reactor, self._served, member, "", self.closed.append).connected(
+            CLIENT.node, Guest()
+        )
 
     def ask(self, operation: str, arguments: Any) -> list[Answer]:
         answers: list[Answer] = []

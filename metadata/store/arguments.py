@@ -1,0 +1,120 @@
+"""Checks of what programs pass to a store, made at the call.
+
+A wrong type is a TypeError. A wrong value is an InvalidRequest in a request, and an InvalidOption
+when a store is opened. `operations.checked` has the rules for the fields of operations.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from math import isnan
+from numbers import Real
+from operator import index
+from typing import Any, Final
+
+from metadata.store.errors import InvalidRequest
+from raftlog.cbor_schema import shown
+from raftlog.errors import Misconfigured
+
+NUMBER_MAX: Final = 2**63 - 1
+SECONDS_MAX: Final = 1e9
+"""About thirty years. Timers cannot count much further."""
+
+
+class InvalidOption(Misconfigured, ValueError):
+    """An option has a value with which no store can run."""
+
+
+def wrong_type(name: str, wanted: str, given: object) -> TypeError:
+    """The error for an argument. It does not show the value, which may be a secret."""
+    return TypeError(f"{name} is {wanted}, not {type(given).__name__}")
+
+
+def whole(name: str, given: Any, low: int = 0) -> int:
+    """A whole number of 64 bits."""
+    if isinstance(given, bool) or not hasattr(given, "__index__"):
+        raise wrong_type(name, "a whole number", given)
+    if not low <= (number := index(given)) <= NUMBER_MAX:
+        raise InvalidRequest(f"{name} is a whole number from {low} to {NUMBER_MAX}")
+    return number
+
+
+def lease_id(given: Any) -> int:
+    """The id of a lease, which is given as such or as the `Lease`."""
+    is_read_from_a_key = isinstance(given, str | bytes)
+    if isinstance(given, bool | float) or not (is_read_from_a_key or hasattr(given, "__int__")):
+        raise wrong_type("a lease", "a Lease or its id", given)
+    try:
+        return whole("the id of a lease", int(given), -NUMBER_MAX - 1)
+    except ValueError:
+        raise InvalidRequest(f"{shown(given)} is not the id of a lease") from None
+
+
+def number(name: str, given: Any) -> float:
+    """A number that is not NaN. One that is too large for 64 bits counts as the largest."""
+    if isinstance(given, bool) or not isinstance(given, Real):
+        raise wrong_type(name, "a number", given)
+    bounded: Any = given
+    if isnan(bounded := min(max(bounded, -NUMBER_MAX), NUMBER_MAX)):
+        raise InvalidOption(f"{name} is a number, not NaN")
+    return bounded  # type: ignore[no-any-return]
+
+
+def wait_s(name: str, given: Any) -> float | None:
+    """The seconds that a call may wait; None is no limit. A time that is over counts as 0."""
+    if given is None or (seconds := number(name, given)) > SECONDS_MAX:
+        return None
+    return max(0.0, float(seconds))
+
+
+def checked_timeout(given: Any) -> float:
+    """The option `timeout`."""
+    if not 0 < (seconds := number("timeout", given)) <= SECONDS_MAX:
+        raise InvalidOption(f"timeout is a number of seconds above 0, at most {SECONDS_MAX:.0f}")
+    return float(seconds)
+
+
+def flag(name: str, given: Any) -> bool:
+    """True or False. Other values are refused, because the text "false" would count as true."""
+    if not isinstance(given, int) or given not in (0, 1):
+        raise wrong_type(name, "True or False", given)
+    return bool(given)
+
+
+def text(name: str, given: Any) -> str:
+    """Text."""
+    if not isinstance(given, str):
+        raise wrong_type(name, "text", given)
+    return given
+
+
+def text_option(name: str, given: Any) -> str:
+    """Text that can be encoded; None stands for an option that is not set."""
+    try:
+        return "" if given is None else text(name, given).encode().decode()
+    except UnicodeEncodeError:
+        raise InvalidOption(f"{name} is not text in UTF-8") from None
+
+
+def path(name: str, given: Any) -> str:
+    """The name of a file or directory."""
+    if not isinstance(given, str | os.PathLike):
+        raise wrong_type(name, "a path", given)
+    found = text(name, os.fspath(given))
+    if not found or "\0" in found:
+        raise InvalidOption(f"{name} is a path, not {found!r}")
+    return found
+
+
+def listed(name: str, given: Any, kinds: type | tuple[type, ...], what: str) -> tuple[Any, ...]:
+    """The items of a list, which are all of these `kinds`. `what` names them for people."""
+    if isinstance(given, (str, bytes, kinds)):
+        raise TypeError(f"{name} is a list of {what}, not a single {type(given).__name__}")
+    if not isinstance(given, Iterable):
+        raise wrong_type(name, f"a list of {what}", given)
+    items = tuple(given)
+    for item in items:
+        if not isinstance(item, kinds):
+            raise TypeError(f"{name} is a list of {what}, but has a {type(item).__name__}")
+    return items
