@@ -16,8 +16,8 @@ from metadata.host.member import LocalStore
 from metadata.host.peers import Peers
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
-from metadata.store.level_mark import LevelMark
 from metadata.store import arguments
+from metadata.store.level_mark import LevelMark
 from metadata.store.member import Member, StoreLimits, checked_limits, member_of
 from metadata.store.membership import check_address
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
