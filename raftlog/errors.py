@@ -43,6 +43,11 @@ class CorruptLog(RaftError):
     """Durable data on this machine's disk was changed or lost: this replica must not vote."""
 
 
+class Inaccessible(CorruptLog):
+    """A group's files are out of reach, as with a wrong owner or a missing mount. It goes offline
+    like a corrupt one, and returns at the first start after the cure."""
+
+
 class ReadFailed(Exception):
     """The read of a WouldBlock was too slow, or lacked a descriptor or memory: try again."""
 

@@ -94,7 +94,7 @@ def _refuse_lost_log(fs: FileSystem) -> None:
     if found:
         raise CorruptLog(
             f"{WAL_DIRECTORY}/: the write-ahead log is empty, but {found[0]} needs entries of it. "
-            "It was removed, and with it votes and entries that were acknowledged to "
+            "Is its disk mounted? If it was removed, so were votes and entries acknowledged to "
             "others, so this broker must not start like a new one. Restore the files, or format "
             "the data directory again with a new id"
         )

@@ -1,6 +1,6 @@
 """`recovery.log` in the data directory: a record of all forced recoveries.
 
-One JSON object per line, appended and synced before and after each step; never read by a broker.
+One JSON object per line, appended and synced before and after each step.
 Beside it is the report of each forced step, for the other survivors to follow.
 """
 
@@ -11,9 +11,10 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from partitions.replicas.reopening import RECOVERY_LOG
 from raftlog.seams import FileSystem
 
-LOG_NAME = "recovery.log"
+LOG_NAME = RECOVERY_LOG
 
 
 def record(fs: FileSystem, wall_ms: int, step: str, facts: Mapping[str, Any]) -> None:

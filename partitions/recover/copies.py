@@ -8,12 +8,14 @@ from typing import NamedTuple
 
 from metadata.quorum.groups import STATE_DIRECTORIES, directory_of, first_members
 from partitions.replicas.creation import Creation
+from partitions.replicas.reopening import PartitionReopener
 from partitions.storage import FileCache, LogConfig, PartitionLog
 from raftlog.core import members_of
 from raftlog.core.membership import Membership, voters_of
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import Properties, read_properties
-from raftlog.engine.opening import open_log
+from raftlog.engine.opening import MachineReopener, open_log
+from raftlog.engine.returning import Reopener, bring_back
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.storage import GroupLog
@@ -103,10 +105,7 @@ class Opened(NamedTuple):
 
     def write(self) -> None:
         """Write and sync the staged records."""
-        number = self.wal.write_round()
-        if number:
-            self.wal.sync_job()()
-            self.wal.synced(number)
+        self.wal.sync_now()
 
     def close(self, *, clean: bool) -> None:
         """Release the files. `clean`: mark the shutdown as clean."""
@@ -147,20 +146,44 @@ def opened(
         for group, each in sorted(recovered.groups.items())
         if wanted is None or group in wanted
     }
-    copies = _Copies(fs, properties, known)
-    replaced = recovered.replay(copies.positions(), copies.append, copies.lost)
+    partitions = {
+        group: each for group, each in recovered.groups.items() if _is_partition(group, each)
+    }
+    reopener = PartitionReopener(fs, partitions, lambda topic: LogConfig())
+    for group, each in known.items():
+        known.update(bring_back(wal, _reopener(group, each, properties, reopener), {group: each}))
+    copies = _Copies(fs, properties, known, reopener)
+    ends = {g: log.last() for g, log in copies.logs.items() if not recovered.groups[g].offline}
+    replaced = recovered.replay(ends, copies.append, copies.lost)
     for group in replaced:
         if group in copies.logs:
             wal.stage_reset(group, copies.logs[group].snapshot())
     return Opened(wal, copies.logs, {group: copies.copy(group) for group in known})
 
 
+def _is_partition(group: int, known: RecoveredGroup) -> bool:
+    return group not in STATE_DIRECTORIES and bool(known.creation)
+
+
+def _reopener(
+    group: int, known: RecoveredGroup, properties: Properties, partitions: Reopener
+) -> Reopener:
+    if _is_partition(group, known):
+        return partitions
+    return MachineReopener(partitions.fs, directory_of, first_members(known.creation, properties))
+
+
 class _Copies:
     """The logs of a directory while they are opened and replayed."""
 
     def __init__(
-        self, fs: FileSystem, properties: Properties, known: dict[int, RecoveredGroup]
+        self,
+        fs: FileSystem,
+        properties: Properties,
+        known: dict[int, RecoveredGroup],
+        reopener: PartitionReopener,
     ) -> None:
+        self._reopener = reopener
         self._fs = fs
         self._known = known
         self._files = FileCache(fs)
@@ -175,7 +198,7 @@ class _Copies:
                 self._broken[group] = str(error)
 
     def _open(self, group: int, known: RecoveredGroup) -> None:
-        is_partition = group not in STATE_DIRECTORIES and bool(known.creation)
+        is_partition = _is_partition(group, known)
         if is_partition:
             self._creations[group] = Creation.decode(known.creation)
         if known.offline:
@@ -184,13 +207,10 @@ class _Copies:
             founders = first_members(known.creation, self._properties)
             self.logs[group] = open_log(self._fs, directory_of(group), known, founders)
         else:
+            self._reopener.check_mounted()
             self.logs[group] = self._creations[group].open_log(
                 self._fs, group, known, LogConfig(), self._files
             )
-
-    def positions(self) -> dict[int, LogPosition]:
-        """End positions of the logs, for the replay."""
-        return {group: log.last() for group, log in self.logs.items()}
 
     def append(self, group: int, entries: list[Entry]) -> None:
         """Append entries from the replay."""

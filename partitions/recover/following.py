@@ -10,6 +10,7 @@ from partitions.recover import audit
 from partitions.recover.copies import Copy, Directory, opened
 from partitions.recover.report import Report
 from raftlog.disk.properties import Properties, replace_properties
+from raftlog.engine.returning import RETIRED
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP
@@ -85,11 +86,9 @@ def _retire(
     for copy in wanted.retired:
         if copy.group in STATE_DIRECTORIES:
             found.wal.stage_drop(copy.group)
-        elif not copy.offline:
-            node = leader.properties.node_id
-            found.wal.stage_offline(
-                copy.group, f"node {node} continued without it after a forced recovery"
-            )
+        else:
+            reason = f"node {leader.properties.node_id} {RETIRED}"
+            found.wal.stage_offline(copy.group, reason, replace=True)
     found.write()
     found.close(clean=True)
     for copy in wanted.retired:

@@ -6,7 +6,6 @@ acknowledged yet. The replica is postponed (`PostponedReplica`), and its group r
 
 from __future__ import annotations
 
-import errno
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial
@@ -17,6 +16,7 @@ import cbor2
 from metadata.settings import TopicConfig
 from partitions.storage import FileCache, LogConfig, PartitionLog
 from raftlog.cbor_schema import Id, Int, Items, Kind, Maybe, SchemaError, Struct, Text, tuple_of
+from raftlog.disk.access import NO_ROOM
 from raftlog.engine import Engine
 from raftlog.errors import CorruptLog
 from raftlog.seams import FileSystem, Reactor
@@ -36,14 +36,11 @@ CREATIONS_PER_TURN = 16
 """Creating a replica's files takes up to a millisecond."""
 _BETWEEN_TURNS_US = 1_000
 _NAME_CHARACTERS = 200
-_NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
-"""Lack of space, descriptors or memory is temporary. Any other error means that the disk is
-broken."""
 
 
 def lacks_room(error: OSError) -> bool:
     """Is the error temporary?"""
-    return error.errno in _NO_ROOM
+    return error.errno in NO_ROOM
 
 
 _VOTER = Struct(shared_replica_id, (("node", Int(0)), ("directory", Id(16))))
@@ -118,9 +115,16 @@ class Creation(NamedTuple):
         known: RecoveredGroup | None,
         config: LogConfig,
         files: FileCache,
+        *,
+        whole: bool = False,
     ) -> PartitionLog:
-        """Open the partition's log at its checkpoint, before the replay, or create it."""
+        """Open the partition's log at its checkpoint, before the replay, or create it. With
+        `whole`, open it up to its last intact entry."""
         path, start = self.path(group), self.restored[0] if self.restored else None
+        if whole:
+            return PartitionLog.open(
+                fs, path, config, None, None, files=files, restored_start=start
+            )
         if known is None or (known.checkpoint is None and not known.trusted):
             return PartitionLog.create(
                 fs, path, config, self.snapshot(), files=files, restored_start=start

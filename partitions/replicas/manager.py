@@ -38,6 +38,7 @@ from partitions.replicas.interface import DiskUsage
 from partitions.replicas.min_insync import InsyncGate, with_reachable_minimum
 from partitions.replicas.offline import OfflineReplica, report
 from partitions.replicas.preferred_leaders import PreferredLeaders
+from partitions.replicas.reopening import PartitionReopener
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
@@ -239,14 +240,20 @@ class ReplicaManager:
     def keeps(self, group: int) -> bool:
         return group not in STATE_DIRECTORIES
 
+    def reopener(self, known: Known) -> PartitionReopener:
+        return PartitionReopener(
+            self._fs, known, lambda topic: self._log_config(self._config(self._image(), topic))
+        )
+
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
         """Open the logs of all known groups, except postponed replicas."""
-        image = self._image()
+        image, directories = self._image(), self.reopener(known)
         for group, each in sorted(known.items()):
             creation = Creation.decode(each.creation)
             reason = each.offline
             try:
                 if not reason:
+                    directories.check_mounted()
                     self._opened[group] = self._open(group, creation, each, image)
             except CorruptLog as error:
                 reason = str(error)

@@ -1,7 +1,7 @@
 """A partition's replica that is offline on this broker.
 
-The group was stopped because its log is corrupt (`raftlog.engine.offline`). Its files are kept
-unchanged; clients get KAFKA_STORAGE_ERROR and find the next leader.
+The group was stopped because its log is corrupt or out of reach (`raftlog.engine.offline`). Its
+files are kept unchanged; clients get KAFKA_STORAGE_ERROR and find the next leader.
 """
 
 from __future__ import annotations
@@ -40,9 +40,10 @@ def report(replica: OfflineReplica, data_directory: str) -> None:
         group=replica.group,
         directory=f"{data_directory}/{replica.path}",
         reason=replica.reason,
-        action="The partition runs with one replica less. Check this machine's disk and memory; "
-        "the files are kept for inspection, and this replica stays offline until `quorate broker "
-        "refill` replaces it",
+        action="The files are kept, and the replica returns at the next start if they are whole "
+        "and within reach. If they are damaged, check this machine's disk and memory: `quorate "
+        "broker refill` replaces them from another replica, and without one `quorate cluster "
+        "recover` saves the intact records",
     )
 
 

@@ -1,8 +1,9 @@
 """The file system as partition logs use it, which tells their damage from other errors.
 
 A missing, replaced or unreadable file or directory is damage to its partition: CorruptLog, which
-takes only its group offline. Failed writes and syncs, and a full disk, remain OSErrors and end the
-process: they affect more than one partition, and after them it is unknown what is durable.
+takes only its group offline. So does Inaccessible, for a wrong owner or mode and a read-only disk,
+which names the cure. Failed writes and syncs, and a full disk, remain OSErrors and end the process:
+they affect more than one partition, and after them it is unknown what is durable.
 """
 
 from __future__ import annotations
@@ -13,7 +14,8 @@ from contextlib import contextmanager
 from threading import Lock
 
 from partitions.storage.late_truncation import LateFile, LateTruncations
-from raftlog.errors import CorruptLog
+from raftlog.disk.access import DENIED, cure
+from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.seams import File, FileSystem
 
 _NOT_AS_LEFT = frozenset(
@@ -25,11 +27,9 @@ _NOT_AS_LEFT = frozenset(
         errno.ENOTEMPTY,
         errno.ENXIO,
         errno.ELOOP,
-        errno.EACCES,
-        errno.EPERM,
     }
 )
-"""Errors of a missing, replaced or forbidden name: somebody has changed the directory."""
+"""Errors of a missing or replaced name: somebody has changed the directory."""
 _UNREADABLE = _NOT_AS_LEFT | {errno.EIO}
 """Errors of read-only operations, including EIO for a bad medium. Otherwise EIO is a failed write
 or sync."""
@@ -40,11 +40,13 @@ def _ours(path: str, what: str, codes: frozenset[int] = _NOT_AS_LEFT) -> Iterato
     try:
         yield
     except OSError as error:
+        if error.errno in DENIED:
+            raise Inaccessible(f"{path} {what}: {error.strerror}. {cure(error.errno)}") from error
         if error.errno not in codes:
             raise
         raise CorruptLog(
-            f"{path} {what}: {error.strerror}. It was removed, replaced or forbidden, or the disk "
-            "lost it: this replica must not vote"
+            f"{path} {what}: {error.strerror}. It was removed or replaced, or its disk is not "
+            "mounted or has lost it: this replica must not vote until it is back"
         ) from error
 
 

@@ -73,3 +73,10 @@ class LogScrub:
         end = file.tables.verify(position, file.side_size)
         self._position = end if end < file.side_size else None
         return end - position
+
+
+def verify(log: PartitionLog, low: int = 0, high: int | None = None) -> None:
+    """Read a log that is not in service, or only these offsets. Blocks; raises CorruptLog."""
+    scrub = LogScrub(log, low)
+    while not scrub.is_over and (high is None or scrub.offset < high):
+        scrub.step(1024 * 1024)

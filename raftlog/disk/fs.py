@@ -11,8 +11,10 @@ import os
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Any
 
 from raftlog import system
+from raftlog.disk.access import explain
 from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
 from raftlog.system import VECTORS_MAX, write_at
@@ -20,6 +22,15 @@ from raftlog.system.page_cache import CachedReader, uncached
 from raftlog.types import Buffer
 
 _FLAGS = os.O_RDWR | os.O_CLOEXEC
+
+
+def _call(function: Callable[..., Any], path: str, *args: object) -> Any:
+    """A system call. If it is denied, the error has the cure."""
+    try:
+        return function(path, *args)
+    except OSError as error:
+        explain(error, path)
+        raise
 
 
 class OsFile:
@@ -31,7 +42,7 @@ class OsFile:
         self.path = path
         self._syncs = syncs
         self._cached: CachedReader | None = None
-        self._fd = os.open(path, _FLAGS | os.O_CREAT if create else _FLAGS, 0o600)
+        self._fd: int = _call(os.open, path, _FLAGS | os.O_CREAT if create else _FLAGS, 0o600)
 
     def fileno(self) -> int:
         """The file descriptor, for example for sendfile."""
@@ -40,12 +51,16 @@ class OsFile:
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         """Write all of `buffers` (byte-sized items only) at `offset`, or raise OSError."""
         total = sum(map(len, buffers))
-        if len(buffers) <= VECTORS_MAX and write_at(self._fd, buffers, offset) == total:
-            return
-        # Too many vectors, or the kernel took only a part (at most 2 GiB per call, a full
-        # disk, a signal): writing the same bytes again is harmless, so start over in slices.
-        for start in range(0, len(buffers), VECTORS_MAX):
-            offset = self._write_slice(buffers[start : start + VECTORS_MAX], offset)
+        try:
+            if len(buffers) <= VECTORS_MAX and write_at(self._fd, buffers, offset) == total:
+                return
+            # Too many vectors, or the kernel took only a part (at most 2 GiB per call, a full
+            # disk, a signal): writing the same bytes again is harmless, so start over in slices.
+            for start in range(0, len(buffers), VECTORS_MAX):
+                offset = self._write_slice(buffers[start : start + VECTORS_MAX], offset)
+        except OSError as error:
+            explain(error, self.path)
+            raise
 
     def _write_slice(self, buffers: Sequence[Buffer], offset: int) -> int:
         rest = [memoryview(buffer) for buffer in buffers if len(buffer)]
@@ -113,7 +128,7 @@ class OsFileSystem:
     def __init__(self, root: str | os.PathLike[str], *, sync: bool = True) -> None:
         self.root = Path(root)
         self._syncs = sync
-        self.root.mkdir(mode=0o700, parents=True, exist_ok=True)
+        _call(os.makedirs, str(self.root), 0o700, True)
         self._prefix = f"{self.root}/"  # joining Paths takes 50 times as long
 
     def _resolve(self, path: str) -> str:
@@ -132,7 +147,7 @@ class OsFileSystem:
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""
         try:
-            os.stat(self._resolve(path))
+            _call(os.stat, self._resolve(path))
         except OSError as error:
             if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
                 raise
@@ -145,7 +160,7 @@ class OsFileSystem:
 
     def listdir(self, path: str) -> list[str]:
         """Names in the directory, sorted."""
-        return sorted(os.listdir(self._resolve(path)))
+        return sorted(_call(os.listdir, self._resolve(path)))
 
     def mkdir(self, path: str) -> None:
         """Make the directory and its parents, mode 0700 each; existing ones are fine."""
@@ -153,25 +168,25 @@ class OsFileSystem:
         made = self.root
         for name in filter(None, path.split("/")):
             made /= name
-            made.mkdir(mode=0o700, exist_ok=True)
+            _call(os.makedirs, str(made), 0o700, True)
 
     def rename(self, old: str, new: str) -> None:
         """Replace `new` by `old` atomically."""
-        os.rename(self._resolve(old), self._resolve(new))
+        _call(os.rename, self._resolve(old), self._resolve(new))
 
     def unlink(self, path: str) -> None:
         """Remove a file."""
-        os.unlink(self._resolve(path))
+        _call(os.unlink, self._resolve(path))
 
     def rmtree(self, path: str) -> None:
         """Remove a directory and all below it."""
-        shutil.rmtree(self._resolve(path))
+        _call(shutil.rmtree, self._resolve(path))
 
     def sync_directory(self, path: str) -> None:
         """Make creations, renames and removals in the directory durable."""
         if not self._syncs:
             return
-        fd = os.open(self._resolve(path), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        fd = _call(os.open, self._resolve(path), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             system.sync(fd)
         finally:

@@ -42,6 +42,7 @@ from types import TracebackType
 from typing import Final, NamedTuple
 
 from raftlog.addresses import join
+from raftlog.disk.access import explain
 from raftlog.disk.fs import replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.errors import Misconfigured
@@ -297,8 +298,9 @@ def read_properties(fs: FileSystem) -> Properties:
     except FileNotFoundError:
         raise Misconfigured(
             f"there is no {FILE_NAME}: the directory is not formatted, or not the one you mean. "
-            "Format it with `quorate storage format`; if it was in use before and its files are "
-            "gone, under a new id (`--directory-id new`): the votes of the old id are lost"
+            "Is its disk mounted? If so, format it with `quorate storage format`; if it was in use "
+            "before and its files are gone, under a new id (`--directory-id new`): the votes of "
+            "the old id are lost"
         ) from None
     try:
         return decode_properties(file.pread(FILE_BYTES_MAX, 0))
@@ -335,7 +337,11 @@ class DirectoryLock:
 
     def acquire(self) -> None:
         """Take the lock; Misconfigured, with the other's process id, if the directory is in use."""
-        fd = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        try:
+            fd = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        except OSError as error:
+            explain(error, str(self._path))
+            raise
         try:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

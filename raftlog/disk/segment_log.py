@@ -164,7 +164,9 @@ class SegmentLog:
         # A killed process may have renamed the snapshot without syncing the directory. Sync it now,
         # before anything relies on the snapshot.
         if not fs.exists(f"{path}/snapshot"):
-            raise CorruptLog(f"{path}: the log's directory or its snapshot file is missing")
+            raise CorruptLog(
+                f"{path}: the log's directory or its snapshot file is missing. Is its disk mounted?"
+            )
         remove_unfinished(fs, path)
         fs.sync_directory(path)
         log = cls(fs, path, SnapshotReader(fs, path).meta(), segment_bytes)

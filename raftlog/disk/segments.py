@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from array import array
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from typing import Final
 
 from raftlog.disk.segment_format import (
@@ -146,6 +148,15 @@ def list_segments(fs: FileSystem, directory: str) -> list[int]:
     """First indices of the segment files, rising."""
     stems = [n.removesuffix(SUFFIX) for n in fs.listdir(directory) if n.endswith(SUFFIX)]
     return sorted(int(stem) for stem in stems if stem.isdigit() and len(stem) == 20)
+
+
+def last_in_files(fs: FileSystem, directory: str) -> int:
+    """The index of the last intact entry of the last segment file; 0 if there is no file."""
+    for first in list_segments(fs, directory)[-1:]:
+        segment = Segment(fs, directory, first, create=False)
+        with closing(segment.file):
+            return max((entry.index for entry in segment.load(sys.maxsize)), default=first - 1)
+    return 0
 
 
 def segment_path(directory: str, first: int) -> str:

@@ -194,7 +194,7 @@ class Engine:
         return not self._failed and self.groups.get(group.id) is group
 
     def take_offline(self, group: Group, reason: str) -> None:
-        """Take one group out of service for good: it no longer votes, acknowledges or leads.
+        """Take one group out of service: it no longer votes, acknowledges or leads.
 
         The engine does this itself when an operation of the group raises CorruptLog. Applications
         call it (`Group.take_offline`) when they find damage. See `raftlog.engine.offline`.

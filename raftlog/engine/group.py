@@ -58,7 +58,7 @@ class Application(Protocol):
         """Log entries from `first` on are gone (they were never committed)."""
 
     def offline(self, reason: str) -> None:
-        """The group is out of service for good (`raftlog.engine.offline`); nothing follows.
+        """The group is out of service until a restart (`raftlog.engine.offline`); nothing follows.
 
         It may be called from within any other call of the group, so it must not call back into the
         group. Pending requests are answered with UNKNOWN later in the pass.

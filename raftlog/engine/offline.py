@@ -1,19 +1,19 @@
 """Taking one group out of service while the process and its other groups go on.
 
 The cause is a CorruptLog: the leader's entries do not continue this log, bytes on the disk have
-changed, or an entry cannot be applied. Such a replica may have acknowledged entries that it no
-longer has, so it must not take part any more: it is removed from the engine's groups, and messages
-for it are dropped. A restart does not bring it back, because the write-ahead log records the
-reason.
+changed or are out of reach, or an entry cannot be applied. Such a replica may have acknowledged
+entries that it no longer has, so it must not take part any more: it is removed from the engine's
+groups, and messages for it are dropped. The write-ahead log records the reason, and a start brings
+it back only if it has all these entries (`returning`).
 
-Its files stay as they are, for inspection. They are synced once, so that the parts of the
-write-ahead log that cover them can be recycled. Its records (creation, vote, checkpoint) are
-carried forward like any other group's.
+Its files stay as they are, and are synced once. Its records (creation, vote, checkpoint) are
+carried forward like any other group's, and its entries are kept (`raftlog.wal.kept_entries`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from raftlog.engine.group import Group
 from raftlog.engine.network.links import Links
@@ -91,6 +91,15 @@ class OfflineGroups:
         """The group was removed: drop its record."""
         if self._reach.offline.pop(group_id, None) is not None:
             self._links.tell_offline()
+            self._after_durable(partial(self._remove_entries, group_id))
+
+    def _remove_entries(self, group_id: int) -> None:
+        remove = partial(self._wal.kept.remove, (group_id,))
+        self._reactor.offload(remove, self._removed, background=True)
+
+    def _removed(self, error: BaseException | None) -> None:
+        if error is not None:
+            self._failed(error)
 
     def _hand_over(self, group: Group) -> None:
         """Have another voter campaign at once. Any winner has all committed entries."""

@@ -13,7 +13,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Protocol, runtime_checkable
 
 from raftlog.disk.segment_log import SEGMENT_BYTES, SegmentLog
+from raftlog.disk.segments import last_in_files
 from raftlog.engine.engine import Engine
+from raftlog.engine.returning import Reopener, bring_back
 from raftlog.engine.state_machine import MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
@@ -40,7 +42,7 @@ class GroupKeeper(Protocol):
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
         """Open its logs at their checkpoints. `known` are its groups in the write-ahead log.
 
-        Groups that are damaged, or were offline before, are left out and reported to
+        Groups that are damaged, or are still offline, are left out and reported to
         `Engine.add_offline`. The creation of a new group is staged.
         """
 
@@ -57,6 +59,14 @@ class ReferringKeeper(GroupKeeper, Protocol):
 
     def lost(self, group: int, reason: str) -> None:
         """Durable entries of an opened log cannot be replayed: take the group offline."""
+
+
+@runtime_checkable
+class ReturningKeeper(GroupKeeper, Protocol):
+    """A keeper whose offline groups may return: see `raftlog.engine.returning`."""
+
+    def reopener(self, known: Known) -> Reopener:
+        """Called before `open`."""
 
 
 def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> None:
@@ -78,14 +88,18 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
     logs: dict[int, GroupLog] = {}
     owners: dict[int, GroupKeeper] = {}
     for keeper, known in owned:
+        if isinstance(keeper, ReturningKeeper) and any(each.offline for each in known.values()):
+            known.update(bring_back(engine.wal, keeper.reopener(known), known))
         opened = keeper.open(engine, known)
         logs.update(opened)
         owners.update(dict.fromkeys(opened, keeper))
-    ends = {group: log.last() for group, log in logs.items() if group in recovered.groups}
+    replayed = {group for group, each in recovered.groups.items() if not each.offline}
+    ends = {group: log.last() for group, log in logs.items() if group in replayed}
     for group in _replay(recovered, ends, owners):
         if group not in engine.reachability.offline:
             engine.wal.stage_reset(group, logs[group].snapshot())
-    _make_durable(engine.wal)
+    engine.wal.sync_now()  # a group may send messages only when its creation is durable
+    engine.wal.kept.remove(engine.reachability.offline, others=True)
     for keeper, known in owned:
         keeper.start(engine, known)
 
@@ -102,12 +116,35 @@ def _replay(
     return recovered.replay(ends, lambda group, entries: owners[group].replay(group, entries), lost)
 
 
-def _make_durable(wal: Wal) -> None:
-    """Make the staged creations durable: a group may send messages only after that."""
-    number = wal.write_round()
-    if number:
-        wal.sync_job()()
-        wal.synced(number)
+class MachineReopener:
+    """A `Reopener` for the logs of state machines."""
+
+    def __init__(
+        self,
+        fs: FileSystem,
+        directory: Callable[[int], str],
+        founders: Configuration,
+        segment_bytes: int = SEGMENT_BYTES,
+    ) -> None:
+        self.fs = fs
+        self._directory = directory
+        self._founders = founders
+        self._segment_bytes = segment_bytes
+
+    def path(self, group: int, known: RecoveredGroup) -> str:
+        """See `Reopener`."""
+        return self._directory(group)
+
+    def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
+        """See `Reopener`."""
+        path, size = self._directory(group), self._segment_bytes
+        if whole:
+            known = known._replace(trusted=max(known.trusted, last_in_files(fs, path)))
+            return SegmentLog.open(fs, path, known.checkpoint, known.trusted, segment_bytes=size)
+        return open_log(fs, path, known, self._founders, segment_bytes=size)
+
+    def verify(self, log: GroupLog, reason: str) -> None:
+        """Opening such a log has read its snapshot and all its entries."""
 
 
 class StateMachines:
@@ -135,7 +172,7 @@ class StateMachines:
     def open_logs(self, known: Known) -> None:
         """Do the blocking part of `open` ahead, on any thread."""
         for group in self._machines:
-            if group in known:
+            if group in known and not known[group].offline:
                 try:
                     self._logs[group] = self._open_log(group, known[group])
                 except CorruptLog as error:
@@ -158,6 +195,10 @@ class StateMachines:
     def keeps(self, group: int) -> bool:
         """True if there is a state machine for the group."""
         return group in self._machines
+
+    def reopener(self, known: Known) -> Reopener:
+        """See `ReturningKeeper`."""
+        return MachineReopener(self._fs, self._directory, self._founders, self._segment_bytes)
 
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
         """Open or create the log of every state machine."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from raftlog.disk.access import NO_ROOM
 from raftlog.engine.group import Group
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import Reactor
@@ -141,9 +142,23 @@ class WalRecycler:
 
     def _recycle(self, part: RetirablePart) -> None:
         """Recycle the part. If it is needed again because a log was cut, start over."""
+        keep = self._wal.keep_job(part.sequence)
+        if keep is not None:
+            self._reactor.offload(keep, lambda error: self._kept(part, error), background=True)
+            return
         self._busy = False
         self._wal.recycle(part.sequence)
         self._after_durable(self._work)
+
+    def _kept(self, part: RetirablePart, error: BaseException | None) -> None:
+        """Without room for the entries of offline groups, the part stays until the log has moved
+        to another one."""
+        if error is None:
+            self._after_durable(lambda: self._recycle(part))
+        elif isinstance(error, OSError) and error.errno in NO_ROOM:
+            self._busy = False
+        else:
+            self._failed(error)
 
     def cover_references(self) -> None:
         """Before a clean shutdown: checkpoint the logs with references, so that the next start need

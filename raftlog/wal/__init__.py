@@ -37,7 +37,7 @@ Damage that is detected when files are cut, zeroed, removed or corrupted while n
 Where to start: `wal` for the log's interface and the rules of its records; `format` for the file
 format; `recovery` for scanning and verifying the files, `recovered_groups` for the state of each
 group, `replay` for streaming the entries back; `synced_rounds` for the `witness` file;
-`part_contents` and `spare_files` for the recycling of files.
+`part_contents` and `spare_files` for the recycling of files; `kept_entries` for offline groups.
 """
 
 from __future__ import annotations

@@ -75,13 +75,15 @@ class RecordKind(IntEnum):
     RESET = 7
     """index, term, base = the snapshot's position; payload = encoded configuration."""
     OFFLINE = 8
-    """The replica is out of service for good; payload = the reason, as text."""
+    """The replica is out of service; payload = the reason, as text; flag: index = its last."""
     REFERENCE = 9
     """Like ENTRY, but payload = a `Reference` to the entry's. Earlier releases refuse the log."""
 
 
 FLAG_HAS_CHECKPOINT: Final = 1
 """Row flag of CHECKPOINT; without it the record only carries the trusted index forward."""
+FLAG_HAS_END: Final = 1
+"""Row flag of OFFLINE. Earlier releases ignore it, and drop it when they carry the record on."""
 FLAG_TORN: Final = 1
 FLAG_LOST: Final = 2
 """Row flags of a REFERENCE whose payload a recovery did not find; see `references`."""

@@ -94,8 +94,8 @@ def _refuse_lost(directory: str, synced_rounds: SyncedRounds, result: Scan) -> N
             raise CorruptLog(
                 f"{directory}/: the write-ahead log of this directory is missing or empty. It held "
                 "votes and entries that other replicas rely on, so this replica must not start as "
-                "if it were new. Restore the files, or format the data directory again under a new "
-                "id"
+                "if it were new. Is its disk mounted? Restore the files, or format the data "
+                "directory again under a new id"
             )
         return
     where = f" ({result.cut})" if result.cut else ""

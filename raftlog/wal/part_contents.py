@@ -45,7 +45,7 @@ class PartContents:
     def dirty(self, part: Part) -> tuple[int, ...]:
         """Groups with entries in `part` that are not known to be durable in their own files.
 
-        A group that is durably offline is left out, because its entries are never replayed.
+        A group that is durably offline is left out, because `Wal.keep_job` saves its entries.
         """
         groups = self.groups
         return tuple(

@@ -10,7 +10,7 @@ from __future__ import annotations
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import HardState, LogPosition, ReplicaId
-from raftlog.wal.format import FLAG_HAS_CHECKPOINT, RecordKind
+from raftlog.wal.format import FLAG_HAS_CHECKPOINT, FLAG_HAS_END, RecordKind
 from raftlog.wal.scan import Round, Row
 from raftlog.wal.state import Fact, GroupState, Part
 
@@ -106,6 +106,9 @@ class ScannedGroups:
         elif kind == RecordKind.OFFLINE:
             state.offline = payload.decode(errors="replace")
             state.held[Fact.OFFLINE] = number
+            state.is_marked_with_end = bool(row.flags & FLAG_HAS_END)
+            if state.is_marked_with_end:
+                state.last = row.index
         else:
             raise CorruptLog(
                 f"{part.name}: record kind {kind} is unknown to this release; "
@@ -164,6 +167,7 @@ class ScannedGroups:
                     f"group {group}: the write-ahead log lacks entries {state.trusted + 1}.."
                     f"{scanned.run_start - 1}"
                 )
+            state.has_end = not state.offline or state.last >= 0 or state.hard_state is None
             state.last = max(state.last, state.trusted)
             state.safe_trusted = state.trusted
         last = {group: scanned.state.last for group, scanned in self.groups.items()}

@@ -45,7 +45,15 @@ Job = Callable[[], None]
 RunAll = Callable[[Sequence[Job]], None]
 """Runs blocking jobs, at once if it can. Returns when all have succeeded, or raises an error."""
 
-_NO_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+_NO_DAMAGE: Final = (
+    errno.EMFILE,
+    errno.ENFILE,
+    errno.ENOMEM,
+    errno.EACCES,
+    errno.EPERM,
+    errno.EROFS,
+)
+"""These end the recovery: the payload may be there when it is tried again."""
 
 
 def in_order(jobs: Sequence[Job]) -> None:
@@ -136,9 +144,9 @@ class Payloads:
     def _entry(self, number: int, row: Row, encoded: bytes) -> tuple[Row, bytes]:
         flag = FLAG_LOST if number <= self._proven else FLAG_TORN
         try:
-            payload = self._read(decode_reference(encoded))
+            payload = read_payload(self._fs, decode_reference(encoded))
         except OSError as error:
-            if error.errno in _NO_RESOURCES:
+            if error.errno in _NO_DAMAGE:
                 raise
             payload, flag = None, FLAG_LOST  # no crash makes a file unreadable
         if payload is not None:
@@ -146,12 +154,14 @@ class Payloads:
         self._groups.incomplete.add(row.group)
         return row._replace(flags=flag), encoded
 
-    def _read(self, reference: Reference) -> bytes | None:
-        try:
-            file = self._fs.open(reference.path)
-        except FileNotFoundError:
-            return None
-        with closing(file):
-            payload = file.pread(reference.length, reference.position)
-        is_whole = len(payload) == reference.length and crc32c(payload) == reference.crc
-        return payload if is_whole else None
+
+def read_payload(fs: FileSystem, reference: Reference) -> bytes | None:
+    """The bytes that a reference means; None if they are missing or differ. Raises OSError."""
+    try:
+        file = fs.open(reference.path)
+    except FileNotFoundError:
+        return None
+    with closing(file):
+        payload = file.pread(reference.length, reference.position)
+    is_whole = len(payload) == reference.length and crc32c(payload) == reference.crc
+    return payload if is_whole else None

@@ -47,8 +47,12 @@ class RecoveredGroup(NamedTuple):
     last_index: int
     """The log's last index after the replay (unless the GroupLog's snapshot is newer)."""
     offline: str
-    """Why the replica is out of service (`stage_offline`), or "". Such a group is neither opened
-    nor replayed, because the log may no longer hold its entries."""
+    """Why the replica is out of service (`stage_offline`), or "". Such a group is not replayed,
+    because its entries may have left the log: see `Wal.tail`."""
+    has_end: bool = True
+    """False if `last_index` is only the checkpoint's: an earlier release took the group offline."""
+    is_marked_with_end: bool = False
+    """False if it is in service, or if an earlier release has written its mark."""
 
 
 @dataclass(slots=True)
@@ -67,7 +71,7 @@ class _Cursor:
 
 
 class Recovered:
-    """The recovered state. `replay` must be called, if at all, before the first `write_round`."""
+    """The recovered state. `replay` must be called, if at all, before a part is recycled."""
 
     def __init__(
         self,
@@ -152,7 +156,7 @@ class Recovered:
                 if row.flags & FLAG_TORN:
                     self.truncate(group, row.index)
                 else:
-                    lost(group, _describe_loss(part, row))
+                    lost(group, describe_loss(row.index, part.file.pread(row.length, row.position)))
             elif cursor.next_index != known.last_index + 1:
                 raise CorruptLog(
                     f"group {group}: the write-ahead log holds entries up to "
@@ -161,10 +165,11 @@ class Recovered:
         return replaced
 
 
-def _describe_loss(part: Part, row: Row) -> str:
-    position, length, _, path = decode_reference(part.file.pread(row.length, row.position))
+def describe_loss(index: int, reference: bytes) -> str:
+    """The reason for going offline, if the payload of this entry is not where it was."""
+    position, length, _, path = decode_reference(reference)
     return (
-        f"{path} at byte {position}: the {length} bytes of entry {row.index} had been durable, and "
+        f"{path} at byte {position}: the {length} bytes of entry {index} had been durable, and "
         "are damaged, missing or unreadable. This replica must not vote"
     )
 
@@ -233,6 +238,8 @@ def recovered_groups(scanned_groups: ScannedGroups) -> dict[int, RecoveredGroup]
             trusted=scanned.state.trusted,
             last_index=scanned.state.last,
             offline=scanned.state.offline,
+            has_end=scanned.state.has_end,
+            is_marked_with_end=scanned.state.is_marked_with_end,
         )
         for group, scanned in sorted(scanned_groups.groups.items())
     }

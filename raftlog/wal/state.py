@@ -39,6 +39,7 @@ class Part:
         "epoch",
         "file",
         "first_round",
+        "kept",
         "last_round",
         "name",
         "referenced_bytes",
@@ -67,6 +68,8 @@ class Part:
         """True if `witness` durably records a round of this part, or an earlier run wrote it."""
         self.entries: dict[int, int] = {}
         """Group -> its last index in this part that is not truncated."""
+        self.kept: set[int] = set()
+        """Offline groups whose entries of this part are in `kept_entries`; added to by threads."""
 
     def padding(self, start: int, end: int) -> list[memoryview]:
         """Zeros up to the end of the page, if a write reaches one that the file has and no round is
@@ -86,7 +89,9 @@ class GroupState:
         "cut_stamp",
         "group",
         "hard_state",
+        "has_end",
         "held",
+        "is_marked_with_end",
         "last",
         "offline",
         "referenced",
@@ -100,6 +105,9 @@ class GroupState:
         self.hard_state: HardState | None = None
         self.offline = ""
         """Why the replica is out of service; "" while it is not."""
+        self.has_end = True
+        """False if an earlier release took it offline, and has recycled what told its `last`."""
+        self.is_marked_with_end = False
         self.cut_stamp = 0
         """`Wal.stamp()` at the last truncation or reset."""
         self.checkpoint: Checkpoint | None = None

@@ -15,8 +15,8 @@ dropped the pages, so nothing after it can be trusted; every later call raises i
 
 Recycling: `retirable()` names the parts that are complete and durable. For each, oldest
 first: sync the GroupLogs of its `dirty` groups and stage their checkpoints, call
-`carry_forward`, write a round, and when that is durable call `recycle`. `prepare_spare_job`
-then turns the file into a spare (or deletes it) in the background.
+`carry_forward`, write a round, and when that is durable run `keep_job` and call `recycle`.
+`prepare_spare_job` then turns the file into a spare (or deletes it) in the background.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ from raftlog.wal.closed_file import OPEN_PARTS, close_part
 from raftlog.wal.format import (
     FLAG_CLEAN,
     FLAG_HAS_CHECKPOINT,
+    FLAG_HAS_END,
     PART_HEADER_BYTES,
     PAYLOAD_BYTES_MAX,
     RECORDS_MAX,
@@ -54,6 +55,7 @@ from raftlog.wal.format import (
     encode_round_header,
     new_epoch,
 )
+from raftlog.wal.kept_entries import KeptEntries, Tail
 from raftlog.wal.part_contents import PartContents
 from raftlog.wal.references import ReferencedFiles, RunAll, in_order
 from raftlog.wal.replay import Recovered, RecoveredGroup
@@ -103,6 +105,7 @@ class Wal:
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
         self.references = ReferencedFiles()
+        self.kept = KeptEntries(fs, directory)
         self.run_all: RunAll = in_order
         """Syncs the log and the files that it refers to; a host with threads replaces it."""
         self._fs = fs
@@ -273,16 +276,57 @@ class Wal:
         self._staged_last.pop(group, None)
         self._cut(state, DROPPED)
 
-    def stage_offline(self, group: int, reason: str) -> None:
-        """Take the replica out of service, also after a restart. The first reason is kept.
+    def stage_offline(self, group: int, reason: str, *, replace: bool = False) -> None:
+        """Take the replica out of service, until `bring_back`. The first reason is kept, unless
+        this one is to `replace` it.
 
         After this only a drop may be staged for it. Its records, such as its vote and checkpoint,
         are carried forward like any other group's.
         """
         state = self._open[group]
-        if not state.offline:
+        if replace or not state.offline:
             state.offline = reason[:OFFLINE_REASON_MAX] or "unknown"
             self._stage_offline(state)
+        elif state.has_end and not state.is_marked_with_end:
+            self._stage_offline(state)
+
+    def tail(self, group: int, known: RecoveredGroup) -> Tail:
+        """Before the loop: the entries of a group that was found offline. Blocks; OSError."""
+        if not self.kept.is_listed:
+            for part in list(self._contents.parts):
+                job = self.keep_job(part.sequence)
+                if job is not None:
+                    job()
+        return self.kept.tail(group, known)
+
+    def bring_back(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
+        """Before the loop: durably put an offline group in service, whose whole log is durable in
+        its own files. Blocks.
+
+        One round drops the group and creates it again, which every release understands.
+        """
+        self.sync_now()  # so that these records are not spread over two rounds
+        state = self._open[group]
+        state.offline, state.has_end, state.is_marked_with_end = "", True, False
+        state.held[Fact.OFFLINE] = NOT_RECORDED
+        state.checkpoint, state.hard_state = checkpoint, hard_state
+        state.last = state.trusted = checkpoint.position.index
+        self._row(RecordKind.DROP, group)
+        self._stage_creation(state)
+        self._stage_hard_state(state)
+        self._stage_checkpoint(state)
+        self.sync_now()
+        for part in self._contents.parts:
+            part.entries.pop(group, None)
+            part.kept.discard(group)
+
+    def sync_now(self) -> None:
+        """Before the loop: make all that is staged durable. Blocks."""
+        self.write_round()
+        number = self._last_round
+        if number > self._durable:
+            self.sync_job()()
+            self.synced(number)
 
     def stage_reset(self, group: int, meta: SnapshotMeta) -> None:
         """A snapshot replaced the log, which is now empty and starts after `meta.position`.
@@ -369,7 +413,9 @@ class Wal:
 
     def _stage_offline(self, state: GroupState) -> None:
         if state.offline:
-            self._row(RecordKind.OFFLINE, state.group, payload=state.offline.encode())
+            state.is_marked_with_end = state.has_end
+            flags, reason = FLAG_HAS_END if state.has_end else 0, state.offline.encode()
+            self._row(RecordKind.OFFLINE, state.group, state.last, flags=flags, payload=reason)
             self._changes.append(PendingChange(state, Fact.OFFLINE, 0))
 
     def _stage_checkpoint(self, state: GroupState) -> None:
@@ -582,6 +628,19 @@ class Wal:
             if part.last_round <= self._durable:
                 held = tuple([state.group for state in contents.held(part)])
                 yield RetirablePart(part.sequence, part.end, contents.dirty(part), held)
+
+    def keep_job(self, sequence: int) -> Callable[[], None] | None:
+        """A blocking job that saves the entries of offline groups which a complete part has, or
+        None if there are no more. It raises OSError."""
+        part = self._contents.part(sequence)
+        states = [
+            state
+            for group, state in self._open.items()
+            if state.offline
+            and part.entries.get(group, 0) > state.safe_trusted
+            and group not in part.kept
+        ]
+        return self.kept.job(part, states) if states else None
 
     def recycle(self, sequence: int) -> bool:
         """Recycle the oldest part. Returns False, and does nothing, if it is still needed.

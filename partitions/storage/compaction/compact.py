@@ -24,7 +24,7 @@ from partitions.storage.compaction.reading import Reader
 from partitions.storage.compaction.transactions import AbortedTransactions
 from partitions.storage.compaction.writing import GAP_MAX, Writer
 from partitions.storage.file_system import PartitionFileSystem
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.seams import FileSystem
 
 
@@ -51,7 +51,7 @@ def attempt(
     try:
         return compact(fs, job, sleep)
     except CorruptLog as error:
-        return Failure(str(error), True)
+        return Failure(str(error), not isinstance(error, Inaccessible))
     except OSError as error:
         return Failure(str(error), False)
 

@@ -208,6 +208,8 @@ def test_metadata_shows_it_and_the_broker_says_storage_error() -> None:
 def test_it_stays_offline_after_a_restart_and_goes_with_its_topic() -> None:
     cluster, client = started(7)
     leader = leader_of(cluster)
+    leader.broker.engine.checkpoint(cluster.replicas(TOPIC, 0)[leader.node].group_handle)
+    cluster.reactor.run_until(cluster.reactor.now_us() + SECOND_US // 5)
     flip(leader)
     cluster.run(everything(cluster))
     assert cluster.offline(TOPIC, 0) == {leader.node}

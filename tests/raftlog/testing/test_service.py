@@ -189,7 +189,7 @@ def test_who_does_not_lead_says_who_does() -> None:
     assert str(leader.id) in str(refused.value)
 
 
-def test_a_copy_that_cannot_go_on_is_out_of_service_for_good_and_the_others_go_on() -> None:
+def test_a_copy_that_cannot_go_on_is_out_of_service_until_a_start_and_the_others_go_on() -> None:
     run = service()
     leader = run.wait_leader(GROUP)
     leader.machine(GROUP).broken = True
@@ -197,11 +197,11 @@ def test_a_copy_that_cannot_go_on_is_out_of_service_for_good_and_the_others_go_o
     assert answer(run, asked) is Outcome.UNKNOWN
     write(run, "b")
     assert run.leader(GROUP) is not leader
-    leader.crash()
-    leader.start()
-    run.run(1)
     with pytest.raises(GroupOffline, match="cannot go on"):
         leader.propose(GROUP, b"c")
+    leader.crash()
+    leader.start()
+    settle(run, ["a", "b"])
 
 
 def test_an_oversized_command_is_refused_before_it_is_anywhere() -> None:

@@ -116,6 +116,9 @@ class Partition:
 class Follower:
     """The process, and its `Transport`."""
 
+    def keeper(self):
+        return Keeper(self, self._config, self._limits)
+
     def __init__(self, seed=1, groups=2, *, segment_bytes=2500, part_bytes=12_000, limits=None):
         self.disk = VirtualDisk(Random(seed), page_bytes=1024)
         self.disk.mkdir("partitions")
@@ -143,7 +146,7 @@ class Follower:
         )
         self.engine = Engine(ME, process, self.wal, self, TIMING, self._failed)
         self.engine.references.min_bytes = MIN_BYTES
-        open_groups(self.engine, recovered, Keeper(self, self._config, self._limits))
+        open_groups(self.engine, recovered, self.keeper())
         self.engine.peer_connected(LEADER)
         return self
 

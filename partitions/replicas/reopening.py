@@ -1,0 +1,86 @@
+"""Opens the logs of offline partitions at a start, for `raftlog.engine.returning`."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from contextlib import closing, suppress
+from functools import cached_property
+
+from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
+from partitions.replicas.directories import partition_directories
+from partitions.storage import FileCache, LogConfig, PartitionLog
+from partitions.storage.file_system import PartitionFileSystem
+from partitions.storage.scrub import verify
+from raftlog.engine.returning import RETIRED
+from raftlog.errors import CorruptLog, Inaccessible
+from raftlog.seams import FileSystem
+from raftlog.storage import GroupLog
+from raftlog.wal.wal import RecoveredGroup
+
+RECOVERY_LOG = "recovery.log"
+_BASE = re.compile(r"/(\d{20})\.")
+
+
+class PartitionReopener:
+    """A `Reopener` for the partitions among `known`."""
+
+    def __init__(
+        self,
+        fs: FileSystem,
+        known: Mapping[int, RecoveredGroup],
+        config: Callable[[str], LogConfig],
+    ) -> None:
+        """`config(topic)` has the settings of a topic's logs."""
+        self.fs = fs
+        self._config = config
+        synced = any(each.checkpoint for each in known.values())
+        self._is_unmounted = synced and not partition_directories(PartitionFileSystem(fs))
+
+    def check_mounted(self) -> None:
+        """Raise Inaccessible if the directories of all partitions are missing. Logs without a
+        checkpoint would be created again below the mount point, and be hidden by the cure."""
+        if self._is_unmounted:
+            raise Inaccessible(
+                f"{PARTITIONS_DIRECTORY}/ has none of its directories: No such file or directory. "
+                "Is its disk mounted? Mount it, then start again"
+            )
+
+    def path(self, group: int, known: RecoveredGroup) -> str:
+        """See `Reopener`."""
+        creation = Creation.decode(known.creation)
+        if (
+            not known.is_marked_with_end
+            and f"{creation.topic}:{creation.partition}" in self._retired
+        ):
+            raise CorruptLog(f"its partition {RETIRED}")
+        self.check_mounted()
+        return creation.path(group)
+
+    @cached_property
+    def _retired(self) -> set[str]:
+        """Earlier releases did not mark a replica as retired if it was offline already."""
+        if not self.fs.exists(RECOVERY_LOG):
+            return set()
+        with closing(self.fs.open(RECOVERY_LOG)) as file:
+            lines = file.pread(file.size(), 0).splitlines()
+        names: set[str] = set()
+        for line in lines:
+            with suppress(ValueError, TypeError, KeyError):
+                names.update(json.loads(line)["retired"])
+        return names
+
+    def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
+        """See `Reopener`."""
+        creation = Creation.decode(known.creation)
+        config = self._config(creation.topic)
+        return creation.open_log(fs, group, known, config, FileCache(fs), whole=whole)
+
+    def verify(self, log: GroupLog, reason: str) -> None:
+        """The file that the reason names is read first, so that a start does not read a large log
+        each time to find the same damage."""
+        assert isinstance(log, PartitionLog)
+        if named := _BASE.search(reason):
+            verify(log, int(named[1]), log.file_at(int(named[1])).end_offset)
+        verify(log)

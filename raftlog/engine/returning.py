@@ -1,0 +1,203 @@
+"""At each start, offline replicas return if they can prove that they have kept their promises.
+
+A replica promises two things: not to vote twice in a term, and to keep the entries that it has
+acknowledged. An offline replica takes no part, so it promises nothing new. If it comes back with
+its vote and its whole log, the others cannot tell it from one whose machine was down, which Raft
+allows for any length of time. So these are the rules:
+
+1. **The vote** is in the write-ahead log, which carries it forward, and is kept by the return. A
+   log that ends in a later term than the vote's does not belong to it.
+2. **The whole log.** The mark has the last index, and `raftlog.wal.kept_entries` has the entries
+   after the checkpoint. The files must reach the checkpoint, as at any start, and the entries go on
+   from there. If the first of them are gone, the files must have one of the others, with its term:
+   then they have all before it too (log matching). A replica with less could elect a leader that
+   lacks a committed entry, so it stays offline.
+3. **Earlier releases** drop these entries and the last index. What they have recorded is then the
+   checkpoint, and the rest is in the files alone. Such a replica returns with all that its files
+   have, if they reach the checkpoint, nothing at their end is torn or left over, and it did not go
+   offline during a replay, which cuts them. This cannot reveal files that had lost whole entries
+   at their end before the mark, by a power loss just before the start that made it.
+4. **Some never return.** A log that differs from its leader's may do so in entries of the same
+   index and term, which no election or append would notice. One that a forced recovery has retired
+   still has the former voters, and could elect a second leader with them. The recorded reason
+   tells, because that is all that earlier releases keep.
+5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
+   offline again. Unless its files were only out of reach, all of them are read first.
+6. **Durable first.** The proof runs over an overlay, so files that fail it are not changed. Then
+   they are completed and synced, and only then one round lifts the mark, with a new checkpoint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import closing, suppress
+from typing import Final, Protocol, runtime_checkable
+
+from raftlog.disk.access import DENIED, NO_ROOM, describe, is_out_of_reach
+from raftlog.disk.overlay import OverlayFileSystem
+from raftlog.errors import CorruptLog
+from raftlog.seams import FileSystem
+from raftlog.storage import Checkpoint, GroupLog
+from raftlog.wal.kept_entries import Tail
+from raftlog.wal.wal import RecoveredGroup, Wal
+
+RETIRED: Final = "continued without it after a forced recovery"
+HALF_RECOVERED: Final = "its forced recovery was interrupted: repeat `quorate cluster recover`"
+_FINAL: Final = (
+    "it must be re-replicated",
+    "This replica differs from its leader",
+    "went on without it by a forced recovery",
+    RETIRED,
+)
+"""Parts of reasons, as all releases have written them."""
+_IN_A_REPLAY: Final = ("control entry", "control batch", "had been durable, and are damaged")
+_PROBE: Final = "probe"
+
+
+@runtime_checkable
+class Reopener(Protocol):
+    """Opens the logs of offline groups. `fs` is the data directory, or an overlay of it."""
+
+    @property
+    def fs(self) -> FileSystem:
+        """The data directory."""
+
+    def path(self, group: int, known: RecoveredGroup) -> str:
+        """The directory of the group's log. Raises CorruptLog if it must not be opened."""
+
+    def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
+        """Open the log at its checkpoint, or with `whole` up to its last intact entry."""
+
+    def verify(self, log: GroupLog, reason: str) -> None:
+        """Read all that opening the log has not; raises CorruptLog. `reason` may tell where to
+        look first."""
+
+
+def is_final(reason: str) -> bool:
+    """Has a replica that went offline for this reason diverged, or was it retired?"""
+    return any(text in reason for text in _FINAL)
+
+
+def bring_back(
+    wal: Wal, reopener: Reopener, known: Mapping[int, RecoveredGroup]
+) -> dict[int, RecoveredGroup]:
+    """The new states of the offline groups among `known`. Blocks.
+
+    One that has returned is durably complete in its own files, and is not to be replayed. The
+    others have the reason that holds now. Raises DiskFailed, and OSError for a failed write.
+    """
+    after = {group: each for group, each in known.items() if each.offline}
+    for group, each in after.items():
+        if is_final(each.offline) or each.offline == HALF_RECOVERED:
+            continue
+        try:
+            checkpoint = _restore(wal, reopener, group, each)
+        except CorruptLog as error:
+            after[group] = each._replace(offline=str(error))
+            if is_final(str(error)):
+                wal.stage_offline(group, str(error), replace=True)
+        except OSError as error:
+            if error.errno not in (*DENIED, *NO_ROOM):
+                raise
+            after[group] = each._replace(offline=describe(error))
+        else:
+            wal.bring_back(group, checkpoint, each.hard_state)
+            index = checkpoint.position.index
+            after[group] = RecoveredGroup(
+                each.hard_state, checkpoint, each.creation, 0, index, index, ""
+            )
+    return after
+
+
+def _restore(wal: Wal, reopener: Reopener, group: int, known: RecoveredGroup) -> Checkpoint:
+    fs, path = reopener.fs, reopener.path(group, known)
+    tail = wal.tail(group, known)
+    try:
+        check_access(fs, path)
+        _prove(reopener, group, known, tail)
+    except OSError as error:
+        raise CorruptLog(describe(error)) from error
+    whole = not tail.continues(known.trusted)
+    with closing(reopener.reopen(fs, group, known, whole=whole)) as log:
+        _complete(log, known, tail)
+        checkpoint = log.checkpoint()
+        log.sync_job()()
+    _sync(fs, path)
+    return checkpoint
+
+
+def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: Tail) -> None:
+    overlay, path = OverlayFileSystem(reopener.fs), reopener.path(group, known)
+    whole = not tail.continues(known.trusted)
+    with closing(reopener.reopen(overlay, group, known, whole=whole)) as log:
+        if tail.last_index is None:
+            _check_uncut(reopener.fs, overlay, path, known.offline)
+        _complete(log, known, tail)
+        if log.last().term > known.hard_state.term:
+            raise _unproven(f"its log ends in term {log.last().term}, after that of its vote")
+        if whole or not is_out_of_reach(known.offline):
+            reopener.verify(log, known.offline)
+
+
+def _complete(log: GroupLog, known: RecoveredGroup, tail: Tail) -> None:
+    """Append the entries that the files lack. Raises CorruptLog unless the log is whole then."""
+    end, start = log.last().index, log.snapshot().position.index
+    met = [entry for entry in tail.entries if start <= entry.index <= end][-1:]
+    is_matched = bool(met) and log.term(met[0].index) == met[0].term
+    if tail.continues(known.trusted):
+        if met and not is_matched:
+            return  # a leader's snapshot has replaced them, as in `Recovered.replay`
+    elif tail.last_index is not None or tail.entries:
+        if not is_matched or tail.entries[-1].index < (tail.last_index or 0):
+            raise _unproven("its files do not meet the last entries of the write-ahead log")
+    if end < known.trusted:
+        raise _unproven(f"its files end at entry {end}, before the checkpoint at {known.trusted}")
+    for index, reason in tail.lost.items():
+        if index > end:
+            raise CorruptLog(reason)
+    if rest := [entry for entry in tail.entries if entry.index > end]:
+        log.append(rest)
+
+
+def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> None:
+    """Rule 3. `opened` has the files as they are after the log was opened."""
+    if any(text in reason for text in _IN_A_REPLAY):
+        raise _unproven(f"an earlier release may have cut its files, and has said: {reason}")
+    for name in fs.listdir(path):
+        if name[0].isdigit() and _size(opened, f"{path}/{name}") < _size(fs, f"{path}/{name}"):
+            raise _unproven(f"{path}/{name} does not continue its log to the end of the file")
+
+
+def _unproven(text: str) -> CorruptLog:
+    return CorruptLog(f"{text}. It may lack entries that it has acknowledged, so it must not vote")
+
+
+def _size(fs: FileSystem, path: str) -> int:
+    if not fs.exists(path):
+        return 0
+    with closing(fs.open(path)) as file:
+        return file.size()
+
+
+def _files(fs: FileSystem, path: str) -> Iterator[str]:
+    for name in fs.listdir(path):
+        with suppress(IsADirectoryError):
+            fs.open(f"{path}/{name}").close()
+            yield f"{path}/{name}"
+
+
+def check_access(fs: FileSystem, path: str) -> None:
+    """Raise OSError unless all files of a directory can be opened, and one can be created."""
+    if fs.exists(path):
+        list(_files(fs, path))
+        fs.open(f"{path}/{_PROBE}", create=True).close()
+        fs.unlink(f"{path}/{_PROBE}")
+
+
+def _sync(fs: FileSystem, path: str) -> None:
+    """An earlier process may have left any of the files unsynced."""
+    for name in _files(fs, path):
+        with closing(fs.open(name)) as file:
+            file.sync()
+    fs.sync_directory(path)
+    fs.sync_directory(path.rpartition("/")[0])

@@ -1,0 +1,189 @@
+"""The entries of offline groups, which leave the write-ahead log before their part is recycled.
+
+An offline group gets no checkpoint, so the log may have the only durable copy of its last entries.
+They move to `offline/<group>-<digest>-<round>` in the log's directory, a file for each part. The
+digest of the group's creation and vote tells the files of an earlier replica of the group apart.
+Earlier releases ignore the folder.
+
+A file has 8 bytes of magic and version, and then records: a CRC-32C of the rest, a row as in a
+round, and its payload. An entry replaces all earlier ones from its index on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from string import digits
+from typing import Final, NamedTuple
+
+from crc32c import crc32c
+
+from raftlog.seams import FileSystem
+from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState
+from raftlog.wal.format import (
+    FLAG_TORN,
+    PART_HEADER_BYTES,
+    ROW,
+    ROW_BYTES,
+    RecordKind,
+    decode_reference,
+)
+from raftlog.wal.references import read_payload
+from raftlog.wal.replay import RecoveredGroup, describe_loss
+from raftlog.wal.scan import Row, read_round
+from raftlog.wal.state import GroupState, Part
+
+FOLDER: Final = "offline"
+_MAGIC: Final = b"QKept\x00\x00\x01"
+_CRC_BYTES: Final = 4
+_UNFINISHED: Final = "unfinished"
+
+_Record = tuple[Row, bytes]
+
+
+class Tail(NamedTuple):
+    """What the write-ahead log has of an offline group, after its checkpoint."""
+
+    entries: list[Entry]
+    """Without gaps between them."""
+    lost: dict[int, str]
+    """Why these entries have no payload, by index: the file that they refer to lacks it."""
+    last_index: int | None
+    """Where the group's log ended; None if an earlier release has not recorded that."""
+
+    def continues(self, trusted: int) -> bool:
+        """Are these all the entries after index `trusted`?"""
+        if not self.entries:
+            return self.last_index is not None and self.last_index <= trusted
+        return (self.entries[0].index, self.entries[-1].index) == (trusted + 1, self.last_index)
+
+
+class KeptEntries:
+    """The folder of one write-ahead log. Its methods and jobs block."""
+
+    def __init__(self, fs: FileSystem, directory: str) -> None:
+        self._fs = fs
+        self._directory = directory
+        self._folder = f"{directory}/{FOLDER}"
+        self._listed: dict[str, list[str]] | None = None
+        """The names by their stem, from the first `tail` on: thousands of groups may ask."""
+
+    @property
+    def is_listed(self) -> bool:
+        """Was a `tail` read? Later jobs add nothing to the next ones."""
+        return self._listed is not None
+
+    def job(self, part: Part, states: Iterable[GroupState]) -> Callable[[], None]:
+        """A job that durably copies these groups' entries from a complete part. OSError."""
+        wanted = {
+            state.group: (
+                _stem(state.group, state.creation, state.hard_state or NO_HARD_STATE),
+                range(state.safe_trusted + 1, part.entries[state.group] + 1),
+            )
+            for state in states
+        }
+        return partial(self._copy, part, wanted)
+
+    def _copy(self, part: Part, wanted: dict[int, tuple[str, range]]) -> None:
+        records: dict[int, list[_Record]] = {group: [] for group in wanted}
+        with closing(self._fs.open(f"{self._directory}/{part.name}")) as file:
+            own = Part(part.name, file, part.sequence, part.epoch, part.first_round)
+            position = PART_HEADER_BYTES
+            while position < part.end and (found := read_round(own, position, part.end)):
+                position = found.end
+                for row in found.rows():
+                    is_entry = row.kind in (RecordKind.ENTRY, RecordKind.REFERENCE)
+                    if is_entry and row.group in wanted and row.index in wanted[row.group][1]:
+                        records[row.group].append((row, file.pread(row.length, row.position)))
+        self._fs.mkdir(self._folder)
+        self._fs.sync_directory(self._directory)
+        for group, (stem, _) in wanted.items():
+            self._write(f"{stem}{part.first_round:020d}", map(self._resolved, records.pop(group)))
+        self._fs.sync_directory(self._folder)
+        part.kept.update(wanted)
+
+    def _resolved(self, record: _Record) -> _Record:
+        """An entry in place of a reference, if its payload can be read now."""
+        row, encoded = record
+        if row.kind == RecordKind.REFERENCE:
+            with suppress(OSError):
+                payload = read_payload(self._fs, decode_reference(encoded))
+                if payload is not None:
+                    return row._replace(kind=RecordKind.ENTRY, length=len(payload)), payload
+        return record
+
+    def _write(self, name: str, records: Iterable[_Record]) -> None:
+        buffers = [_MAGIC]
+        for row, payload in records:
+            head = ROW.pack(*row[:-1])
+            buffers += [crc32c(payload, crc32c(head)).to_bytes(_CRC_BYTES, "little"), head, payload]
+        with closing(self._fs.open(f"{self._folder}/{_UNFINISHED}", create=True)) as file:
+            file.truncate(0)
+            file.pwrite([b"".join(buffers)], 0)
+            file.sync()
+        self._fs.rename(f"{self._folder}/{_UNFINISHED}", f"{self._folder}/{name}")
+
+    def tail(self, group: int, known: RecoveredGroup) -> Tail:
+        """The entries of an offline group whose jobs have run. From then on they are durable
+        without its own files, which may be cut at their checkpoint."""
+        stem = _stem(group, known.creation, known.hard_state)
+        if self._listed is None:
+            names, self._listed = self._names(), {}
+            for name in names:
+                self._listed.setdefault(name.rstrip(digits), []).append(name)
+        run: list[_Record] = []
+        for name in self._listed.get(stem, ()):
+            for row, payload in self._load(name):
+                keep = row.index - run[0][0].index if run else 0
+                del run[keep if 0 <= keep <= len(run) else 0 :]
+                run.append((row, payload))
+        tail = Tail([], {}, known.last_index if known.has_end else None)
+        for row, payload in run:
+            if row.index <= known.trusted or (known.has_end and row.index > known.last_index):
+                continue
+            if row.kind == RecordKind.REFERENCE and row.flags & FLAG_TORN and known.has_end:
+                return tail._replace(last_index=row.index - 1)  # it was never acknowledged
+            if row.kind == RecordKind.REFERENCE:
+                tail.lost[row.index] = describe_loss(row.index, payload)
+            kind, data = EntryKind(row.entry_kind), b"" if row.index in tail.lost else payload
+            tail.entries.append(Entry(row.index, row.term, kind, row.base, row.extra, data))
+        return tail
+
+    def _load(self, name: str) -> Sequence[_Record]:
+        with closing(self._fs.open(f"{self._folder}/{name}")) as file:
+            stored = list(_decode(file.pread(file.size(), 0)))
+        records = [self._resolved(each) for each in stored]
+        if records != stored:
+            self._write(name, records)
+            self._fs.sync_directory(self._folder)
+        return records
+
+    def remove(self, groups: Container[int], *, others: bool = False) -> None:
+        """Remove the files of these groups, or with `others` those of all other groups. What
+        cannot be removed does no harm, and the next start tries again."""
+        with suppress(OSError):
+            for name in self._names():
+                group = name.partition("-")[0]
+                if group.isdecimal() and (int(group) in groups) != others:
+                    self._fs.unlink(f"{self._folder}/{name}")
+
+    def _names(self) -> list[str]:
+        return self._fs.listdir(self._folder) if self._fs.exists(self._folder) else []
+
+
+def _stem(group: int, creation: bytes, hard_state: HardState) -> str:
+    return f"{group}-{crc32c(creation + hard_state.term.to_bytes(8, 'little')):08x}-"
+
+
+def _decode(data: bytes) -> Iterator[_Record]:
+    """The records before the first damaged one."""
+    at = len(_MAGIC) if data.startswith(_MAGIC) else len(data)
+    while at + _CRC_BYTES + ROW_BYTES <= len(data):
+        head = at + _CRC_BYTES
+        row = Row._make((*ROW.unpack_from(data, head), head + ROW_BYTES))
+        end = row.position + row.length
+        if crc32c(memoryview(data)[head:end]) != int.from_bytes(data[at:head], "little"):
+            return
+        yield row, data[row.position : end]
+        at = end
