@@ -127,6 +127,10 @@ class Rpc:
             return
         number = self._next
         request = cbor2.dumps([number, operation, arguments])  # if this raises, no call is left
+        if len(request) >= FRAME_BYTES_MAX:  # the other node would close the connection
+            text = f"a call between nodes has at most {FRAME_BYTES_MAX} bytes: split the request"
+            on_answer(Answer(error=INVALID_REQUEST, message=text))
+            return
         self._next += 1
         due = self._reactor.now_us() + timeout_us
         timer = self._reactor.call_at(due, lambda: self._expire(number))

@@ -53,8 +53,9 @@ def _bootstrap(text: str) -> tuple[str, ...]:
 
 
 def _queued_bytes(text: str) -> int:
-    """-1, Kafka's default, means no limit there. Here it means the default limit."""
-    return _QUEUED_BYTES if text == "-1" else Whole(1024, INT64).parse(text)
+    """Below 1, as by Kafka's default, there is no limit there. Here there is the default limit."""
+    value = Whole(-INT64 - 1, INT64).parse(text)
+    return value if value > 0 else _QUEUED_BYTES
 
 
 def _idle_ms(text: str) -> int:
@@ -325,16 +326,18 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(100 * 1024 * 1024),
         Scope.BROKER,
         Whole(1024, INT32),
-        "Largest request frame. A larger one is not read, and its connection is closed.",
+        "Largest request frame. A larger one is not read, and its connection is closed. Requests "
+        "other than Produce are refused above a tenth of it, or 1 MiB if that is more.",
     ),
     ConfigDef(
         "queued.max.request.bytes",
         ConfigType.LONG,
         str(_QUEUED_BYTES),
         Scope.BROKER,
-        Parsed(_queued_bytes, f"a whole number from 1024 to {INT64}, or -1"),
+        Parsed(_queued_bytes, f"a whole number up to {INT64}"),
         "Memory for incomplete and unanswered requests of all connections. Above it the broker "
-        "stops reading from connections that need more. At least twice socket.request.max.bytes. "
+        "stops reading from connections that need more. It is raised to twice "
+        "socket.request.max.bytes if it is less. "
         "Each waiting connection uses up to 4 KiB in addition.",
         kafka_note="Kafka's default is -1, no limit; here that means this default.",
     ),
@@ -346,6 +349,14 @@ LIMITS: tuple[ConfigDef, ...] = (
         Whole(1024, INT32),
         "Maximum bytes of batches in one fetch response, whatever the client asks for.",
         dynamic=True,
+    ),
+    ConfigDef(
+        "max.request.partition.size.limit",
+        ConfigType.INT,
+        "2000",
+        Scope.BROKER,
+        Whole(1, INT32),
+        "Maximum number of partitions in one response of DescribeTopicPartitions.",
     ),
     ConfigDef(
         "max.incremental.fetch.session.cache.slots",

@@ -25,8 +25,6 @@ STORE = "STORE"
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX = f"{DEAD_LETTERS}.prefix"
 HEARTBEATS, SESSIONS = ".heartbeat.interval.ms", ".session.timeout.ms"
-_REQUEST_OVERHEAD_BYTES = 4096
-"""A request is this much larger than the batch in it, at most (topic names and headers)."""
 
 
 def inconsistencies(
@@ -38,7 +36,6 @@ def inconsistencies(
         *_http_security(values),
         *_peer_security(values, may_stay_open),
         *_orders(values),
-        *_sizes(values),
         *worker_problems(values),
     ]
 
@@ -235,19 +232,3 @@ def _limits_of_groups() -> Iterator[tuple[str, str, bool]]:
                 definition.broker_name.replace(HEARTBEATS, SESSIONS),
                 False,
             )
-
-
-def _sizes(values: Mapping[str, Any]) -> Iterator[str]:
-    batch, request = values["message.max.bytes"], values["socket.request.max.bytes"]
-    queued = values["queued.max.request.bytes"]
-    if 2 * request > queued:
-        # The largest requests have one half of it: partitions.server.request_budget.
-        yield (
-            f"queued.max.request.bytes = {queued} must be at least twice "
-            f"socket.request.max.bytes = {request}"
-        )
-    if batch + _REQUEST_OVERHEAD_BYTES > request:
-        yield (
-            f"message.max.bytes = {batch} does not fit in a request of socket.request.max.bytes = "
-            f"{request}: leave {_REQUEST_OVERHEAD_BYTES} bytes for the rest of the request"
-        )

@@ -33,7 +33,6 @@ NO_EFFECT: Mapping[str, tuple[Row, ...]] = {
     "Requests and connections are limited differently: see `queued.max.request.bytes`.": (
         Row("delete.records.purgatory.purge.interval.requests", INT, "1"),
         Row("fetch.purgatory.purge.interval.requests", INT, "1000"),
-        Row("max.request.partition.size.limit", INT, "2000", 1),
         Row("producer.purgatory.purge.interval.requests", INT, "1000"),
         Row("queued.max.requests", INT, "500", 1),
         Row("request.timeout.ms", INT, "30000"),

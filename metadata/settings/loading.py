@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from metadata.input.files import SETTINGS, InvalidFile
 from metadata.input.settings_files import SettingsFile, as_text, parse_settings
@@ -212,6 +212,7 @@ def load_settings(
         problems += inconsistencies(values, may_stay_open)
     if problems:
         raise InvalidSettings(tuple(problems))
+    warnings += _fit_largest_request(values, given)
     return BrokerSettings(
         static=MappingProxyType({name: item.text for name, item in given.items()}),
         origins=MappingProxyType({name: item.origin for name, item in given.items()}),
@@ -219,6 +220,18 @@ def load_settings(
         warnings=tuple(warnings),
         count_in_file=len(file.values),
     )
+
+
+def _fit_largest_request(values: dict[str, Any], given: Mapping[str, _Given]) -> list[str]:
+    """The largest requests get half of the memory for requests: see `request_budget`. Returns a
+    warning if that is more than the operator has allowed."""
+    queued, request = "queued.max.request.bytes", "socket.request.max.bytes"
+    if values[queued] >= 2 * values[request]:
+        return []
+    values[queued] = 2 * values[request]
+    if queued not in given or int(given[queued].text) <= 0:
+        return []
+    return [f"{queued} = {given[queued].text} counts as {values[queued]}, twice {request}"]
 
 
 def environment_name(name: str) -> str:

@@ -16,15 +16,29 @@ class SessionLimits:
 
     request_bytes_max: int = 100 * MIB
     """socket.request.max.bytes: the largest frame, without its size prefix."""
-    control_request_bytes_max: int = MIB
-    """The largest frame of any API but Produce. Decoded structs need tens of times the memory of
-    their bytes, except for Produce's records."""
+    control_request_bytes_max: int = 10 * MIB
+    """The largest request of any API but Produce that is served. Its strings are copied and may be
+    sent back, unlike Produce's records."""
     in_flight_max: int = 100
     """Requests being processed."""
     unsent_bytes_max: int = 8 * MIB
     """Bytes of unsent responses; exceeded by at most one response."""
     request_bytes_setting: str = "socket.request.max.bytes"
     """The setting of `request_bytes_max`."""
+
+
+def limits_for(request_bytes_max: int, setting: str) -> SessionLimits:
+    """The limits that follow from the largest frame; `setting` says where that comes from."""
+    control_bytes = max(MIB, request_bytes_max // 10)
+    return SessionLimits(request_bytes_max, control_bytes, request_bytes_setting=setting)
+
+
+def too_large(key: ApiKey, size: int, limits: SessionLimits) -> str:
+    """The reason for refusing a request above `control_request_bytes_max`."""
+    return (
+        f"{key.name} request of {size} bytes is too large: {limits.control_request_bytes_max} are "
+        f"allowed, a tenth of {limits.request_bytes_setting}"
+    )
 
 
 def login_limits(limits: SessionLimits, request_bytes_max: int) -> SessionLimits:

@@ -21,7 +21,8 @@ the host writes the result of `take_output` and reports it with `sent`. Rules:
 - While the disk is behind (`raftlog.engine.pacing.write_back`), a Produce request is delayed before
   it has a grant. TCP then slows the producer; other connections are served.
 - An invalid frame closes the connection with one log line; so does an unsupported API or version,
-  except for ApiVersions, whose response tells clients the supported versions.
+  except for ApiVersions, whose response tells clients the supported versions. A request that is
+  too large to be served gets an error code, if its response can have one.
 - On listeners with SASL, a client must log in first (`partitions.security.sasl`): until then, and
   when its session has ended, other requests close the connection. After version 0 of
   SaslHandshake, the frames of the login have no header.
@@ -37,6 +38,7 @@ from __future__ import annotations
 import struct
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from partitions import wire
@@ -61,6 +63,7 @@ from partitions.server.limits import (
     SessionLimits,
     login_limits,
     size_error,
+    too_large,
     unserved,
 )
 from partitions.server.request_budget import RequestBudget
@@ -407,14 +410,34 @@ class Session:
             self._unsupported(key, version, correlation_id)
             return
         if len(frame) > self._limits.control_request_bytes_max and key != _PRODUCE:
-            self._fail(f"{api.key.name} request of {len(frame)} bytes is too large")
+            self._past_limit(api, frame, too_large(api.key, len(frame), self._limits))
             return
         try:
             header, body = wire.decode_request(frame)
+        except wire.TooManyElements as excess:
+            self._past_limit(api, frame, str(excess), decodes=False)
+            return
         except (wire.MalformedFrame, wire.UnsupportedApi) as error:
             self._fail(str(error))
             return
         self._serve(api, version, correlation_id, header.client_id, body, len(frame))
+
+    def _past_limit(
+        self, api: Api[Any], frame: memoryview, reason: str, decodes: bool = True
+    ) -> None:
+        """Refuse a request with an error code: after a closed connection, the client would send it
+        again. If the response only has errors for items, the request has to be decoded for that."""
+        key, version, correlation_id = wire.peek_header(frame)
+        body = wire.stand_in(key, version)
+        if body is None and decodes:
+            with suppress(wire.MalformedFrame):
+                body = wire.decode_request(frame)[1]
+        if body is None or key in LOGIN_APIS:
+            self._fail(reason)
+            return
+        self._log.warning("request refused", peer=self.peer, reason=reason)
+        refusal = KafkaError(ErrorCode.INVALID_REQUEST, reason)
+        self._serve(api, version, correlation_id, None, body, len(frame), refusal)
 
     def _serve(
         self,
@@ -424,6 +447,7 @@ class Session:
         client_id: str | None,
         body: wire.Message | BareToken,
         size: int,
+        refusal: KafkaError | None = None,
     ) -> None:
         context = RequestContext(
             self.principal,
@@ -441,7 +465,7 @@ class Session:
         counters = self._counters.of(api.key)
         counters.requests += 1
         counters.bytes_in += size
-        answer = self._answer(api, context, body)
+        answer = self._answer(api, context, body, refusal)
         slot = Slot(api, version, correlation_id, context.received_us)
         if self._services.quotas.active and self._apis is BY_KEY:  # not before the login
             self._count(slot, client_id, size)
@@ -451,11 +475,17 @@ class Session:
             self._throttle(slot, None)
 
     def _answer(
-        self, api: Api[Any], context: RequestContext, body: wire.Message | BareToken
+        self,
+        api: Api[Any],
+        context: RequestContext,
+        body: wire.Message | BareToken,
+        refusal: KafkaError | None,
     ) -> Any:
         """The handler's answer, or an error response if it failed."""
         try:
             try:
+                if refusal is not None:
+                    return api.refuse(context, body, refusal)
                 return self._services.handlers[api.key](context, body)
             except KafkaError as error:
                 return api.refuse(context, body, error)

@@ -7,7 +7,7 @@ kio's classes). `messages` makes one class per struct for all versions; `decodin
 
 Rules: input is hostile. Any error in a frame raises MalformedFrame and nothing else; every length
 is checked against the bytes that remain before anything is allocated for it, and a request may hold
-`REQUEST_ELEMENTS_MAX` array elements in all; trailing bytes are refused, unknown tags skipped.
+`REQUEST_ELEMENTS_MAX` array elements in all; otherwise what Kafka accepts is accepted.
 Output comes from our own handlers, so an invalid value is a bug and raises struct.error, TypeError
 or ValueError.
 
@@ -34,8 +34,10 @@ from partitions.wire.client import FRAME_BYTES_MAX as FRAME_BYTES_MAX
 from partitions.wire.client import Client as Client
 from partitions.wire.client import Frames as Frames
 from partitions.wire.decoding import REQUEST_ELEMENTS_MAX as REQUEST_ELEMENTS_MAX
+from partitions.wire.decoding import STRING_BYTES_MAX as STRING_BYTES_MAX
 from partitions.wire.errorcodes import error_finder as error_finder
 from partitions.wire.errors import MalformedFrame as MalformedFrame
+from partitions.wire.errors import TooManyElements as TooManyElements
 from partitions.wire.errors import UnsupportedApi as UnsupportedApi
 from partitions.wire.frames import RequestHeader as RequestHeader
 from partitions.wire.frames import decode_data as decode_data
@@ -45,6 +47,7 @@ from partitions.wire.frames import encode_data as encode_data
 from partitions.wire.frames import encode_request as encode_request
 from partitions.wire.frames import encode_response as encode_response
 from partitions.wire.frames import peek_header as peek_header
+from partitions.wire.frames import stand_in as stand_in
 from partitions.wire.frames import supports as supports
 from partitions.wire.frames import version_range as version_range
 from partitions.wire.messages import Message as Message

@@ -7,6 +7,10 @@ element costs at least one byte. Invalid bytes raise MalformedFrame, or struct.e
 UnicodeDecodeError, which `partitions.wire.frames` converts. An element may still need seventy times
 the memory of its bytes, so a request also has a budget of elements.
 
+Clients are only ever tested against Kafka, so its parser decides what is valid. It ignores bytes
+after a message and the stated size of a known tagged field, takes every negative length for null,
+and replaces bytes that are not UTF-8.
+
 Names in compiled code: b frame, p position, end its length, mv a memoryview of it, left the
 budget of array elements.
 """
@@ -18,13 +22,19 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-from partitions.wire.errors import MalformedFrame
+from partitions.wire.errors import MalformedFrame, TooManyElements
 from partitions.wire.schema import FIXED, LENGTH_CODE, Field, Schema
 from partitions.wire.source import Source
 from partitions.wire.varints import read_uvarint, skip_tags
+from raftlog.types import Buffer
 
 REQUEST_ELEMENTS_MAX = 100_000
-"""Elements of all arrays of a request: at worst some 20 MB of objects and a tenth of a second."""
+"""Elements of all arrays of a request, and its tagged fields: at worst some 20 MB of objects and a
+tenth of a second."""
+LOGIN_ELEMENTS_MAX = 1_000
+"""The same for the requests that are read before a login. They have no arrays."""
+_LOGIN_SCHEMAS = ("api_versions", "sasl_authenticate", "sasl_handshake")
+STRING_BYTES_MAX = 2**15 - 1
 
 _SMALL_ARRAY = 16
 """Integer arrays below this many elements use a precompiled `struct`."""
@@ -34,23 +44,33 @@ def _bad(what: str) -> None:
     raise MalformedFrame(what)
 
 
+def _too_many(most: int) -> None:
+    raise TooManyElements(f"it has more than {most} elements")
+
+
+def _repaired(data: Buffer) -> str:
+    """A replacement has three bytes, and the string may have to be sent back or stored."""
+    text = str(data, "utf-8", "replace")
+    if len(text.encode()) > STRING_BYTES_MAX:
+        raise MalformedFrame("a string is not UTF-8, and too long to be repaired")
+    return text
+
+
+def _compact_length(data: Buffer, position: int) -> tuple[int, int]:
+    """A length plus one, as Java's int has it."""
+    value, position = read_uvarint(data, position)
+    return (value + 2**31) % 2**32 - 2**31, position
+
+
 _SCOPE = {
     "uv": read_uvarint,
+    "compact_length": _compact_length,
+    "repaired": _repaired,
+    "too_many": _too_many,
     "skip_tags": skip_tags,
     "bad": _bad,
     "unpack_from": struct.unpack_from,
 }
-
-
-TRAILING_BYTES = {3: 3, 51: 1}
-"""Bytes that librdkafka writes too many at the end of flexible requests, by API. Kafka ignores
-them, so they must not cost a client its connection.
-
-Metadata: its null topic list has four bytes instead of one (its issue 5049).
-AlterUserScramCredentials: it ends with the number of tagged fields twice.
-"""
-TRAILING_IN_RESPONSES = {3: 1}
-"""Likewise in the responses of its mock brokers. Nowhere else may anything follow the message."""
 
 
 def compile_decoder(
@@ -69,7 +89,8 @@ class _Decoder:
         self._schema = schema
         self._classes = classes
         self._version = version
-        self._budget = False
+        self._budget = 0
+        """The limit of elements; 0 for none."""
         self._flexible = version >= schema.flexible
         self._source = Source(_SCOPE)
         self._run: list[tuple[str, str]] = []
@@ -79,17 +100,13 @@ class _Decoder:
         with src.block("def decode(b):"):
             src.add("end = len(b); mv = memoryview(b)" if self._has_records() else "end = len(b)")
             src.add(f"client_id = None; p = {({'request': 8, 'response': 4, 'data': 0})[prefix]}")
-            self._budget = prefix != "response" and not self._schema.stored
-            if self._budget:
-                src.add(f"left = {REQUEST_ELEMENTS_MAX}")
+            if prefix != "response" and not self._schema.stored:
+                is_login = self._schema.name in _LOGIN_SCHEMAS
+                self._budget = LOGIN_ELEMENTS_MAX if is_login else REQUEST_ELEMENTS_MAX
+                src.add(f"left = {self._budget}")
             self._header(prefix)
             self._struct("body", struct_name)
             self._flush()
-            quirks = {"request": TRAILING_BYTES, "response": TRAILING_IN_RESPONSES}.get(prefix, {})
-            allowed = quirks.get(self._schema.key, 0) if self._flexible else 0
-            if not self._schema.stored:
-                with src.block(f"if p != end and end - p != {allowed}:"):
-                    src.add("bad(f'{end - p} bytes follow the message')")
             src.add("return client_id, body")
         return src.compile("decode", f"decode {self._schema.name} {prefix} v{self._version}")
 
@@ -178,12 +195,12 @@ class _Decoder:
         self._run = []
 
     def _length(self, code: str, flexible: bool) -> str:
-        """Read a length together with the pending run; -1 stands for null in both forms."""
+        """Read a length together with the pending run; a negative one stands for null."""
         n = self._source.fresh("n")
         self._run.append((n, "B" if flexible else code))
         self._flush()
         if flexible:
-            self._source.add(f"if {n} > 127: {n}, p = uv(b, p - 1)")
+            self._source.add(f"if {n} > 127: {n}, p = compact_length(b, p - 1)")
             self._source.add(f"{n} -= 1")
         return n
 
@@ -191,7 +208,14 @@ class _Decoder:
         n = self._source.fresh("n")
         self._run.append((n, "B"))
         self._flush()
-        self._source.add(f"if {n}: p = skip_tags(b, p - 1)")
+        with self._source.block(f"if {n}:"):
+            self._count("uv(b, p - 1)[0]")
+            self._source.add("p = skip_tags(b, p - 1)")
+
+    def _count(self, elements: str) -> None:
+        if self._budget:
+            self._source.add(f"left -= {elements}")
+            self._source.add(f"if left < 0: too_many({self._budget})")
 
     def _blob(self, target: str, name: str, kind: str, *, flexible: bool, nullable: bool) -> None:
         src = self._source
@@ -204,17 +228,21 @@ class _Decoder:
                 "bytes": "bytes(b[p:q])",
                 "records": "mv[p:q]",
             }
-            src.add(f"{target} = {value[kind]}; p = q")
+            if kind == "string" and not self._schema.stored:
+                src.add(f"try: {target} = {value[kind]}")
+                src.add(f"except UnicodeDecodeError: {target} = repaired(b[p:q])")
+                src.add("p = q")
+            else:
+                src.add(f"{target} = {value[kind]}; p = q")
         if self._schema.stored and kind == "string":
             src.add(f"else: {target} = {None if nullable else repr('')}")
         else:
-            self._null(target, name, n, nullable)
+            self._null(target, name, nullable)
 
-    def _null(self, target: str, name: str, n: str, nullable: bool) -> None:
+    def _null(self, target: str, name: str, nullable: bool) -> None:
         src = self._source
         if nullable:
-            src.add(f"elif {n} == -1: {target} = None")
-            src.add(f"else: bad('{name} has a negative length')")
+            src.add(f"else: {target} = None")
         else:
             src.add(f"else: bad('{name} is null or has a negative length')")
 
@@ -226,15 +254,13 @@ class _Decoder:
             src.add(
                 f"if {n} * {least} > end - p: bad('{field.name} counts more than the frame holds')"
             )
-            if self._budget:
-                src.add(f"left -= {n}")
-                src.add(f"if left < 0: bad('it has more than {REQUEST_ELEMENTS_MAX} elements')")
+            self._count(n)
             kind = field.element
             if kind in FIXED and kind != "uuid":
                 self._integers(target, FIXED[kind], n)
             else:
                 self._elements(target, field, n)
-        self._null(target, field.name, n, nullable)
+        self._null(target, field.name, nullable)
 
     def _elements(self, target: str, field: Field, n: str) -> None:
         src = self._source
@@ -264,27 +290,29 @@ class _Decoder:
         )
 
     def _tags(self, target: str, fields: list[Field]) -> None:
-        """Tagged fields; a known one must fill its stated size exactly, else parsing
-        one long field for many short tags would cost quadratic time."""
+        """Tagged fields. The next one follows the value of a known one, whatever its stated size
+        is, so no byte is read twice."""
         src = self._source
         n, tag, size, stop = (src.fresh(prefix) for prefix in "ntls")
         self._run.append((n, "B"))
         self._flush()
         with src.block(f"if {n}:"):
             src.add(f"if {n} > 127: {n}, p = uv(b, p - 1)")
+            self._count(n)
             with src.block(f"for _ in range({n}):"):
                 src.add(f"{tag} = b[p]; {size} = b[p + 1]")
                 src.add(f"if {tag} | {size} < 128: p += 2")
                 src.add(f"else: {tag}, p = uv(b, p); {size}, p = uv(b, p)")
                 src.add(f"{stop} = p + {size}")
-                src.add(f"if {stop} > end: bad('a tagged field is longer than the frame')")
                 word = "if"
                 for field in fields:
                     with src.block(f"{word} {tag} == {field.tag}:"):
                         self._tagged_value(target, field)
-                        src.add(f"if p != {stop}: bad('{field.name} does not fill its tag')")
+                        if self._schema.stored:
+                            src.add(f"if p != {stop}: bad('{field.name} does not fill its tag')")
                     word = "elif"
-                src.add(f"p = {stop}")
+                src.add(f"elif {stop} > end: bad('a tagged field is longer than the frame')")
+                src.add(f"else: p = {stop}")
 
     def _tagged_value(self, target: str, field: Field) -> None:
         self._field(f"{target}.{field.name}", field)

@@ -7,6 +7,10 @@ class MalformedFrame(Exception):
     """The bytes are not a message of the API and version they claim; close the connection."""
 
 
+class TooManyElements(MalformedFrame):
+    """A request may be valid, but is too large to be decoded."""
+
+
 class UnsupportedApi(Exception):
     """The header names an API or a version without a schema.
 

@@ -55,6 +55,16 @@ def supports(api_key: int, version: int) -> bool:
     return api is not None and api.first <= version <= api.last
 
 
+def stand_in(api_key: int, version: int) -> Request[Response] | None:
+    """An empty request in the place of one that cannot be decoded, to refuse it. None if the
+    response has no error code of its own, but only one for each item."""
+    schema = _schema(api_key)
+    if all(field.name != "error_code" for field in schema.fields(schema.response, version)):
+        return None
+    request: Request[Response] = getattr(message_classes(schema.name), schema.request)()
+    return request
+
+
 def peek_header(frame: Buffer) -> tuple[int, int, int]:
     """(API key, version, correlation id) of a request frame; raises MalformedFrame."""
     if len(frame) < HEADER_BYTES_MIN:
@@ -131,7 +141,7 @@ def encode_data(message: Message, version: int) -> bytes:
 
 
 def decode_data(kind: type[_M], version: int, buffer: Buffer) -> _M:
-    """Decode a struct of a data schema that fills `buffer`; raises MalformedFrame."""
+    """Decode a struct of a data schema at the start of `buffer`; raises MalformedFrame."""
     message: _M = _decoded(data_decoder(kind, version), buffer, kind.SCHEMA.name, version)[1]
     return message
 
@@ -147,16 +157,17 @@ data_decoder: Callable[..., _Codec] = cache(
 
 def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> Any:
     """Run a compiled decoder; errors from invalid bytes become MalformedFrame."""
+    kind: type[MalformedFrame] = MalformedFrame
     try:
         return decode(frame)
     except MalformedFrame as error:
-        reason = str(error)
+        kind, reason = type(error), str(error)
     except (struct.error, IndexError):
         reason = "the frame ends too early"
     except UnicodeDecodeError as error:
         reason = f"a string is not UTF-8: {error.reason} at byte {error.start} of it"
     name = schema if isinstance(schema, str) else _INDEX[schema].name
-    raise MalformedFrame(f"{name} v{version}: {reason}")
+    raise kind(f"{name} v{version}: {reason}")
 
 
 def _schema(api_key: int) -> Schema:

@@ -33,16 +33,10 @@ def write_uvarint(out: bytearray, value: int) -> None:
     out.append(value)
 
 
-TAGS_MAX = 100
-"""Unknown tagged fields in one place; no release of Kafka has that many."""
-
-
 def skip_tags(buffer: Buffer, position: int) -> int:
     """Skip a section of unknown tagged fields; returns the position after it."""
     end = len(buffer)
     count, position = read_uvarint(buffer, position)
-    if count > TAGS_MAX:
-        raise MalformedFrame(f"{count} tagged fields")
     for _ in range(count):
         _, position = read_uvarint(buffer, position)
         size, position = read_uvarint(buffer, position)

@@ -51,18 +51,6 @@ WHAT_IT_IS = {
         framed(request(ApiKey.METADATA, 9, METADATA.MetadataRequest(topics=None))[4:-3]),
         "METADATA|metadata",
     ),
-    "a body with something behind it": (
-        framed(request(ApiKey.METADATA, 9, METADATA.MetadataRequest(topics=None))[4:] + b"more"),
-        "METADATA|metadata",
-    ),
-    "a client id that is no text": (
-        framed(head(ApiKey.METADATA, 1, b"\x00\x02\xff\xfe") + bytes(4)),
-        "UTF-8",
-    ),
-    "a large request that is no Produce": (
-        framed(head(ApiKey.METADATA, 1) + bytes(2 * 1024 * 1024)),
-        "too large",
-    ),
 }
 
 

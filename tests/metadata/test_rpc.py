@@ -164,3 +164,9 @@ def test_only_successes_that_are_not_urgent_are_sent_later() -> None:
     for request in ([1, "read", None], [2, "write", None], [3, "write", "NOT_LEADER"]):
         rpc.receive(TWO, memoryview(bytes([REQUEST]) + cbor2.dumps(request)))
     assert sent == ["now", "later", "now"]
+
+
+def test_a_call_that_is_too_large_is_refused_by_its_sender() -> None:
+    pair = Pair()
+    (answer,) = call(pair, "double", "x" * FRAME_BYTES_MAX)
+    assert (answer.error, pair.sent) == (INVALID_REQUEST, [])

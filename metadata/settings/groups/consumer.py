@@ -66,10 +66,10 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "4096",
         Scope.BROKER,
-        Whole(0, 8191),
+        Whole(0, INT32),
         "Maximum length, in characters, of the metadata that a client may attach to a committed "
         "offset.",
-        kafka_note="At most 8191, so that any text fits in its record.",
+        kafka_note="Never more than 32,767 bytes, like any string of Kafka's protocol.",
     ),
     ConfigDef(
         "group.initial.rebalance.delay.ms",

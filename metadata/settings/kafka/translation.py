@@ -18,7 +18,7 @@ from metadata.settings.kafka.listeners import (
     translate_listeners,
 )
 from metadata.settings.kafka.result import Translation
-from metadata.settings.table import ALIASES, BROKER_CONFIGS, broker_definition
+from metadata.settings.table import ALIASES, broker_definition
 
 _SECURITY: Final = re.compile(
     r"(^|[._-])(ssl|tls|sasl|jaas|acls?|auth|rbac|ldap|fips|super|users?|(?<!cleanup\.)policy)"
@@ -139,8 +139,3 @@ def _complete(result: Translation) -> None:
         of_type = name.removesuffix("location") + "type"
         if kind and name.endswith("store.location") and of_type not in settings:
             result.put(of_type, kind, result.sources[name])
-    request, queued = "socket.request.max.bytes", "queued.max.request.bytes"
-    if re.fullmatch("[0-9]{1,10}", settings.get(request, "")):
-        needed = 2 * int(settings[request])
-        if settings.get(queued, "-1") == "-1" and needed > int(BROKER_CONFIGS[queued].default or 0):
-            result.put(queued, str(needed), request)

@@ -109,8 +109,10 @@ class _Wanted:
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         limit = self._services.settings.offset_metadata_max_bytes
         text = part.committed_metadata
-        if text and len(text.encode("utf-16-le")) > 2 * limit:  # as Java counts characters
-            return ErrorCode.OFFSET_METADATA_TOO_LARGE
+        if text:
+            characters = len(text.encode("utf-16-le")) // 2  # as Java counts them
+            if characters > limit or len(text.encode()) > wire.STRING_BYTES_MAX:
+                return ErrorCode.OFFSET_METADATA_TOO_LARGE
         return ErrorCode.NONE
 
     def _committed(self, part: _Part, topic_id: bytes, keep_ms: int) -> CommittedOffset:

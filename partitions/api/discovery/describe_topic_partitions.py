@@ -19,8 +19,6 @@ from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.security import Operation, topic_resource
 from partitions.wire import describe_topic_partitions as schema
 
-PARTITIONS_MAX = 2_000
-"""Partitions per response (Kafka's max.request.partition.size.limit)."""
 NO_NODE = NO_EPOCH = -1
 NO_ID = bytes(16)
 _Topic = schema.DescribeTopicPartitionsResponseTopic
@@ -64,7 +62,7 @@ class _Page:
         self._context = context
         self._image: MetadataImage = services.image()
         self._live = services.leadership.live_replicas()
-        self._room = max(1, min(limit, PARTITIONS_MAX))
+        self._room = max(1, min(limit, services.settings.described_partitions_max))
         self.topics: list[_Topic] = []
         self.next_cursor: schema.Cursor | None = None
 

@@ -41,6 +41,7 @@ class ApiSettings:
         self.auto_create_topics = live.switch("auto.create.topics.enable")
         self.delete_topics = live.switch("delete.topic.enable")
         self.fetch_max_bytes = live.integer("fetch.max.bytes")
+        self.described_partitions_max = live.integer("max.request.partition.size.limit")
         self.fetch_sessions_max = live.integer("max.incremental.fetch.session.cache.slots")
         self.rack_aware = live.optional_text("replica.selector.class") is not None
         self.validates_records = live.text("log.record.validation") == "records"

@@ -50,7 +50,7 @@ from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import once_open, serve_store
 from partitions.server.host.systemd import Notifier
 from partitions.server.host.tls import BrokerTls
-from partitions.server.limits import SessionLimits
+from partitions.server.limits import SessionLimits, limits_for
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from raftlog import log_writer, system
@@ -211,9 +211,10 @@ class _Process:
         most, name = self._memory.budget_bytes, self._memory.name
         for budget in (broker.sessions.response_budget, broker.services.for_data.poll_budget):
             budget.limit = min(budget.limit, most)
-        limits = SessionLimits(self._settings.integer("socket.request.max.bytes"))
+        setting = "socket.request.max.bytes"
+        limits = limits_for(self._settings.integer(setting), setting)
         if most < limits.request_bytes_max:
-            limits = SessionLimits(most, request_bytes_setting=f"what {name} allows")
+            limits = limits_for(most, f"what {name} allows")
         queued = self._settings.integer("queued.max.request.bytes")
         if most < queued:
             log.info("requests and responses get less memory", limit=name, bytes_each=most)

@@ -21,6 +21,13 @@ def problems(
     return "\n".join(refused.value.problems)
 
 
+def test_a_larger_limit_of_requests_needs_no_other_setting() -> None:
+    settings = load_settings(MINIMAL, flags={"socket.request.max.bytes": "500000000"})
+    assert (settings.integer("queued.max.request.bytes"), settings.warnings) == (10**9, ())
+    (warning,) = load_settings(MINIMAL, flags={"queued.max.request.bytes": "2048"}).warnings
+    assert "counts as 209715200" in warning
+
+
 def test_defaults_and_the_file() -> None:
     settings = load_settings("node.id = 1\n[log]\ndirs = '/data'\nsegment.bytes = 2048\n")
     assert settings.integer("node.id") == 1
@@ -152,8 +159,6 @@ def test_files_that_are_refused(text: str, said: str) -> None:
         ({"broker.heartbeat.interval.ms": "9000"}, "must be less than broker.session.timeout.ms"),
         ({"raft.heartbeat.interval.ms": "600"}, "less than raft.election.timeout.min.ms"),
         ({"raft.election.timeout.min.ms": "1201"}, "at most raft.election.timeout.max.ms"),
-        ({"queued.max.request.bytes": "2048"}, "socket.request.max.bytes"),
-        ({"message.max.bytes": "60000000", "socket.request.max.bytes": "60000000"}, "not fit"),
         ({"listeners": "PLAINTEXT://0.0.0.0:1"}, "advertised.listeners must say"),
         ({"listeners": "A://host:1"}, "listeners: A has no protocol"),
         ({"advertised.listeners": "B://host:1"}, "B is not one of listeners"),

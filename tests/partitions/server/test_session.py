@@ -13,8 +13,10 @@ from partitions.api import BY_KEY, CancellablePending, EncodedBody, Failed
 from partitions.errors import ErrorCode
 from partitions.pending import Pending
 from partitions.server import RequestBudget, SessionLimits
+from partitions.server.session import LOGIN_APIS
 from partitions.wire import ApiKey
 from raftlog.boundary import watching
+from tests.partitions.api import ordinary
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeReplica, FakeServices
 from tests.partitions.api.groupkit import commit_request
@@ -133,8 +135,34 @@ def test_only_produce_may_be_large(services: FakeServices, replica: FakeReplica)
     client.send(0, 9, produce(("t", 0, batch(value=bytes(1000))), acks=1))
     assert len(client.receive()) == 1
     names = [wire.metadata.MetadataRequestTopic(name=f"t{n}") for n in range(100)]
-    client.send(3, 9, wire.metadata.MetadataRequest(topics=names))
-    assert "too large" in str(client.session.close_reason)
+    refused = client.ask(3, 9, wire.metadata.MetadataRequest(topics=names))
+    assert [topic.error_code for topic in refused.topics] == [ErrorCode.INVALID_REQUEST] * 100
+    assert "a tenth of socket.request.max.bytes" in client.log.warnings[0]["reason"]
+
+
+def test_every_request_past_a_limit_gets_an_error_code_except_in_a_login(
+    services: FakeServices,
+) -> None:
+    topic_id = services.add_topic("t")[0].topic_id
+    for api, version in ordinary.EVERY_VERSION:
+        client = Client(services, SessionLimits(control_request_bytes_max=0))
+        if api.key is not wire.ApiKey.PRODUCE:
+            client.send(api.key, version, ordinary.request(api.key, version, topic_id))
+            codes = [ordinary.error_codes(body) for _, body in client.receive()]
+            assert (client.session.close_reason is None) == (api.key not in LOGIN_APIS)
+            assert api.key in LOGIN_APIS or ErrorCode.INVALID_REQUEST in codes[0], (api, version)
+
+
+@pytest.mark.parametrize(("version", "is_answered"), [(12, False), (13, True)])
+def test_too_many_elements_are_refused_if_the_response_has_an_error_of_its_own(
+    services: FakeServices, version: int, is_answered: bool
+) -> None:
+    client = Client(services)
+    topics = [wire.metadata.MetadataRequestTopic(name="t")] * (wire.REQUEST_ELEMENTS_MAX + 1)
+    client.send(3, version, wire.metadata.MetadataRequest(topics=topics))
+    codes = [body.error_code for _, body in client.receive()]
+    assert codes == [ErrorCode.INVALID_REQUEST] * is_answered
+    assert (client.session.close_reason is None) == is_answered
 
 
 # --- versions

@@ -130,8 +130,6 @@ def settings_of(case: Case) -> Settings:
 def consistent(usual: dict[str, str], name: str, value: str) -> dict[str, str]:
     """Move the settings that must be less or more. If they cannot be, move `name` by one."""
     flags = usual | {name: value}
-    if name in ("socket.request.max.bytes", "queued.max.request.bytes") and value != "-1":
-        flags |= _sizes(name, int(value))
     moved = {name}
     while True:
         try:
@@ -149,14 +147,3 @@ def consistent(usual: dict[str, str], name: str, value: str) -> dict[str, str]:
             return consistent(usual, name, str(int(value) - sign))
         flags[other] = str(wanted)
         moved.add(other)
-
-
-def _sizes(name: str, value: int) -> dict[str, str]:
-    """A batch needs 4096 bytes more for its request, and a request twice its size. So their
-    least values are refused, and are raised here."""
-    request = min(max(value if name.startswith("socket") else value // 2, 4096 + 1024), INT32)
-    return {
-        "message.max.bytes": str(min(request - 4096, 1 << 20)),
-        "socket.request.max.bytes": str(request),
-        "queued.max.request.bytes": str(max(value, 2 * request)),
-    }
