@@ -15,6 +15,7 @@ from metadata.settings.definition import (
     ConfigDef,
     ConfigType,
     Decimal,
+    Lenient,
     OneOf,
     Parsed,
     Pattern,
@@ -403,8 +404,12 @@ LIMITS: tuple[ConfigDef, ...] = (
         ConfigType.LONG,
         "600000",
         Scope.BROKER,
-        Parsed(_idle_ms, f"a whole number from 1 to {INT64}, or -1"),
-        "Idle client connections are closed after this long; -1: never.",
+        Lenient(
+            Parsed(_idle_ms, f"a whole number from 1 to {INT64}, or -1"),
+            Whole(-INT64 - 1, INT64),
+            instead="-1",
+        ),
+        "Idle client connections are closed after this long; 0 or less: never.",
         dynamic=True,
     ),
     ConfigDef(
@@ -488,19 +493,19 @@ LIMITS: tuple[ConfigDef, ...] = (
         ConfigType.LONG,
         "15000",
         Scope.BROKER,
-        Whole(1, INT64),
-        "How often compacted partitions are checked, when there was nothing to do.",
+        Lenient(Whole(1, INT64), Whole(0, INT64)),
+        "How often compacted partitions are checked, when there was nothing to do. 0 counts as 1.",
         dynamic=True,
-        kafka_note="Kafka allows 0.",
     ),
     ConfigDef(
         "log.cleaner.dedupe.buffer.size",
         ConfigType.LONG,
         "134217728",
         Scope.BROKER,
-        Whole(1024 * 1024, INT64),
+        Lenient(Whole(1024 * 1024, INT64), Whole(1, INT64)),
         "Memory for the keys of all partitions that are compacted at the same time. A key takes "
-        "about 200 bytes. A partition with more new keys is compacted in several rounds.",
+        "about 200 bytes. A partition with more new keys is compacted in several rounds. A value "
+        "below 1 MiB counts as 1 MiB.",
         dynamic=True,
     ),
     ConfigDef(
@@ -525,10 +530,11 @@ LIMITS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "1",
         Scope.BROKER,
-        Whole(1, 64),
-        "Number of partitions that are compacted at the same time, each in a process of its own.",
+        Lenient(Whole(1, 64), Whole(1, INT32)),
+        "Number of partitions that are compacted at the same time, each in a process of its own. "
+        "A value above 64 counts as 64.",
         dynamic=True,
-        kafka_note="Kafka has no upper bound.",
+        kafka_note="To turn compaction off, set `log.cleaner.enable`, not 0 here.",
     ),
     ConfigDef(
         "log.retention.check.interval.ms",
@@ -633,7 +639,7 @@ BALANCE: tuple[ConfigDef, ...] = (
         ConfigType.LONG,
         "300",
         Scope.BROKER,
-        Whole(1, INT32),
+        Lenient(Whole(1, INT32), Whole(1, INT64)),
         "How often a broker checks for leaderships to move back. Seconds. A broker that has "
         "started or reconnected gets its own back sooner, after ten seconds.",
         dynamic=True,

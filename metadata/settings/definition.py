@@ -146,16 +146,16 @@ class OneOf:
 
 @dataclass(frozen=True, slots=True)
 class SomeOf:
-    """One or more of a set of words, in any order. The value has them in the table's order."""
+    """Some of a set of words, or none, in any order. The value has them in the table's order."""
 
     words: tuple[str, ...]
 
     @property
     def allowed(self) -> str:
-        return f"{' or '.join(self.words)}, or several of them with commas"
+        return f"{' or '.join(self.words)}, several of them with commas, or nothing"
 
     def parse(self, text: str) -> str:
-        given = {part.strip() for part in text.split(",")}
+        given = {part.strip() for part in text.split(",")} if text else set()
         if not given <= set(self.words):
             raise ValueError
         return ",".join([word for word in self.words if word in given])
@@ -163,7 +163,7 @@ class SomeOf:
 
 @dataclass(frozen=True, slots=True)
 class Never:
-    """A boolean of Kafka's that can only be false here, with the reason."""
+    """A boolean of Kafka's that is only false here, with the reason."""
 
     reason: str
 
@@ -175,6 +175,37 @@ class Never:
         if Boolean().parse(text):
             raise ValueError(self.reason)
         return False
+
+
+@dataclass(frozen=True, slots=True)
+class Lenient:
+    """Takes what Kafka takes, although only the values of `own` have their whole effect. A number
+    beyond these counts as the nearest of them, and any other value as `instead`. Releases below
+    feature level 8 only accept the values of `own`."""
+
+    own: Rule
+    kafkas: Rule
+    instead: str = ""
+
+    @property
+    def allowed(self) -> str:
+        return self.kafkas.allowed
+
+    def parse(self, text: str) -> ConfigValue:
+        if self.is_own(text):
+            return self.own.parse(text)
+        value = self.kafkas.parse(text)
+        if isinstance(self.own, Whole) and isinstance(value, int):
+            return max(self.own.low, min(value, self.own.high))
+        return self.own.parse(self.instead)
+
+    def is_own(self, text: str) -> bool:
+        """Does the value have its whole effect?"""
+        try:
+            self.own.parse(text)
+        except ValueError:
+            return False
+        return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,6 +316,17 @@ class ConfigDef:
             return self.rule.parse(text.strip())
         except ValueError as error:
             raise self._refusal(text, name, error) from error
+
+    def lesser_effect(self, text: str, name: str = "") -> str:
+        """A sentence if an allowed `text` does less here than in Kafka, or else an empty text."""
+        rule, name = self.rule, name or self.name
+        if not isinstance(rule, Lenient) or rule.is_own(text.strip()):
+            return ""
+        if not self.effect:
+            return f"{name} has no effect{self.documentation.removeprefix('No effect')}".rstrip(".")
+        value = str(self.parse(text, name)).lower()
+        reason = f": {rule.own.reason}" if isinstance(rule.own, Never) else ""
+        return f"{name} = {text.strip()} counts as {value}{reason}"
 
     def _refusal(self, text: str, name: str, error: ValueError) -> InvalidConfig:
         reason = f": {error}" if str(error) else ""

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Mapping
 
 from metadata.settings.definition import ConfigDef, Scope
 from metadata.settings.groups import OF_ONE_GROUP
-from metadata.settings.ignored import NO_EFFECT
+from metadata.settings.ignored import GROUPS, NO_EFFECT
 from metadata.settings.rows import Row
 from metadata.settings.table import CONFIGS
-from metadata.settings.unsupported import UNAVAILABLE
+from metadata.settings.unsupported import HARMLESS, UNAVAILABLE
 
 _INTRODUCTION = """\
 # Configuration
@@ -33,10 +33,11 @@ commands: `7d`, `512MiB`, `10MB/s`. They are stored and shown as Kafka's numbers
 clients must send those.
 
 Every setting of Apache Kafka 4.4 is known, except those for Kafka's own tests. Some are [accepted
-without effect](#accepted-without-effect). Others belong to features that are not implemented,
-and [only their defaults are accepted](#not-available).
+without effect](#accepted-without-effect). Others would promise a protection that is not
+implemented, and [only their defaults are accepted](#not-available).
 
-`quorate config lint FILE` checks a file without a broker.
+`quorate config lint FILE` checks a file without a broker, and warns of values that do less here
+than in Kafka. Topics and dynamic settings can have such values from feature level 8 on.
 
 Names and defaults are Kafka's unless a note says otherwise. *Dynamic* settings can change while
 brokers run, for one broker or for all, by `quorate config set` or any Kafka client
@@ -86,7 +87,9 @@ def document() -> str:
     parts = [_INTRODUCTION, "## Topics\n", *_topic_table(topics), ""]
     parts += ["## Brokers\n", *_broker_table(brokers), ""]
     parts += [_GROUPS, *_topic_table(OF_ONE_GROUP), ""]
-    parts += [_NO_EFFECT, *_by_reason(NO_EFFECT), _UNAVAILABLE, *_by_reason(UNAVAILABLE)]
+    parts += [_NO_EFFECT, *_by_reason(NO_EFFECT), *_by_reason(HARMLESS)]
+    parts += [*_by_reason({"Single groups work without these settings": GROUPS})]
+    parts += [_UNAVAILABLE, *_by_reason(UNAVAILABLE)]
     return "\n".join(parts)
 
 

@@ -141,7 +141,7 @@ def _group_entry(d: ConfigDef, own: Mapping[str, str], layers: BrokerLayers) -> 
     synonyms = _broker_synonyms(d, layers) if d.synonym else [_default_of(d)]
     if d.name in own:
         synonyms = [Synonym(d.name, d.shown(own[d.name]), ConfigSource.DYNAMIC_GROUP), *synonyms]
-    return _entry(d.name, d, synonyms, read_only=not d.effect)
+    return _entry(d.name, d, synonyms, read_only=False)
 
 
 def _default_of(d: ConfigDef) -> Synonym:
@@ -176,7 +176,7 @@ class TopicConfig:
     """A topic's settings in force, typed, for code that acts on them. Units as in the names."""
 
     cleanup_policy: str
-    """"compact", "delete" or "compact,delete"."""
+    """"compact", "delete", "compact,delete", or empty."""
     compaction_requested_ms: int
     compression_gzip_level: int
     compression_lz4_level: int
@@ -217,12 +217,12 @@ class TopicConfig:
     @property
     def compacts(self) -> bool:
         """Is only the latest record of each key kept?"""
-        return self.cleanup_policy != "delete"
+        return "compact" in self.cleanup_policy
 
     @property
     def deletes(self) -> bool:
         """Are old segments deleted by age and size?"""
-        return self.cleanup_policy != "compact"
+        return "delete" in self.cleanup_policy
 
     @property
     def local_bytes(self) -> int:
@@ -253,7 +253,7 @@ def _topic_config(overrides: Texts, *layers: Texts) -> TopicConfig:
         attribute: _in_force(TOPIC_CONFIGS[name], own, others)
         for attribute, name in _ATTRIBUTES.items()
     }
-    if values["remote_storage_enable"]:
+    if values["remote_storage_enable"] and values["cleanup_policy"]:
         values["cleanup_policy"] = "delete"  # also if the brokers' default has changed since
     return TopicConfig(**values)
 

@@ -192,4 +192,4 @@ GROUPS: tuple[Row, ...] = (
     Row("streams.assignor.name", STRING, "sticky"),
     Row("streams.rack.aware.assignment.tags", LIST, ""),
 )
-"""Settings of single groups that are not available in this release."""
+"""Settings of single groups that are accepted without effect."""

@@ -213,6 +213,11 @@ def load_settings(
     if problems:
         raise InvalidSettings(tuple(problems))
     warnings += _fit_largest_request(values, given)
+    for name, item in given.items():
+        definition = broker_definition(name)
+        is_told = file.is_kafkas and name not in above and not definition.effect
+        if not is_told and (sentence := definition.lesser_effect(item.text, name)):
+            warnings.append(sentence)
     return BrokerSettings(
         static=MappingProxyType({name: item.text for name, item in given.items()}),
         origins=MappingProxyType({name: item.origin for name, item in given.items()}),

@@ -10,6 +10,7 @@ from metadata.settings.definition import (
     ConfigDef,
     ConfigType,
     Decimal,
+    Lenient,
     OneOf,
     Pattern,
     Rule,
@@ -20,6 +21,8 @@ from metadata.settings.definition import (
 MAX = str(2**63 - 1)
 _WIDTHS = {ConfigType.SHORT: 16, ConfigType.INT: 32, ConfigType.LONG: 64}
 _TEXT = Pattern(r"[^\x00-\x1f]{0,255}", "text of at most 255 characters")
+_LONG_TEXT = Pattern(r"[^\x00-\x1f]*", "text")
+_PLAIN = (ConfigType.BOOLEAN, ConfigType.DOUBLE)
 
 
 class Row(NamedTuple):
@@ -72,6 +75,13 @@ def unavailable(row: Row, missing: str) -> ConfigDef:
     """The definition of a setting that only accepts Kafka's default."""
     rule = OnlyDefault((row.default or "", *row.words), missing)
     return _definition(row, rule, f"Only the default is accepted: {missing}.")
+
+
+def harmless(row: Row, missing: str) -> ConfigDef:
+    """The definition of a setting of a missing feature, which takes any value."""
+    kafkas = _rule(row) if row.type in _WIDTHS or row.type in _PLAIN else _LONG_TEXT
+    rule = Lenient(unavailable(row, missing).rule, kafkas, instead=row.default or "")
+    return _definition(row, rule, f"No effect: {missing}.")
 
 
 def _definition(row: Row, rule: Rule, documentation: str) -> ConfigDef:

@@ -15,6 +15,7 @@ from metadata.settings.definition import (
     Boolean,
     ConfigDef,
     ConfigType,
+    Lenient,
     OneOf,
     Parsed,
     Pattern,
@@ -216,9 +217,9 @@ SASL: Final = (
         "connections.max.reauth.ms",
         ConfigType.LONG,
         "0",
-        Whole(0, INT64),
-        "Clients of listeners with SASL must log in again after this time. 0: never, except when "
-        "their token expires.",
+        Lenient(Whole(0, INT64), Whole(-INT64 - 1, INT64)),
+        "Clients of listeners with SASL must log in again after this time. 0 or less: never, "
+        "except when their token expires.",
     ),
     _setting(
         "sasl.server.max.receive.size",
@@ -412,9 +413,9 @@ OAUTH: Final = (
         "sasl.oauthbearer.clock.skew.seconds",
         ConfigType.INT,
         "30",
-        Whole(0, 3600),
-        "Tolerated difference between the clocks of the issuer and the broker.",
-        kafka_note="At most an hour.",
+        Lenient(Whole(0, 3600), Whole(0, INT32)),
+        "Tolerated difference between the clocks of the issuer and the broker. More than an hour "
+        "counts as an hour.",
     ),
 )
 FAILED_LOGINS: Final = (
@@ -422,9 +423,9 @@ FAILED_LOGINS: Final = (
         "connection.failed.authentication.delay.ms",
         ConfigType.INT,
         "100",
-        Whole(0, 10_000),
-        "A client whose login has failed is answered and disconnected after this time.",
-        kafka_note="At most 10 seconds.",
+        Lenient(Whole(0, 10_000), Whole(0, INT32)),
+        "A client whose login has failed is answered and disconnected after this time, or after 10 "
+        "seconds if it is longer.",
     ),
 )
 AUTHORIZATION: Final = (
@@ -510,9 +511,9 @@ QUOTAS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "1",
         Scope.BROKER,
-        Whole(1, 10_000),
+        Lenient(Whole(1, 10_000), Whole(1, INT32)),
         "A client that has used little of its quota may use that of so many windows at once. "
-        "Over a longer time, it never gets more than its quota.",
+        "Over a longer time, it never gets more than its quota. At most 10,000 windows count.",
         kafka_note="Kafka's default is 11: a client may send as much as in eleven seconds at once, "
         "and then has to wait for as long.",
     ),
@@ -529,7 +530,7 @@ QUOTAS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "11",
         Scope.BROKER,
-        Whole(1, 10_000),
+        Lenient(Whole(1, 10_000), Whole(1, INT32)),
         "The same as quota.window.num, for quotas of created and deleted partitions.",
     ),
     ConfigDef(

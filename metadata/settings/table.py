@@ -55,11 +55,12 @@ _NAME_CHARACTERS_MAX = 128
 def inert_configs() -> tuple[ConfigDef, ...]:
     """Kafka's other settings, by name: without effect, or not available."""
     from metadata.settings.ignored import NO_EFFECT
-    from metadata.settings.rows import unavailable, without_effect
-    from metadata.settings.unsupported import UNAVAILABLE
+    from metadata.settings.rows import harmless, unavailable, without_effect
+    from metadata.settings.unsupported import HARMLESS, UNAVAILABLE
 
     found = [without_effect(row, why) for why, rows in NO_EFFECT.items() for row in rows]
     found += [unavailable(row, missing) for missing, rows in UNAVAILABLE.items() for row in rows]
+    found += [harmless(row, missing) for missing, rows in HARMLESS.items() for row in rows]
     return tuple(sorted(found, key=lambda definition: definition.name))
 
 
@@ -83,18 +84,16 @@ def every_group_config() -> Mapping[str, ConfigDef]:
     from metadata.settings.ignored import GROUPS
     from metadata.settings.rows import without_effect
 
-    why = "This setting of single groups is not available in this release."
+    why = "Groups work without this setting."
     found = [*OF_ONE_GROUP, *[without_effect(row, why) for row in GROUPS]]
     return MappingProxyType({d.name: d for d in sorted(found, key=lambda d: d.name)})
 
 
 def group_definition(name: str) -> ConfigDef:
-    """The group's setting called `name`; InvalidConfig if there is none, or it has no effect."""
+    """The group's setting called `name`; InvalidConfig if there is none."""
     definition = every_group_config().get(name)
     if definition is None:
         raise _stranger(name, "a group", every_group_config())
-    if not definition.effect:
-        raise InvalidConfig(name, f"{name} is not available in this release")
     return definition
 
 

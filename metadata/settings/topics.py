@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from metadata.settings.definition import (
     Alias,
+    Boolean,
     ConfigDef,
     ConfigType,
     Decimal,
+    Lenient,
     Never,
     OneOf,
     Parsed,
@@ -35,8 +37,8 @@ TOPICS: tuple[ConfigDef, ...] = (
         Scope.BOTH,
         SomeOf(("compact", "delete")),
         "What happens to old records. `delete` deletes segments by age and size, `compact` keeps "
-        "the latest record of every key, and both together do both. After an upgrade, `compact` is "
-        "refused until `quorate cluster upgrade`.",
+        "the latest record of every key, and both together do both. An empty list keeps all "
+        "records. After an upgrade, `compact` is refused until `quorate cluster upgrade`.",
         dynamic=True,
         synonym="log.cleanup.policy",
     ),
@@ -131,11 +133,11 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "1048588",
         Scope.BOTH,
-        Whole(0, BATCH_BYTES_MAX),
-        "Maximum size of a record batch, after compression.",
+        Lenient(Whole(0, BATCH_BYTES_MAX), Whole(0, INT32)),
+        "Maximum size of a record batch, after compression. A value above 64 MiB counts as 64 MiB.",
         dynamic=True,
         synonym="message.max.bytes",
-        kafka_note="Kafka has no upper bound; a batch is one Raft entry here, 64 MiB at most.",
+        kafka_note="A batch is one Raft entry here.",
     ),
     ConfigDef(
         "message.timestamp.after.max.ms",
@@ -206,8 +208,9 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.LONG,
         "-1",
         Scope.BOTH,
-        Whole(-1, INT64),
-        "Maximum size of a partition, above which its oldest segments are deleted; -1: no limit.",
+        Lenient(Whole(-1, INT64), Whole(-INT64 - 1, INT64)),
+        "Maximum size of a partition, above which its oldest segments are deleted; -1 or less: no "
+        "limit.",
         dynamic=True,
         synonym="log.retention.bytes",
     ),
@@ -252,13 +255,18 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.BOOLEAN,
         "false",
         Scope.BOTH,
-        Never(
-            "a replica that lacks committed records never becomes leader; when a majority is "
-            "lost for good, `quorate cluster recover` recovers from one copy "
-            "(docs/operate/recovery.md)"
+        Lenient(
+            Never(
+                "a replica that lacks committed records never becomes leader; when a majority is "
+                "lost for good, `quorate cluster recover` recovers from one copy "
+                "(docs/operate/recovery.md)"
+            ),
+            Boolean(),
+            instead="false",
         ),
-        "Whether a replica that lacks acknowledged records may become leader. It never may.",
+        "`true` has no effect: a replica that lacks acknowledged records never becomes leader by "
+        "itself. `quorate cluster recover` makes it so, after a majority is lost for good.",
         dynamic=True,
-        kafka_note="`true` is refused: Raft does not allow it.",
+        kafka_note="Kafka elects such a replica with `true`.",
     ),
 )

@@ -1,8 +1,8 @@
-"""Settings of Apache Kafka 4.4 for features that are not implemented: only their defaults are
-accepted.
+"""Settings of Apache Kafka 4.4 for features that are not implemented.
 
-Plain data, grouped by the missing feature. Accepting another value would suggest that a port is
-secured or that state is kept. `table` loads this file on first use.
+Plain data, grouped by the missing feature. Of those in `UNAVAILABLE` only the defaults are
+accepted: another value would suggest that something is secured or limited. Those in `HARMLESS` take
+any value, and have no effect. `table` loads this file on first use.
 """
 
 from __future__ import annotations
@@ -36,7 +36,43 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
         Row("ssl.trustmanager.algorithm", STRING, "PKIX", dynamic=True),
         Row("ssl.truststore.password", PASSWORD, None, dynamic=True),
     ),
-    "this part of SASL is not available in this release": (
+    "the principal is built by quorate": (
+        Row(
+            "principal.builder.class",
+            CLASS,
+            "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+            dynamic=True,
+        ),
+    ),
+    "delegation tokens are not available in this release": (
+        Row("delegation.token.secret.key", PASSWORD, None),
+    ),
+    "Java classes cannot be loaded": (
+        Row("alter.config.policy.class.name", CLASS, None),
+        Row("client.quota.callback.class", CLASS, None),
+        Row("config.providers", LIST, "", dynamic=True),
+        Row("create.topic.policy.class.name", CLASS, None),
+        Row(
+            "sasl.oauthbearer.jwt.validator.class",
+            CLASS,
+            "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
+        ),
+    ),
+    "this limit is not available in this release": (
+        Row("max.connections.per.ip.overrides", STRING, "", dynamic=True),
+    ),
+    "the broker does not check single records; `max.message.bytes` limits batches": (
+        Row(
+            "max.decompressed.message.bytes",
+            INT,
+            "2147483639",
+            broker="max.decompressed.message.bytes",
+        ),
+    ),
+}
+
+HARMLESS: Mapping[str, tuple[Row, ...]] = {
+    "brokers do not log in to each other with SASL, nor to any other service": (
         Row("sasl.client.callback.handler.class", CLASS, None),
         Row("sasl.kerberos.kinit.cmd", STRING, "/usr/bin/kinit", dynamic=True),
         Row("sasl.kerberos.min.time.before.relogin", LONG, "60000", dynamic=True),
@@ -72,29 +108,9 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
             CLASS,
             "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
         ),
-        Row(
-            "sasl.oauthbearer.jwt.validator.class",
-            CLASS,
-            "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
-        ),
         Row("sasl.oauthbearer.token.endpoint.url", STRING, None),
     ),
-    "the principal is built by quorate": (
-        Row(
-            "principal.builder.class",
-            CLASS,
-            "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
-            dynamic=True,
-        ),
-    ),
-    "delegation tokens are not available in this release": (
-        Row("delegation.token.secret.key", PASSWORD, None),
-    ),
     "Java classes cannot be loaded": (
-        Row("alter.config.policy.class.name", CLASS, None),
-        Row("client.quota.callback.class", CLASS, None),
-        Row("config.providers", LIST, "", dynamic=True),
-        Row("create.topic.policy.class.name", CLASS, None),
         Row("group.streams.topology.description.plugin.class", CLASS, None),
         Row("kafka.metrics.reporters", LIST, ""),
         Row("metric.reporters", LIST, "org.apache.kafka.common.metrics.JmxReporter", dynamic=True),
@@ -109,21 +125,10 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
         Row("remote.log.storage.manager.class.name", STRING, None),
         Row("remote.log.storage.manager.class.path", STRING, None),
     ),
-    "this limit is not available in this release": (
-        Row("max.connections.per.ip.overrides", STRING, "", dynamic=True),
-        Row("replica.alter.log.dirs.io.max.bytes.per.second", LONG, MAX, dynamic=True),
-    ),
-    "the broker does not check single records; `max.message.bytes` limits batches": (
-        Row(
-            "max.decompressed.message.bytes",
-            INT,
-            "2147483639",
-            broker="max.decompressed.message.bytes",
-        ),
-    ),
     "a broker has one directory, `log.dirs`, for everything; `broker.drain.enable` empties it": (
         Row("cordoned.log.dirs", LIST, "", dynamic=True),
         Row("metadata.log.dir", STRING, None),
+        Row("replica.alter.log.dirs.io.max.bytes.per.second", LONG, MAX, dynamic=True),
     ),
     "voters are set by `controller.quorum.voters` when a directory is formatted": (
         Row("controller.quorum.auto.join.enable", BOOLEAN, "false"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from enum import Enum
+from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
@@ -81,7 +82,7 @@ def alter_configs(
         wanted[change.name] = _checked(resource, change, present)
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
     _check_kept(resource, changed)
-    require_readable(image, changed)
+    require_readable(image, changed, partial(_definition, resource))
     after = {key: value for key, value in {**present, **changed}.items() if value is not None}
     records: list[ConfigSet] = []
     if resource.type is ResourceType.TOPIC:

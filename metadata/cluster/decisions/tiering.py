@@ -75,7 +75,7 @@ def tier_topic(
             "store. Name one with `quorate config set --cluster "
             "remote.log.storage.url=s3://BUCKET/PATH`"
         )
-    if topic_entries(after, broker)["cleanup.policy"].value != "delete":
+    if "compact" in str(topic_entries(after, broker)["cleanup.policy"].value):
         raise _invalid(
             "Remote log storage only supports topics with cleanup.policy=delete: compaction "
             "rewrites old segments, and those in the store never change"

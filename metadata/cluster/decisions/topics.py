@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -11,7 +11,7 @@ from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import COMPACTION, DEAD_LETTERS, require_level
+from metadata.cluster.feature_levels import COMPACTION, DEAD_LETTERS, KAFKAS_VALUES, require_level
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.cluster.image.draft import collision_name
 from metadata.cluster.internal_topics import INTERNAL_TOPICS
@@ -26,6 +26,7 @@ from metadata.cluster.records import (
     TopicDeleted,
 )
 from metadata.settings.consistency import topic_inconsistency
+from metadata.settings.definition import ConfigDef
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.table import topic_definition
@@ -102,7 +103,7 @@ def create_topic(
     if len(topic_id) != 16 or topic_id in image.topics or topic_id == bytes(16):
         raise MetadataError(ErrorCode.INVALID_REQUEST, f"topic id {topic_id.hex()} is not usable")
     configs = _checked_configs(request.configs)
-    require_readable(image, configs)
+    require_readable(image, configs, topic_definition)
     of_store = tier_topic(image, request.name, None, configs, broker)
     layout = _layout(image, request, defaults)
     if request.name not in INTERNAL_TOPICS:
@@ -339,16 +340,23 @@ def require_consistent(configs: Mapping[str, str]) -> None:
         raise MetadataError(ErrorCode.INVALID_CONFIG, problem)
 
 
-def require_readable(image: MetadataImage, configs: Mapping[str, str | None]) -> None:
+def require_readable(
+    image: MetadataImage, configs: Mapping[str, str | None], definition: Callable[[str], ConfigDef]
+) -> None:
     """Raise UNSUPPORTED_VERSION for settings that brokers of an earlier release, which may still be
     in the cluster, cannot read."""
     policies = (configs.get("cleanup.policy"), configs.get("log.cleanup.policy"))
-    if any(policy not in (None, "delete") for policy in policies) or _COMPACT_NOW in configs:
+    if any(policy not in (None, "", "delete") for policy in policies) or _COMPACT_NOW in configs:
         require_level(image, COMPACTION, "compacted topics")
     letters = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
     if any(value not in (None, "false") for value in letters):
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
     require_tiering_level(image, configs)
+    if "" in policies:
+        require_level(image, KAFKAS_VALUES, "topics without a cleanup policy")
+    for name, value in configs.items():
+        if value is not None and definition(name).lesser_effect(value):
+            require_level(image, KAFKAS_VALUES, f"values like this one of {name}")
 
 
 def _layout(image: MetadataImage, request: NewTopic, defaults: TopicDefaults) -> list[Replicas]:

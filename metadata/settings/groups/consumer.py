@@ -5,6 +5,7 @@ from __future__ import annotations
 from metadata.settings.definition import (
     ConfigDef,
     ConfigType,
+    Lenient,
     OneOf,
     Scope,
     Whole,
@@ -76,16 +77,17 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         ConfigType.INT,
         "3000",
         Scope.BROKER,
-        Whole(0, INT32),
-        "How long the first rebalance of an empty group waits for more members.",
+        Lenient(Whole(0, INT32), Whole(-INT32 - 1, INT32)),
+        "How long the first rebalance of an empty group waits for more members; 0 or less: not at "
+        "all.",
     ),
     ConfigDef(
         "group.min.session.timeout.ms",
         ConfigType.INT,
         "6000",
         Scope.BROKER,
-        Whole(1, INT32),
-        "The minimum session timeout of members.",
+        Lenient(Whole(1, INT32), Whole(-INT32 - 1, INT32)),
+        "The minimum session timeout of members. A value below 1 counts as 1.",
     ),
     ConfigDef(
         "group.max.session.timeout.ms",

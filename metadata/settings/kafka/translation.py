@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from metadata.settings.definition import ConfigDef, Never, OneOf, Whole
+from metadata.settings.definition import ConfigDef, OneOf
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.kafka.listeners import (
     ADVERTISED,
@@ -44,7 +44,8 @@ _WITHOUT_MEANING: Final = frozenset(
 )
 """These ask for nothing: any id, and no protection."""
 _LISTS: Final = ("process.roles", LISTENERS, ADVERTISED, PROTOCOLS, CONTROLLERS, VOTERS)
-_BATCH_BYTES: Final = "message.max.bytes"
+_POLICY: Final = "log.cleanup.policy"
+"""Its empty value keeps all records, unlike its default."""
 _PREFERRED: Final[tuple[tuple[str, ...], ...]] = (
     ("node.id", "broker.id"),
     ("log.dirs", "log.dir"),
@@ -67,7 +68,7 @@ def translate(
     are the settings that the caller puts on top of the result, by quorate's names.
     """
     result = Translation()
-    rest = {name: text.strip() for name, text in given.items() if text.strip()}
+    rest = {name: text.strip() for name, text in given.items() if text.strip() or name == _POLICY}
     _normalize(rest, result)
     for names in _PREFERRED:
         for name in [name for name in names if name in rest][1:]:
@@ -96,10 +97,6 @@ def _normalize(rest: dict[str, str], result: Translation) -> None:
             rest[name] = ",".join(filter(None, map(str.strip, text.split(",")))) or text
     if alone := re.fullmatch(r"([0-9]+)@(?:0\.0\.0\.0|\[::\])?:([0-9]+)", rest.get(VOTERS, "")):
         rest[VOTERS] = f"{alone[1]}@127.0.0.1:{alone[2]}"
-    rule, size = broker_definition(_BATCH_BYTES).rule, rest.get(_BATCH_BYTES, "")
-    if isinstance(rule, Whole) and re.fullmatch("[0-9]{1,10}", size) and int(size) > rule.high:
-        rest[_BATCH_BYTES] = str(rule.high)
-        result.notes.append(f"{_BATCH_BYTES} is {rule.high} instead of {size}: that is its limit")
 
 
 def _sort(name: str, text: str, result: Translation) -> None:
@@ -128,7 +125,7 @@ def _is_a_missing_feature(definition: ConfigDef, text: str) -> bool:
     rule = definition.rule
     if isinstance(rule, OneOf):
         return text in dict(rule.refused) or definition.name.endswith(".class")
-    return not definition.effect or (isinstance(rule, Never) and text.lower() == "true")
+    return not definition.effect
 
 
 def _complete(result: Translation) -> None:

@@ -384,7 +384,7 @@ def delete_records(
 
 
 def _trim_offset(replica: Replica, offset: int) -> int:
-    if not replica.config.deletes:
+    if replica.config.compacts and not replica.config.deletes:
         raise KafkaError(ErrorCode.POLICY_VIOLATION, "a compacted topic's records are not deleted")
     if offset == HIGH_WATERMARK:
         return replica.high_watermark

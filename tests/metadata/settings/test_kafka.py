@@ -12,12 +12,14 @@ import pytest
 
 from metadata.settings import (
     CONFIGS,
+    BrokerLayers,
     ConfigDef,
     ConfigType,
     InvalidSettings,
     Scope,
     broker_definition,
     load_settings,
+    topic_config,
     topic_definition,
 )
 from metadata.settings.errors import InvalidConfig
@@ -90,7 +92,8 @@ OF_NO_DEFINITION = {
         ("ssl.keystore.type", "PKCS12", "openssl pkcs12"),
         ("ssl.engine.factory.class", "org.x.Factory", "classes of Java"),
         ("sasl.enabled.mechanisms", "MAGIC", "none of PLAIN"),
-        ("remote.log.storage.manager.class.name", "org.x.Store", "no plug-ins here"),
+        ("sasl.oauthbearer.jwt.validator.class", "org.x.Validator", "Java"),
+        ("default.replication.factor", "9", "from 1 to 7"),
         ("create.topic.policy.class.name", "org.x.Policy", "Java"),
         ("max.connections.per.ip.overrides", "::1:5", "limit is not available"),
         ("process.roles", "controller", "broker or broker,controller"),
@@ -121,12 +124,40 @@ def test_topics_settings_that_are_refused(name: str, text: str, reason: str) -> 
         topic_definition(name).parse(text)
 
 
+@pytest.mark.parametrize(
+    ("name", "text", "value", "warning"),
+    [
+        ("message.max.bytes", "104857600", 64 << 20, "= 104857600 counts as 67108864"),
+        ("unclean.leader.election.enable", "true", False, "= true counts as false: a replica"),
+        ("log.retention.bytes", "-2", -1, "counts as -1"),
+        ("group.min.session.timeout.ms", "0", 1, "counts as 1"),
+        ("log.cleaner.threads", "100", 64, "counts as 64"),
+        ("metric.reporters", "org.x.Reporter", None, "has no effect: Java classes cannot"),
+        ("sasl.oauthbearer.client.credentials.client.secret", "sesame", None, "has no effect"),
+    ],
+)
+def test_values_that_do_less_here_are_taken_with_a_warning(name, text, value, warning) -> None:
+    settings = load_settings(FILE, flags={name: text})
+    assert (settings.values.get(name), settings.static[name]) == (value, text)
+    (said,) = settings.warnings
+    assert said.startswith(name) and warning in said and "sesame" not in said
+
+
+def test_an_empty_cleanup_policy_keeps_all_records() -> None:
+    file = "process.roles=broker\nnode.id=1\nlog.dirs=/data\nlog.cleanup.policy=\n"
+    file += "listeners=PLAINTEXT://127.0.0.1:1\n"
+    layers = BrokerLayers(static=load_settings(file, file_name="server.properties").static)
+    for own in ({}, {"remote.storage.enable": "true"}):
+        config = topic_config(own, layers)
+        assert (config.deletes, config.compacts) == (False, False)
+
+
 def test_a_refused_password_is_not_repeated() -> None:
     secrets = [d for d in inert_configs() if d.type is ConfigType.PASSWORD]
     assert "delegation.token.secret.key" in {d.name for d in secrets}
     for secret in secrets:
         with pytest.raises(InvalidConfig) as refused:
-            secret.parse("open sesame")
+            secret.parse("open\0sesame")
         assert "sesame" not in refused.value.message
 
 

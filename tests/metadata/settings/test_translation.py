@@ -121,7 +121,6 @@ def test_the_rest_is_named_in_one_warning():
         "zookeeper.connect": "zookeeper:2181",
         "zookeeper.ssl.client.enable": "true",
         "metric.reporters": "io.example.Reporter",
-        "unclean.leader.election.enable": "true",
         "sasl.mechanism.inter.broker.protocol": "PLAIN",
         "log.retention.hours": "1",
         "cleanup.policy": "compact",
@@ -156,12 +155,6 @@ def test_the_only_voter_needs_no_host(host):
 def test_an_id_that_kafka_would_generate_is_left_to_the_caller():
     found = translate({"broker.id": "-1"})
     assert (found.settings, found.ignored) == ({}, ["broker.id"])
-
-
-def test_a_batch_size_above_the_limit_is_lowered_with_a_warning():
-    settings, found = loaded({"message.max.bytes": "104857600"}, SECRET)
-    assert settings.integer("message.max.bytes") == 64 << 20
-    assert "instead of 104857600" in found.warnings()[0]
 
 
 def of_an_image(**variables):

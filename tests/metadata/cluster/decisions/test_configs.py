@@ -56,8 +56,6 @@ def test_a_list_is_appended_to_and_subtracted_from() -> None:
     assert same.records == ()
     same = alter_configs(image, TOPIC, [ConfigChange(SUBTRACT, name, "other")])
     assert same.records == ()
-    code, message = refusal(TOPIC, ConfigChange(SUBTRACT, name, "delete"))
-    assert (code, "cleanup.policy = ''" in message) == (ErrorCode.INVALID_CONFIG, True)
     both = change(image, TOPIC, ConfigChange(APPEND, name, "compact"))
     assert both.config(TOPIC) == {name: "delete,compact"}
 
@@ -169,7 +167,6 @@ def test_groups_have_settings_of_their_own() -> None:
     for wrong in (
         earliest._replace(value="never"),
         earliest._replace(name="no.such"),
-        ConfigChange(SET, "consumer.assignment.interval.ms", "1000"),
         ConfigChange(SET, "consumer.session.timeout.ms", "1000"),
     ):
         assert refused(group, wrong) is ErrorCode.INVALID_CONFIG
@@ -212,3 +209,29 @@ def test_the_form_of_a_request_is_checked_before_its_values() -> None:
     assert refusal(TOPIC, bad, ConfigChange(SET, "segment.ms"))[0] is ErrorCode.INVALID_REQUEST
     assert refusal(TOPIC._replace(name=""))[0] is ErrorCode.INVALID_REQUEST
     assert refusal(TOPIC._replace(name="a b"))[0] is ErrorCode.INVALID_TOPIC_EXCEPTION
+
+
+@pytest.mark.parametrize(
+    ("resource", "name", "text"),
+    [
+        (TOPIC, "max.message.bytes", "104857600"),
+        (TOPIC, "unclean.leader.election.enable", "true"),
+        (TOPIC, "retention.bytes", "-2"),
+        (TOPIC, "cleanup.policy", ""),
+        (ALL, "message.max.bytes", "104857600"),
+        (ALL, "log.cleanup.policy", ""),
+        (BROKER, "metric.reporters", "org.x.Reporter"),
+        (BROKER, "replica.alter.log.dirs.io.max.bytes.per.second", "1000"),
+    ],
+)
+def test_values_that_earlier_releases_refuse_need_level_8(resource, name, text) -> None:
+    former, present = (after(with_topic(), [r.FeatureLevelSet(level)]) for level in (7, 8))
+    with pytest.raises(MetadataError, match="need feature level 8"):
+        change(former, resource, ConfigChange(SET, name, text))
+    assert change(present, resource, ConfigChange(SET, name, text)).config(resource) == {name: text}
+    if resource is TOPIC:
+        new = NewTopic("u", configs={name: text})
+        with pytest.raises(MetadataError, match="need feature level 8"):
+            create_topic(former, new, uuid(2), TopicDefaults(1, 1))
+        made = create_topic(present, new, uuid(2), TopicDefaults(1, 1)).result
+        assert topic_entries(made.configs, BrokerLayers())[name].text == text

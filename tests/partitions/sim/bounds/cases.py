@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
 from metadata.settings import load_settings
-from metadata.settings.definition import ConfigDef, ConfigType, Scope
+from metadata.settings.definition import ConfigDef, ConfigType, Lenient, Scope
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.groups import OF_ONE_GROUP
 from metadata.settings.loading import InvalidSettings
@@ -75,6 +76,8 @@ class Settings(NamedTuple):
 
 def extremes(definition: ConfigDef) -> list[str]:
     """The least and the largest value, and -1 and 0 if they are allowed."""
+    if isinstance(definition.rule, Lenient):  # further values count as one of these
+        definition = replace(definition, rule=definition.rule.own)
     if definition.type not in NUMBERS:
         return [each for each in AGES if definition.name == "share.auto.offset.reset"]
     named = map(int, re.findall(r"-?\d+", definition.rule.allowed))
@@ -89,7 +92,7 @@ def _is_allowed(definition: ConfigDef, value: float) -> bool:
         definition.parse(str(value))
     except InvalidConfig:
         return False
-    return True
+    return not definition.lesser_effect(str(value))
 
 
 def every_case() -> Iterator[Case]:

@@ -22,7 +22,7 @@ NUMBERS = ("-2", "-1", "0", "1", "+5", " 7 ", "007", "1.5", "1e3", "", "many", s
 OF_TOPICS = {
     "cleanup.policy": (
         *("compact", "delete", "compact,delete", "delete, compact", "Compact", "none"),
-        "delete,delete",
+        *("delete,delete", ""),
     ),
     "compression.type": ("gzip", "zstd", "producer", "uncompressed", "none", "GZIP"),
     "compression.gzip.level": ("-1", "0", "1", "9", "10"),
@@ -35,7 +35,7 @@ OF_TOPICS = {
     "index.interval.bytes": NUMBERS,
     "leader.replication.throttled.replicas": ("", "*", "0:1", "0:1, 1:1", "0", "*,0:1"),
     "max.compaction.lag.ms": NUMBERS,
-    "max.message.bytes": ("-1", "0", "1000", "10485760", str(2**31)),
+    "max.message.bytes": ("-1", "0", "1000", "10485760", "104857600", str(2**31 - 1), str(2**31)),
     "message.timestamp.after.max.ms": NUMBERS,
     "message.timestamp.before.max.ms": NUMBERS,
     "message.timestamp.type": ("CreateTime", "LogAppendTime", "createtime"),
@@ -43,13 +43,13 @@ OF_TOPICS = {
     "min.compaction.lag.ms": NUMBERS,
     "min.insync.replicas": ("0", "1", "2", "10"),
     "preallocate": ("true", "FALSE", "yes"),
-    "retention.bytes": NUMBERS[1:],
+    "retention.bytes": NUMBERS,
     "retention.ms": NUMBERS,
     "segment.bytes": ("0", "1048576", "1073741824", str(2**31 - 1), str(2**31)),
     "segment.index.bytes": ("0", "4", "1024", "10485760"),
     "segment.jitter.ms": NUMBERS,
     "segment.ms": NUMBERS,
-    "unclean.leader.election.enable": ("false", "False", "0"),
+    "unclean.leader.election.enable": ("false", "False", "true", "0"),
     "no.such.setting": ("1",),
 }
 OF_GROUPS = {
@@ -78,9 +78,6 @@ OF_BROKERS = {
 }
 NEVER_SET = ("no.such.setting", "node.id")
 DIFFERENT = (
-    (TOPIC, "cleanup.policy", ""),
-    (TOPIC, "max.message.bytes", str(2**31 - 1)),
-    (TOPIC, "retention.bytes", "-2"),
     (TOPIC, "segment.bytes", "1048575"),
     (TOPIC, "no.such.setting", None),
     (GROUP, "share.delivery.count.limit", "11"),
