@@ -88,7 +88,7 @@ def test_a_topic_comes_back_with_its_offsets_though_its_leader_dies(ask, quorate
         if operation == "copy" and bucket.requests["copy"] == 10:
             killed.append(simulated.leader("t", 0))
             simulated.reactor.call_soon(killed[0].kill)
-        return Fate()
+        return Fate(50_000)  # so the leader has answered the creation before it dies
 
     bucket.fate = fate
     assert [row["state"] for row in ask("topic restore t --dry-run")] == ["planned"] * 2
