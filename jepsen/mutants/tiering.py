@@ -7,11 +7,13 @@ from typing import Any
 from crc32c import crc32c
 
 from jepsen.mutants.table import Patch, mutant
+from partitions.broker.remote.objects import ClusterObjects
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.segments import parse_key
 from partitions.storage.remote.store import StoreError
 from partitions.storage.remote.tier import Tier
-from partitions.tiering import deleted_topics
+from partitions.tiering import deleted_topics, local_copies
+from partitions.tiering.claim import Claim
 from partitions.tiering.garbage import Garbage
 from partitions.tiering.leader import TierLeader
 
@@ -21,9 +23,9 @@ def delete_before_the_commit(patch: Patch) -> None:
     """A leader removes its copy of a segment when the upload has ended, in any way."""
     send = TierLeader._send
 
-    async def hasty(self: TierLeader, plan: Any) -> Any:
+    async def hasty(self: TierLeader, plan: Any, former: Any) -> Any:
         try:
-            segment = await send(self, plan)
+            segment = await send(self, plan, former)
         except StoreError:
             self.replica.trim_local_here(plan.end)
             raise
@@ -69,6 +71,7 @@ def remove_uploads_of_later_terms(patch: Patch) -> None:
         )
 
     patch.setattr(Garbage, "has", any_term)
+    claim_a_folder_only_once(patch)
 
 
 @mutant()
@@ -108,3 +111,81 @@ def keep_uploads_of_former_leaders(patch: Patch) -> None:
 def forget_deleted_topics_at_once(patch: Patch) -> None:
     """The controller does not wait for uploads that arrive after the deletion of their topic."""
     patch.setattr(deleted_topics, "grace_us", lambda limits: 0)
+
+
+def _answer(value: object) -> Any:
+    async def answer(*_: object) -> object:
+        return value
+
+    return answer
+
+
+@mutant()
+def claim_any_folder(patch: Patch) -> None:
+    """A leader does not compare its partition's folder with its log."""
+    patch.setattr(Claim, "_compare", _answer(None))
+
+
+@mutant()
+def know_every_segment_of_a_manifest(patch: Patch) -> None:
+    """A leader only looks for objects beyond the end of its log."""
+    patch.setattr(Claim, "_knows", lambda self, segment: True)
+
+
+@mutant()
+def overlook_added_partitions(patch: Patch) -> None:
+    """A leader does not mind a manifest with more partitions than its cluster knows."""
+    patch.setattr(Claim, "_lacks_partitions", _answer(False))
+
+
+@mutant()
+def claim_a_folder_only_once(patch: Patch) -> None:
+    """After its first look, a leader does not notice another writer of its folder."""
+
+    async def holds(self: Claim) -> bool:
+        return self.is_held
+
+    patch.setattr(Claim, "holds", holds)
+
+
+@mutant()
+def resume_any_stop(patch: Patch) -> None:
+    """An operator's word gives up other objects than those that were shown."""
+    resume = TierLeader.resume
+    patch.setattr(TierLeader, "resume", lambda self, _: resume(self, self.claim.stop.id))
+
+
+@mutant()
+def empty_a_folder_that_is_to_be_kept(patch: Patch) -> None:
+    """The controller removes a deleted topic's objects in spite of a stopped leader's note."""
+    patch.setattr(deleted_topics.DeletedTopic, "_is_kept", _answer(False))
+
+
+@mutant()
+def remove_the_source_of_a_restore(patch: Patch) -> None:
+    """The controller removes a deleted topic's objects while a restore copies them."""
+    patch.setattr(deleted_topics, "waiting_restore", _answer(""))
+
+
+@mutant()
+def delete_without_seeing_the_object(patch: Patch) -> None:
+    """Local retention believes that an object which the log names is still there."""
+    patch.setattr(local_copies, "fault_of", _answer(""))
+
+
+@mutant()
+def delete_before_the_manifest(patch: Patch) -> None:
+    """Local retention removes segments that no stored manifest names."""
+    patch.setattr(TierLeader, "safe_end", lambda self: self.replica.tiered_end_offset)
+
+
+@mutant()
+def never_upload_again(patch: Patch) -> None:
+    """A leader does not replace a missing object from its local copy."""
+    patch.setattr(TierLeader, "_to_repair", lambda self: None)
+
+
+@mutant()
+def take_not_found_for_lost(patch: Patch) -> None:
+    """An object counts as lost, although the cluster's mark is missing too."""
+    patch.setattr(ClusterObjects, "_sure", lambda self, done: done)

@@ -136,6 +136,7 @@ class Broker:
         self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
         logs = fs, compactor, manager, self.objects
         self.upkeep = LogUpkeep(settings, live, reactor, *logs, control, self._image)
+        self._when_ready.append(self.upkeep.tier_soon)
         newest = self.upkeep.tiering.newest_segments
         serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, newest)
         configs = ConfigAccess(live, self._image, self.upkeep.tiering, self.objects)
@@ -281,6 +282,8 @@ class Broker:
         self.services.leadership(replica)
         if replica.is_restoring:
             self.engine.reactor.call_soon(self.upkeep.tier)  # consumers wait for it
+        elif replica.is_leader and replica.config.remote_storage_enable:
+            self.upkeep.tier_soon()  # a stop must show before an operator acts
 
     def _metadata_leadership(self, state: SoftState) -> None:
         if state.confirmed:

@@ -23,12 +23,13 @@ from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.times import Times
 from partitions.storage.remote.store import ObjectStore
-from partitions.tiering.leader import Surroundings
 from partitions.tiering.service import ClusterAccess, Tiering
-from partitions.tiering.turns import Limits, Turns
+from partitions.tiering.surroundings import Surroundings
+from partitions.tiering.turns import Limits, Queues
 from raftlog.boundary import PAUSE_US, Duty
 from raftlog.seams import FileSystem, Reactor
 
+SOON_US = 20_000
 FORGET_US = 5_000_000
 CatchUp = Callable[[Callable[[bool], None]], None]
 
@@ -116,12 +117,12 @@ class LogUpkeep:
         self._times = Times(reactor, manager)
         self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
-        turns = Turns(reactor, partial(_tiering_limits, live))
+        queues = Queues(reactor, partial(_tiering_limits, live))
         cluster = ClusterAccess(
-            control.cluster_id, image, control.is_controller, partial(_forget, control)
+            control.cluster_id, control.is_controller, partial(_forget, control)
         )
         self.tiering = Tiering(
-            Surroundings(reactor, fs, objects, turns, control.catch_up), manager, cluster
+            Surroundings(reactor, fs, objects, queues, image, control.catch_up), manager, cluster
         )
         self._retention = PeriodicJob(
             reactor,
@@ -136,8 +137,9 @@ class LogUpkeep:
             self.compact,
         )
         self._uploads = PeriodicJob(
-            reactor, "tiering", lambda: turns.limits().interval_us, self.tier
+            reactor, "tiering", lambda: queues.limits().interval_us, self.tier
         )
+        self._soon = Duty(reactor, "tiering", self.tier)
         self._jobs = self._retention, self._compaction, self._uploads
 
     def start(self) -> None:
@@ -163,6 +165,11 @@ class LogUpkeep:
         """Start the uploads and removals that are due."""
         if self._has_started():
             self._uploads.step(self.tiering.look)
+
+    def tier_soon(self) -> None:
+        """The same after a moment, which further calls share."""
+        if not self._soon.is_due:
+            self._soon.after(SOON_US)
 
     def _age(self) -> None:
         self._times.check()

@@ -15,7 +15,7 @@ _COORDINATOR_READS = frozenset(
 )
 _LOG_READS = frozenset(
     {"aborted_between", "compactable", "has_garbage", "retention_target"}
-    | {"local_retention_target", "next_sealed", "upload_lag"}
+    | {"local_retention_target", "next_sealed", "upload_lag", "files_start"}
 )
 _PRODUCER_READS = frozenset({"__len__", "check", "check_end", "state", "states"})
 

@@ -175,6 +175,11 @@ class ConfigAccess:
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 
+    def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
+        """See `Tiering.resume`."""
+        topic_id = self._image().topic_ids.get(topic)
+        return topic_id is not None and self._tiering.resume(topic_id, partition, stop_id)
+
     def remote_state(self, topic: str | None) -> Mapping[str, str]:
         """Of a topic, JSON for each partition that is led here. Of the broker, its problem."""
         tiering = self._tiering

@@ -65,7 +65,7 @@ def rows(tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]) -> Ite
             led.append(((replica.topic, str(replica.partition)), tiering.tiers_of(replica)))
             if not len(led) % PAUSE_EVERY:
                 yield None
-    own, reads = tiering.turns.counters, reader.counters
+    own, reads = tiering.queues.counters, reader.counters
     values = (
         *(own.copy_requests, own.copy_errors, own.copy_bytes),
         *(own.delete_requests, own.delete_errors),

@@ -404,6 +404,13 @@ class PartitionReplica:
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
+    def upload_again(self, segment: RemoteSegment) -> Upload | None:
+        """The same for a named segment, if all its records are local."""
+        try:
+            return self.log.upload_again(segment)
+        except CorruptLog as error:
+            raise self._distrusted(error) from error
+
     def name_uploaded(
         self, segments: Sequence[RemoteSegment], on_done: Callable[[bool], None]
     ) -> None:

@@ -6,6 +6,9 @@ controller does no harm.
 
 Uploads may arrive after the deletion: late ones, and those of a broker that has not heard of it. So
 the topic is only forgotten when its folder has stayed empty for a while, with no broker fenced.
+
+Objects that no broker has written stay. So does the whole folder if a leader has left its note
+there (`claim`), and nothing is removed while a restore copies from it.
 """
 
 from __future__ import annotations
@@ -14,35 +17,37 @@ from collections.abc import Callable
 from typing import Final
 
 from partitions.storage.remote.calls import page_of
-from partitions.storage.remote.store import ObjectStore
-from partitions.tiering.turns import Turns, grace_us
-from raftlog.seams import Reactor
+from partitions.storage.remote.folders import KEEP
+from partitions.storage.remote.manifest import parse_head
+from partitions.storage.remote.segments import parse_key
+from partitions.tiering.restore import waiting_restore
+from partitions.tiering.surroundings import Surroundings
+from partitions.tiering.turns import Job, grace_us
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 LISTING_INTERVALS: Final = 30
-"""Between two listings of a folder that was empty."""
+"""Between two listings of a folder that was empty. After removals the distance grows up to this."""
 
 
 class DeletedTopic:
-    """A `Job` that empties one topic's folder."""
+    """Empties one topic's folder."""
 
     def __init__(
-        self,
-        topic: str,
-        prefix: str,
-        store: ObjectStore,
-        reactor: Reactor,
-        turns: Turns,
-        forget: Callable[[], None],
+        self, topic: str, prefix: str, around: Surroundings, forget: Callable[[], None]
     ) -> None:
         """`forget` asks the controller to forget the topic. It may have no effect."""
-        self.name = f"the deleted topic {topic}"
-        self.problem = ""
+        self.job = Job(around.queues.removals, f"the deleted topic {topic}", self._turn)
+        self._topic = topic
         self._prefix = prefix
-        self._store = store
-        self._reactor = reactor
-        self._turns = turns
+        self._around = around
         self._forget = forget
         self._due_us = 0
+        self._intervals = 1
+        self._after = ""
+        """The last key of a listing that has not ended."""
+        self._has_removed = False
         self._quiet_us: int | None = None
         """Since then the folder was empty at each listing, and all brokers have been heard."""
         self._all_heard = False
@@ -52,21 +57,59 @@ class DeletedTopic:
         self._all_heard = all_heard
         if not all_heard:
             self._quiet_us = None
-        if self._reactor.now_us() >= self._due_us:
-            self._turns.add(self)
+        if self._around.reactor.now_us() >= self._due_us:
+            self.job.want()
 
-    async def turn(self) -> bool:
+    async def _turn(self) -> bool:
         """Remove a page of objects."""
-        keys, _ = await page_of(self._store, self._prefix, "")
-        if keys:
+        around = self._around
+        if around.reactor.now_us() < self._due_us:
+            return False
+        keys, more = await page_of(around.store, self._prefix, self._after)
+        if own := [key for key in keys if self._is_of_a_broker(key)]:
             self._quiet_us = None
-            await self._turns.remove(self._store, keys)
-            return True
-        now_us, limits = self._reactor.now_us(), self._turns.limits()
+            if await self._is_kept():
+                self._forget()
+                return self._pause()
+            if not self._has_removed and await waiting_restore(around, self._prefix):
+                return self._pause()
+            await around.queues.remove(around.store, own)
+            self._has_removed = True
+        self._after = keys[-1] if more else ""
+        return more or self._listed()
+
+    def _is_of_a_broker(self, key: str) -> bool:
+        partition = key.rpartition("/")[0].removeprefix(f"{self._prefix}/")
+        return partition.isdigit() and bool(parse_key(key) or parse_head(key))
+
+    async def _is_kept(self) -> bool:
+        notes = f"{self._prefix}/{KEEP}"
+        keys, _ = await page_of(self._around.store, self._prefix, notes)
+        is_kept = any(key.startswith(notes) for key in keys)
+        if is_kept:
+            log.warning(
+                "the objects of a deleted topic are kept, since they may be another history's",
+                topic=self._topic,
+                folder=self._prefix,
+            )
+        return is_kept
+
+    def _listed(self) -> bool:
+        """A listing of the whole folder has ended."""
+        if self._has_removed:
+            self._has_removed = False
+            return self._pause()
+        now_us, limits = self._around.reactor.now_us(), self._around.queues.limits()
         if self._quiet_us is None and self._all_heard:
             self._quiet_us = now_us
         if self._quiet_us is not None and now_us >= self._quiet_us + grace_us(limits):
             self._forget()
         else:
             self._due_us = now_us + LISTING_INTERVALS * limits.interval_us
+        return False
+
+    def _pause(self) -> bool:
+        interval_us = self._around.queues.limits().interval_us
+        self._due_us = self._around.reactor.now_us() + self._intervals * interval_us
+        self._intervals = min(2 * self._intervals, LISTING_INTERVALS)
         return False

@@ -1,51 +1,40 @@
 """The work of a tiered partition's leader in one term: upload, describe, remove.
 
-Each turn does a bounded part of all three, so that a store which refuses one kind of request does
-not stop the others. Turns never overlap. The leadership may end at any `await`.
+Each of these is a job of its own, and they run side by side. So a store that refuses one kind of
+request, or a limit on one, does not stop the others. The leadership may end at any `await`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from partitions.errors import KafkaError
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.calls import Call, page_of
-from partitions.storage.remote.manifest import ManifestWriter, TopicFacts, head_key
+from partitions.storage.remote.folders import keep_key
+from partitions.storage.remote.manifest import Head, ManifestWriter, TopicFacts, head_key
 from partitions.storage.remote.objects import Packer, Upload
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
-from partitions.storage.remote.store import (
-    BytesContent,
-    ContentFailed,
-    Done,
-    ObjectStore,
-    StoreError,
-)
+from partitions.storage.remote.store import BytesContent, ContentFailed, Done, StoreError
 from partitions.storage.remote.store import Upload as Transfer
+from partitions.tiering.claim import Claim, new_serial
 from partitions.tiering.garbage import Garbage
 from partitions.tiering.restore import Restore
-from partitions.tiering.turns import Turns
+from partitions.tiering.surroundings import OnDone, Surroundings
+from partitions.tiering.turns import Job
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
-from raftlog.seams import FileSystem, Reactor
+from raftlog.logs import get_logger
+
+log = get_logger()
 
 SWEEP_INTERVALS_MIN: Final = 4
 SWEEP_INTERVALS_MAX: Final = 128
 """The whole folder is listed when a term begins and after a failure, and then at growing distances:
 requests that have failed, or are a former leader's, may still take effect."""
-OnDone = Callable[[bool], None]
-
-
-class Surroundings(NamedTuple):
-    """What leaders use of their broker."""
-
-    reactor: Reactor
-    fs: FileSystem
-    store: ObjectStore
-    turns: Turns
-    catch_up: Callable[[OnDone], None]
-    """Calls back with True when the image has all that was committed before the call."""
+BAD_MAX: Final = 1000
+"""Segments with a bad object that a leader remembers: the newest, which it may still have."""
 
 
 class _Description(NamedTuple):
@@ -59,27 +48,40 @@ class _Description(NamedTuple):
 
 
 class TierLeader:
-    """A `Job` for one partition."""
+    """The jobs of one partition."""
 
     def __init__(
         self, replica: PartitionReplica, prefix: str, facts: TopicFacts, around: Surroundings
     ) -> None:
         """`replica` is the confirmed leader."""
         self.name = f"{replica.topic}-{replica.partition}"
-        self.problem = ""
         self.replica = replica
         self.term = replica.leader_epoch
         self.facts = facts
+        self.bad: dict[RemoteSegment, str] = {}
+        """Segments whose objects are missing or damaged, with a sentence."""
         self._prefix = prefix
         self._around = around
-        self._serial = replica.group_handle.node.commit
+        self._writer = ManifestWriter(around.store, prefix, self.term)
+        self.claim = Claim(replica, prefix, self._writer, around, lambda: self.leads)
+        queues = around.queues
+        self._manifests = Job(queues.manifests, self.name, partial(self._turn, self._manage))
+        self._uploads = Job(queues.uploads, self.name, partial(self._turn, self._upload))
+        self._removals = Job(queues.removals, self.name, partial(self._turn, self._remove))
+        self._restores = Job(queues.restores, self.name, partial(self._turn, self._restore_some))
+        self.jobs = self._manifests, self._uploads, self._removals, self._restores
+        self._serial = new_serial(replica, around)
         self._is_off = False
         """Tiering is certainly turned off, and the log names no object any more."""
+        self._turns_off = False
+        self._namings = 0
+        """Entries that name objects and are not committed yet. They exclude `_turns_off`."""
         self._transfer: Transfer | None = None
         self._restore: Restore | None = None
-        self._writer = ManifestWriter(around.store, prefix, self.term)
         self._described: _Description | None = None
         self._garbage: Garbage | None = None
+        self._former_heads: list[Head] = []
+        self._beyond_repair: set[RemoteSegment] = set()
         self._swept_start = 0
         """The log start below which objects were removed."""
         self._sweep_us = 0
@@ -97,38 +99,70 @@ class TierLeader:
         config = self.replica.config
         return self.leads and config.remote_storage_enable and not config.remote_log_copy_disable
 
+    @property
+    def _may_upload(self) -> bool:
+        """Not before a manifest of this serial is stored. So a successor never finds one from
+        before tiering was turned off, when the log names objects again."""
+        described = self._described
+        is_described = described is not None and described.serial == self._serial
+        return self._copies and self.claim.is_held and is_described and not self._turns_off
+
     def look(self) -> None:
         """To be called periodically, and once more when the leadership has ended."""
         if self._transfer is not None and not self._copies:
             self._transfer.cancel()
         if not self.leads:
-            self._around.turns.discard(self)
-        elif (
-            self.problem
-            or self.replica.is_restoring
-            or self._is_off == self._is_wanted()
-            or self._description() != self._described
-            or self._around.reactor.now_us() >= self._sweep_us
-            or (self._copies and self.replica.log.upload_lag()[0])
-        ):
-            self._around.turns.add(self)
+            for job in self.jobs:
+                job.cancel()
+            return
+        if self.replica.is_restoring and self._is_wanted():
+            self._restores.want()  # nothing is removed meanwhile: copies are unnamed for a moment
+            return
+        named = self.replica.log.tier.segments
+        self.bad = {each: text for each, text in self.bad.items() if named.names(each.data_key)}
+        self._beyond_repair &= self.bad.keys()
+        if self.claim.stop is not None:
+            if self._is_sweep_due():
+                self._swept()
+                self._manifests.want()
+            return
+        if self._is_off == self._is_wanted() or self._description() != self._described:
+            self._manifests.want()
+        self._want_the_rest()
 
-    async def turn(self) -> bool:
-        """See `Job`."""
-        if self.replica.is_restoring:  # nothing is removed: copies are unnamed for a moment
-            return self.leads and await self._restore_some()
-        self._restore = None
-        has_more, errors = False, []
-        for step in (self._follow_settings, self._upload, self._describe, self._sweep):
-            try:
-                has_more |= self.leads and await step()
-            except StoreError as error:
-                errors.append(error)
-        if errors and self.leads:
+    def _want_the_rest(self) -> None:
+        if self._may_upload and (self.replica.log.upload_lag()[0] or self._to_repair()):
+            self._uploads.want()
+        if (garbage := self._garbage) is not None:
+            has_moved = self._swept_start < garbage.log_start
+            if self._former_heads or has_moved or self.claim.discards or self._is_sweep_due():
+                self._removals.want()
+
+    def resume(self, stop_id: str) -> bool:
+        """Give up the other history's objects, if this is the present stop."""
+        if self.claim.stop is None or self.claim.stop.id != stop_id:
+            return False
+        self.claim.accepted = stop_id
+        self._manifests.want()
+        return True
+
+    def safe_end(self) -> int:
+        """No local copy may go from this offset on: a stored manifest names the segments below it,
+        and none of their objects is known to be bad."""
+        if self._described is None or not self.claim.is_held:
+            return 0
+        start = self.replica.local_start_offset
+        return min([self._described.segments.end, *[x.base for x in self.bad if x.end > start]])
+
+    async def _turn(self, work: Callable[[], Coroutine[Any, Any, bool]]) -> bool:
+        try:
+            return self.leads and await work()
+        except StoreError:
+            if not self.leads:
+                return False
             self._sweep_intervals = SWEEP_INTERVALS_MIN
             self._sweep_us = min(self._sweep_us, self._next_sweep_us())
-            raise errors[0]
-        return has_more
+            raise
 
     async def _commit(self, propose: Callable[[OnDone], None]) -> bool:
         """Propose an entry in this term; True if it is committed."""
@@ -141,59 +175,115 @@ class TierLeader:
 
         return self.leads and await Call[bool](begin)
 
+    async def _name(self, segments: list[RemoteSegment], serial: int) -> bool:
+        """Not if tiering was turned off since they were begun, at `serial`: they are garbage."""
+        if self._turns_off or serial != self._serial:
+            return False
+        self._namings += 1
+        try:
+            is_named = await self._commit(partial(self.replica.name_uploaded, segments))
+        finally:
+            self._namings -= 1
+        if is_named and not self.replica.is_restoring:
+            self._manifests.want()
+        return is_named
+
     async def _restore_some(self) -> bool:
-        await self._follow_settings()
-        if not self.replica.config.remote_storage_enable:
-            return not self.replica.is_restoring
+        if not (self.replica.is_restoring and self._is_wanted()):
+            self._restore = None
+            return False
         if self._restore is None:
             self._restore = Restore(self.replica, self._prefix, self._around.store)
-        copies = await self._restore.copy_next()
-        return bool(copies) and await self._commit(partial(self.replica.name_uploaded, copies))
+        serial, copies = self._serial, await self._restore.copy_next()
+        return bool(copies) and await self._name(copies, serial)
 
-    # --- turning off
+    # --- the claim, turning off, and the manifest
 
-    async def _follow_settings(self) -> bool:
+    async def _manage(self) -> bool:
+        if not self.claim.is_held and not await self.claim.take():
+            return False
+        await self._follow_settings()
+        if not self.replica.is_restoring:
+            await self._describe()
+            self._want_the_rest()
+        return False
+
+    async def _holds_claim(self) -> bool:
+        was_held = self.claim.is_held
+        if not await self.claim.holds() and was_held:
+            self._described = self._garbage = None
+            self._manifests.want()
+        return self.claim.is_held
+
+    async def _follow_settings(self) -> None:
         """An image that lags may not know that tiering is on again: then nothing may be deleted."""
         replica = self.replica
         if self._is_wanted():
             self._is_off = False
-        elif not self._is_off and await Call[bool](self._around.catch_up) and not self._is_wanted():
-            if not replica.log.tier.reach or await self._commit(replica.drop_remote):
-                self._is_off = True
-                self._serial += 1  # a removal that arrives late must not meet a new upload
-        return False
+        elif not self._is_off and await Call[bool](self._around.catch_up):
+            if self._is_wanted() or self._namings:
+                return
+            self._turns_off = True
+            try:
+                if not replica.log.tier.reach or await self._commit(replica.drop_remote):
+                    self._is_off = True
+                    # A removal that arrives late must not meet a new upload.
+                    self._serial = max(self._serial + 1, new_serial(replica, self._around))
+            finally:
+                self._turns_off = False
 
     def _is_wanted(self) -> bool:
         return self.replica.config.remote_storage_enable
 
+    def _description(self) -> _Description:
+        tiers = self.replica.log_start_offset, self.replica.log.tier.segments
+        return _Description(self.facts, *tiers, self._serial, self._is_off)
+
+    async def _describe(self) -> None:
+        """Write the manifest if it has changed. Only what it no longer names becomes garbage."""
+        wanted, writer = self._description(), self._writer
+        if wanted == self._described:
+            return
+        if wanted.log_start > (self._described.log_start if self._described else 0):
+            # With a full disk, a replica moves its log start without an entry.
+            if not await self._commit(self.replica.commit_log_start):
+                return
+        if not await self._holds_claim():
+            return
+        former = writer.head if writer.has_written else None
+        await writer.write(wanted.facts, wanted.log_start, wanted.segments)
+        if not self.claim.is_held:
+            return
+        self._described = wanted
+        head = writer.head[0], writer.head[1] + wanted.is_off
+        tiers = wanted.log_start, wanted.segments
+        self._garbage = Garbage(self._prefix, self.term, *tiers, head, wanted.serial)
+        if wanted.is_off:
+            self._sweep_us, self._after = 0, None
+        if former is not None:
+            self._former_heads = [*self._former_heads[-99:], former]  # a sweep finds the others
+
     # --- uploading
 
     async def _upload(self) -> bool:
-        """Upload the next segment, and name it."""
-        plan = await self._plan()
-        if plan is None:
+        """Upload the next segment, and name it. Those whose objects are bad come first."""
+        if not self._may_upload:
+            return False
+        if (bad := self._to_repair()) is not None:
+            await self._repair(bad)
+            return True
+        serial, plan = self._serial, await self._read(self.replica.next_upload)
+        if plan is None or serial != self._serial:
             return False
         self._is_off = False
-        turns = self._around.turns
-        turns.spend(plan.size)
-        turns.counters.copy_requests += 1
-        try:
-            segment = await self._send(plan)
-        except StoreError as error:
-            if not self._copies or self.replica.log_start_offset >= plan.end:
-                return self._copies  # it was cancelled, or retention has removed the file
-            turns.counters.copy_errors += 1
-            if isinstance(error, ContentFailed) and isinstance(error.__cause__, CorruptLog):
-                self.replica.group_handle.take_offline(str(error.__cause__))
-            raise
-        turns.counters.copy_bytes += segment.size
-        return await self._commit(partial(self.replica.name_uploaded, [segment]))
+        segment = await self._counted(plan, None)
+        return self._copies if segment is None else await self._name([segment], serial)
 
-    async def _plan(self) -> Upload | None:
-        while self._copies:
+    async def _read(self, plan: Callable[[], Upload | None]) -> Upload | None:
+        while self._may_upload:
             try:
                 with self.replica.nowait():
-                    return self.replica.next_upload()
+                    return plan()
             except KafkaError:
                 break  # the replica has gone offline
             except WouldBlock as blocked:
@@ -201,10 +291,29 @@ class TierLeader:
                     raise ContentFailed(f"the data to upload cannot be read: {failure}") from None
         return None
 
-    async def _send(self, plan: Upload) -> RemoteSegment:
-        """A retry has the same keys and the same bytes, so either may arrive last."""
+    async def _counted(self, plan: Upload, former: RemoteSegment | None) -> RemoteSegment | None:
+        """None if the upload was cancelled, or retention has removed the file."""
+        queues = self._around.queues
+        queues.uploads.spend(plan.size)
+        queues.counters.copy_requests += 1
+        try:
+            segment = await self._send(plan, former)
+        except StoreError as error:
+            if not self._copies or self.replica.log.files_start > plan.base:
+                return None
+            queues.counters.copy_errors += 1
+            if isinstance(error, ContentFailed) and isinstance(error.__cause__, CorruptLog):
+                self.replica.group_handle.take_offline(str(error.__cause__))
+            raise
+        queues.counters.copy_bytes += segment.size
+        return segment
+
+    async def _send(self, plan: Upload, former: RemoteSegment | None) -> RemoteSegment:
+        """A retry has the same keys and the same bytes, so either may arrive last. So has the
+        repair of a `former` upload."""
         store = self._around.store
-        packer = Packer(self._around.fs, plan, self._prefix, self.term, self._serial)
+        whose = (self.term, self._serial) if former is None else (former.term, former.serial)
+        packer = Packer(self._around.fs, plan, self._prefix, *whose)
 
         def begin(done: Done) -> None:
             self._transfer = store.put(packer.data_key, packer, done)
@@ -214,62 +323,102 @@ class TierLeader:
         finally:
             self._transfer = None
         segment, index = packer.finish()
-        await Call[None](partial(store.put, segment.index_key, BytesContent(index)))
+        if former is None or former.index_crc == segment.index_crc:
+            await Call[None](partial(store.put, segment.index_key, BytesContent(index)))
         return segment
 
-    # --- the manifest
+    def found_bad(self, segment: RemoteSegment, fault: str) -> None:
+        """An object of this segment is missing or damaged. It is uploaded again, if possible."""
+        if not self.replica.log.tier.segments.names(segment.data_key):
+            return
+        if segment not in self.bad:
+            self._around.queues.counters.bad_segments += 1
+            log.warning("an object of tiered storage is bad", partition=self.name, reason=fault)
+        self.bad[segment] = fault
+        if len(self.bad) > BAD_MAX:
+            del self.bad[min(self.bad)]
+        if self.can_repair(segment):
+            self._uploads.want()
 
-    def _description(self) -> _Description:
-        log = self.replica.log
-        tiers = log.log_start_offset, log.tier.segments
-        return _Description(self.facts, *tiers, self._serial, self._is_off)
+    def can_repair(self, segment: RemoteSegment) -> bool:
+        """Does this broker have all its records, as far as is known?"""
+        return segment.base >= self.replica.log.files_start and segment not in self._beyond_repair
 
-    async def _describe(self) -> bool:
-        """Write the manifest if it has changed. Only what it no longer names becomes garbage."""
-        wanted, writer, former = self._description(), self._writer, self._writer.head
-        if wanted == self._described:
-            return False
-        if wanted.log_start > (self._described.log_start if self._described else 0):
-            # With a full disk, a replica moves its log start without an entry.
-            if not await self._commit(self.replica.commit_log_start):
-                return False
-        await writer.write(wanted.facts, wanted.log_start, wanted.segments)
-        self._described = wanted
-        tiers, head = (wanted.log_start, wanted.segments), writer.head[1] + wanted.is_off
-        self._garbage = Garbage(self._prefix, self.term, *tiers, head, wanted.serial)
-        if wanted.is_off:
-            self._sweep_us, self._after = 0, None
-        if former[1]:
-            await self._around.turns.remove(self._around.store, [head_key(self._prefix, *former)])
-        return False
+    def _to_repair(self) -> RemoteSegment | None:
+        named = self.replica.log.tier.segments
+        return min(
+            [x for x in self.bad if self.can_repair(x) and named.names(x.data_key)], default=None
+        )
+
+    async def _repair(self, bad: RemoteSegment) -> None:
+        """Replicas compact on their own, so this one's files may differ from the uploader's."""
+        plan = await self._read(partial(self.replica.upload_again, bad))
+        sent = None if plan is None or plan.size != bad.size else await self._counted(plan, bad)
+        if sent is not None and sent.index_crc == bad.index_crc:
+            self.bad.pop(bad, None)
+            log.warning("a bad object was uploaded again", partition=self.name, key=bad.data_key)
+        elif self._may_upload:
+            self._beyond_repair.add(bad)
 
     # --- removing
 
     def _next_sweep_us(self) -> int:
-        interval_us = self._around.turns.limits().interval_us
+        interval_us = self._around.queues.limits().interval_us
         return self._around.reactor.now_us() + self._sweep_intervals * interval_us
+
+    def _is_sweep_due(self) -> bool:
+        return self._around.reactor.now_us() >= self._sweep_us
+
+    def _swept(self) -> None:
+        self._sweep_us = self._next_sweep_us()
+        self._sweep_intervals = min(2 * self._sweep_intervals, SWEEP_INTERVALS_MAX)
+
+    async def _remove(self) -> bool:
+        heads, self._former_heads = self._former_heads, []
+        keys = [head_key(self._prefix, *head) for head in heads]
+        await self._around.queues.remove(self._around.store, keys)
+        return await self._sweep()
 
     async def _sweep(self) -> bool:
         """Remove the garbage in one page of the folder: the first, if the log start has moved."""
         garbage = self._garbage
         if garbage is None:
             return False
+        if self.claim.discards:
+            await self._discard()
+            return False
         if self._swept_start < garbage.log_start:
             last, more = await self._sweep_page(garbage, "")
-            if not (more and garbage.has(last)):
+            if not (more and garbage.has(last)) and self._garbage is not None:
                 self._swept_start = garbage.log_start
             return True
-        if self._after is None and self._around.reactor.now_us() < self._sweep_us:
+        if self._after is None and not self._is_sweep_due():
             return False
         last, more = await self._sweep_page(garbage, self._after or "")
         self._after = last if more else None
-        if not more:
-            self._sweep_us = self._next_sweep_us()
-            self._sweep_intervals = min(2 * self._sweep_intervals, SWEEP_INTERVALS_MAX)
+        if not more and (self._garbage or garbage).serial == garbage.serial:
+            self._swept()
         return more
 
     async def _sweep_page(self, garbage: Garbage, after: str) -> tuple[str, bool]:
         """The last key of the page, and whether there are more."""
-        keys, more = await page_of(self._around.store, self._prefix, after)
-        await self._around.turns.remove(self._around.store, [*filter(garbage.has, keys)])
+        store, stored = self._around.store, head_key(self._prefix, *self._writer.head)
+        keys, more = await page_of(store, self._prefix, after)
+        found = [*filter(garbage.has, keys)]
+        if (found or not more) and await self._holds_claim() and self._garbage is not None:
+            await self._around.queues.remove(store, found)
+        if not (more or self._is_off or stored <= after or stored in keys):
+            self._described = None  # the manifest has vanished
         return keys[-1] if keys else "", more
+
+    async def _discard(self) -> None:
+        """Remove all segments of the other history, whatever their terms."""
+        store, keys, more = self._around.store, [""], True
+        while more:
+            keys, more = await page_of(store, self._prefix, keys[-1])
+            if not (await self.claim.confirm() and await self._holds_claim() and self._garbage):
+                return
+            found = [*filter(self._garbage.has_or_is_foreign, keys)]
+            await self._around.queues.remove(store, found)
+        await self._around.queues.remove(store, [keep_key(self._prefix)])
+        self.claim.discarded()

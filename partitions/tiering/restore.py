@@ -12,16 +12,42 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from metadata.cluster.decisions.tiering import is_tiered
+from metadata.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS, restored_offsets
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call, run
-from partitions.storage.remote.manifest import Manifest, read_manifest
+from partitions.storage.remote.calls import Call, page_of, run
+from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError
+from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError, StoreUnavailable
+from partitions.tiering.surroundings import Surroundings
 
 AT_ONCE: Final = 3
 """Segments that a partition copies at the same time."""
 TERM: Final = 0
 """In the keys of copies. No leader has it, so no upload has such a key."""
+
+
+async def waiting_restore(around: Surroundings, folder: str) -> str:
+    """The name of a topic whose restore still needs this folder of a topic or a partition, or "".
+    A restored partition gets its first manifest when it names all copies. Raises StoreError."""
+    if not await Call[bool](around.catch_up):
+        raise StoreUnavailable(
+            "without a controller, it is unknown whether a restore needs objects"
+        )
+    image, (cluster, topic_id, *partition) = around.image(), folder.split("/")
+    for own_id in sorted(image.remote_topics.keys() & image.topics.keys()):
+        name = image.topics[own_id].name
+        settings = image.topic_config(name)
+        if settings.get(RESTORE_FROM) != f"{cluster}/{topic_id}" or not is_tiered(settings):
+            continue
+        count = len(restored_offsets(settings.get(RESTORE_OFFSETS, "")))
+        for number in range(min(count, len(image.topics[own_id].partitions))):
+            if partition in ([], [str(number)]):
+                prefix = f"{cluster}/{own_id.hex()}/{number}"
+                keys, _ = await page_of(around.store, prefix, f"{prefix}/{HEADS}")
+                if not any(map(parse_head, keys)):
+                    return name
+    return ""
 
 
 class Restore:

@@ -15,18 +15,21 @@ from partitions.storage.remote.folders import partition_of, partition_prefix, to
 from partitions.storage.remote.manifest import TopicFacts
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.deleted_topics import DeletedTopic
-from partitions.tiering.leader import Surroundings, TierLeader
+from partitions.tiering.leader import TierLeader
+from partitions.tiering.local_copies import LocalCopies
+from partitions.tiering.surroundings import Surroundings
 from partitions.tiering.turns import Job
+from raftlog.boundary import boundary_of
 from raftlog.errors import CorruptLog
 
 REPLICAS_PER_PASS: Final = 100
+_PLACE: Final = "duty tiering"
 
 
 class ClusterAccess(NamedTuple):
     """What the service uses of the metadata quorum."""
 
     cluster_id: str
-    image: Callable[[], MetadataImage]
     is_controller: Callable[[], bool]
     forget: Callable[[bytes], None]
     """Tells the controller that a deleted topic has no objects any more."""
@@ -47,6 +50,8 @@ class PartitionTiers(NamedTuple):
     problem: str | None
     open_transaction: int | None
     """The first offset of one for whose end the next upload waits."""
+    stop: dict[str, object] | None
+    """The fields of `claim.Stop`, if the leader neither uploads nor removes."""
 
 
 class Tiering:
@@ -55,11 +60,13 @@ class Tiering:
     def __init__(
         self, around: Surroundings, manager: ReplicaManager, cluster: ClusterAccess
     ) -> None:
-        self.turns = around.turns
+        self.queues = around.queues
         self.leaders: dict[int, TierLeader] = {}
         """By group. One may have been deposed since the last look."""
         self.deleted: dict[bytes, DeletedTopic] = {}
         """By topic id, on the controller."""
+        self._local: dict[int, LocalCopies] = {}
+        """By group."""
         self._around = around
         self._manager = manager
         self._cluster = cluster
@@ -73,8 +80,14 @@ class Tiering:
             self._go_on(self._look_at_all())
 
     def _go_on(self, steps: Iterator[None]) -> None:
-        if len([*islice(steps, REPLICAS_PER_PASS)]) == REPLICAS_PER_PASS:
-            reactor = self._around.reactor
+        reactor = self._around.reactor
+        try:
+            count = len([*islice(steps, REPLICAS_PER_PASS)])
+        except Exception as error:
+            self._looks = 0
+            boundary_of(reactor).contain(_PLACE, error)
+            return
+        if count == REPLICAS_PER_PASS:
             reactor.call_at(reactor.now_us(), partial(self._go_on, steps))
             return
         is_wanted_again, self._looks = self._looks > 1, 0
@@ -91,13 +104,16 @@ class Tiering:
                     or replica.group_handle.node.term > leader.term
                 ):
                     del self.leaders[group]
-        image = self._cluster.image()
+        for group, local in list(self._local.items()):
+            if not self._manager.is_steady(local.replica):
+                self._local.pop(group).job.cancel()
+        image = self._around.image()
         self._look_at_deleted(image)
         for topic_id in sorted(image.remote_topics.keys() & image.topics.keys()):
             yield from self._look_at_topic(image, image.topics[topic_id])
         self._with_damage()
         if not self._failing():
-            self.turns.all_is_well()
+            self.queues.all_is_well()
 
     def _look_at_topic(self, image: MetadataImage, topic: Topic) -> Iterator[None]:
         count = len(topic.partitions)
@@ -105,13 +121,25 @@ class Tiering:
         for number in range(count):
             replica = self._manager.replica(topic.topic_id, number)
             if replica is not None and self._manager.is_steady(replica):
-                try:
-                    self._keep_local_part(replica)
-                except CorruptLog as error:
-                    replica.group_handle.take_offline(str(error))
-                if replica.is_leader:
-                    self._leader_of(replica, facts).look()
+                boundary_of(self._around.reactor).run(_PLACE, self._look_at, replica, facts)
                 yield
+
+    def _look_at(self, replica: PartitionReplica, facts: TopicFacts) -> None:
+        local = self._local.get(replica.group)
+        if local is None or local.replica is not replica:
+            local = self._local[replica.group] = LocalCopies(replica, self._manager, self._around)
+        local.leader = self._leader_of(replica, facts) if replica.is_leader else None
+        try:
+            self._close_segment(replica)
+            local.look()
+        except CorruptLog as error:
+            replica.group_handle.take_offline(str(error))
+            return
+        if local.leader is not None:
+            local.leader.look()
+        replica.release_snapshot()
+        if replica.log.has_garbage:
+            self._manager.checkpoint(replica)
 
     def _leader_of(self, replica: PartitionReplica, facts: TopicFacts) -> TierLeader:
         leader = self.leaders.get(replica.group)
@@ -123,75 +151,95 @@ class Tiering:
         leader.facts = facts
         return leader
 
-    def _keep_local_part(self, replica: PartitionReplica) -> None:
-        """Apply local retention. A replica whose disk is full gets no entries, so it does that
-        itself. The newest segment is closed when it is old, or an idle log would keep it."""
-        manager, config, log = self._manager, replica.config, replica.log
+    def _close_segment(self, replica: PartitionReplica) -> None:
+        """The newest segment is closed when it is old, or an idle log would keep it."""
+        config, log = replica.config, replica.log
         now_ms = self._around.reactor.wall_ms()
         if config.remote_storage_enable:
-            if not (config.remote_log_copy_disable or manager.disk_nearly_full):
+            if not (config.remote_log_copy_disable or self._manager.disk_nearly_full):
                 age_ms = log.config.segment_ms
                 log.roll_after(config.local_ms if 0 <= config.local_ms < age_ms else age_ms, now_ms)
-            if replica.is_leader or manager.disk_nearly_full:
-                target = log.local_retention_target(now_ms, config.local_ms, config.local_bytes)
-                if target is not None:
-                    replica.trim_local(target)
-                    if manager.disk_nearly_full:
-                        replica.trim_local_here(target)
-        replica.release_snapshot()
-        if log.has_garbage:
-            manager.checkpoint(replica)
 
     def _look_at_deleted(self, image: MetadataImage) -> None:
         cluster, around = self._cluster, self._around
         gone = image.remote_topics.keys() - image.topics.keys() if cluster.is_controller() else ()
         for topic_id in [each for each in self.deleted if each not in gone]:
-            self.turns.discard(self.deleted.pop(topic_id))
+            self.deleted.pop(topic_id).job.cancel()
         all_heard = not any(broker.fenced for broker in image.brokers.values())
         for topic_id in sorted(gone):
             if topic_id not in self.deleted:
                 place = image.remote_topics[topic_id], topic_prefix(cluster.cluster_id, topic_id)
-                self.deleted[topic_id] = DeletedTopic(
-                    *place,
-                    around.store,
-                    around.reactor,
-                    self.turns,
-                    partial(cluster.forget, topic_id),
-                )
+                forget = partial(cluster.forget, topic_id)
+                self.deleted[topic_id] = DeletedTopic(*place, around, forget)
             self.deleted[topic_id].look(all_heard)
+
+    def resume(self, topic_id: bytes, partition: int, stop_id: str) -> bool:
+        """End a leader's stop, at an operator's word. False unless it is the present one."""
+        replica = self._manager.replica(topic_id, partition)
+        leader = None if replica is None else self._leading(replica)
+        return leader is not None and leader.resume(stop_id)
+
+    def _leading(self, replica: PartitionReplica) -> TierLeader | None:
+        leader = self.leaders.get(replica.group)
+        return leader if leader is not None and leader.leads else None
 
     # --- reports
 
     def _failing(self) -> list[Job]:
-        jobs: list[Job] = [each for each in self.leaders.values() if each.leads]
-        return [job for job in (*jobs, *self.deleted.values()) if job.problem]
+        """One job for each partition or deleted topic."""
+        jobs = [job for each in self.leaders.values() if each.leads for job in each.jobs]
+        jobs += [each.job for each in self._local.values()]
+        jobs += [each.job for each in self.deleted.values()]
+        found: dict[str, Job] = {}
+        for job in jobs:
+            if job.problem:
+                found.setdefault(job.name, job)
+        return [*found.values()]
 
     def _with_damage(self) -> list[PartitionReplica]:
-        """The replicas in which a read has met a bad object. Forgets those that are not needed."""
-        damage, found = self._manager.remote.damage, []
+        """The replicas with a bad object. Forgets what reads have met, unless it is needed."""
+        damage = self._manager.remote.damage
+        found = {each.replica: None for each in self.leaders.values() if each.leads and each.bad}
         for folder in sorted(damage):
             replica = self._manager.replica(*partition_of(folder))
-            if replica is not None and self._damage_of(replica):
-                found.append(replica)
+            if replica is not None and replica.log.tier.segments.names(
+                damage[folder].segment.data_key
+            ):
+                found[replica] = None
             else:
                 del damage[folder]
-        return found
+        return [replica for replica in found if self._damage_of(replica)]
 
     def _damage_of(self, replica: PartitionReplica) -> str:
         folder = partition_prefix(self._cluster.cluster_id, replica.topic_id, replica.partition)
-        found = self._manager.remote.damage.get(folder)
-        if found is None or not replica.log.tier.segments.names(found.segment.data_key):
+        leader, read = self._leading(replica), self._manager.remote.damage.get(folder)
+        bad = {} if leader is None else dict(leader.bad)
+        if read is not None:
+            bad[read.segment] = read.text
+        named = sorted([each for each in bad if replica.log.tier.segments.names(each.data_key)])
+        lost = [each for each in named if leader is None or not leader.can_repair(each)]
+        if not named:
             return ""
-        end = found.segment.end
-        options = f"--partition {replica.partition} --before {end}"
+        first = (lost or named)[0]
+        offsets = f"offsets {first.base} to {first.end - 1}"
+        more = f" ({len(named) - 1} more segments are bad)" if len(named) > 1 else ""
+        if not lost:
+            return (
+                f"{offsets} are kept on the disks until they are uploaded again: {bad[first]}{more}"
+            )
+        options = f"--partition {replica.partition} --before {first.end}"
         trim = hint("quorate topic trim", replica.topic, options=options)
         return (
-            f"offsets {found.segment.base} to {end - 1} cannot be read: {found.text}. Put it back, "
-            f"or give up all records before {end}: {trim}"
+            f"{offsets} cannot be read: {bad[first]}{more}. Put it back, or give up all records "
+            f"before {first.end}: {trim}"
         )
 
     def problem(self) -> str:
         """A sentence about what fails on this broker; empty if nothing does."""
+        stopped = [each for each in self.leaders.values() if each.leads and each.claim.stop]
+        if stopped:
+            more = f" and {len(stopped) - 1} more" if len(stopped) > 1 else ""
+            return f"tiered storage of {stopped[0].name}{more} {_stop_of(stopped[0])}"
         failing = self._failing()
         if failing:
             more = f" and {len(failing) - 1} more" if len(failing) > 1 else ""
@@ -207,12 +255,16 @@ class Tiering:
 
     def tiers_of(self, replica: PartitionReplica) -> PartitionTiers:
         """The state of a replica that leads."""
-        log, leader = replica.log, self.leaders.get(replica.group)
+        log, leader = replica.log, self._leading(replica)
         config, remote = replica.config, log.tier.segments
         copies = config.remote_storage_enable and not config.remote_log_copy_disable
         lag, stable = log.upload_lag() if copies else (0, 0), replica.last_stable_offset
         is_held = lag[0] and stable < replica.high_watermark and log.next_sealed(stable) is None
-        problem = leader.problem if leader is not None and leader.leads else ""
+        local, stop = self._local.get(replica.group), leader.claim.stop if leader else None
+        jobs = [*(leader.jobs if leader else ()), *([local.job] if local else ())]
+        problem = next((job.problem for job in jobs if job.problem), "")
+        if leader is not None and stop is not None:
+            problem = f"it {_stop_of(leader)}"
         return PartitionTiers(
             log.local_start_offset,
             log.size_bytes,
@@ -223,6 +275,7 @@ class Tiering:
             replica.is_restoring,
             problem or self._damage_of(replica) or None,
             stable if is_held else None,
+            None if stop is None else stop._asdict(),
         )
 
     def newest_segments(self) -> Iterator[RemoteSegment]:
@@ -233,8 +286,18 @@ class Tiering:
 
     def led(self, topic_id: bytes) -> list[PartitionReplica]:
         """The replicas of a topic that lead here, if it is tiered or ever was."""
-        image = self._cluster.image()
+        image = self._around.image()
         topic = image.topics.get(topic_id) if topic_id in image.remote_topics else None
         numbers = range(0 if topic is None else len(topic.partitions))
         found = [self._manager.replica(topic_id, number) for number in numbers]
         return [each for each in found if each is not None and each.is_leader]
+
+
+def _stop_of(leader: TierLeader) -> str:
+    assert leader.claim.stop is not None
+    preview = hint("quorate topic resume", leader.replica.topic, options="--dry-run")
+    return (
+        f"is stopped, and neither uploads nor removes objects: {leader.claim.stop.reason}. That "
+        "happens after a forced recovery, on an old copy of the brokers' directories, and in a "
+        f"clone. See {preview}"
+    )

@@ -1,20 +1,23 @@
 """Shares out a broker's requests to the object store: a few jobs at a time, each in its turn.
 
-A job that fails keeps its place for a pause, which grows while nothing succeeds. So a store that is
-gone or throttles gets a few requests in an interval, however many partitions wait.
+Each kind of work has a queue of its own, so none waits for another. A job that has failed pauses
+without a place, longer with each failure. Such jobs then share half of their queue's places, and
+are spread out while nothing of their kind succeeds. So a store that is gone or throttles gets a few
+requests in an interval, however many partitions wait, and jobs that are stuck hold up no others.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple
 
 from partitions.storage.remote.calls import Call, run
-from partitions.storage.remote.store import ObjectStore, StoreError
+from partitions.storage.remote.store import ObjectStore, StoreError, StoreUnavailable
+from raftlog.boundary import boundary_of
 from raftlog.logs import get_logger
-from raftlog.seams import Reactor
+from raftlog.seams import Reactor, Timer
 
 log = get_logger()
 
@@ -22,13 +25,15 @@ FIRST_PAUSE_US: Final = 1_000_000
 DOUBLINGS_MAX: Final = 10
 WARNING_US: Final = 60_000_000
 """The log has at most one line about failures in this time, and one when they have ended."""
+AT_ONCE: Final = 4
+"""Jobs of one kind, unless a setting says how many."""
 
 
 class Limits(NamedTuple):
-    """The broker's settings `remote.log.manager.*`, and the time limit of a request."""
+    """The broker's settings of this work, and the time limit of a request."""
 
     interval_us: int
-    at_once: int
+    uploads: int
     bytes_per_second: int
     request_us: int
 
@@ -44,50 +49,182 @@ class Counters:
     delete_errors: int = 0
     objects_removed: int = 0
     failed_turns: int = 0
+    bad_segments: int = 0
 
 
-class Job(Protocol):
-    """The work for one partition, or for one deleted topic."""
+class Job:
+    """One kind of work for one partition, or for one deleted topic. Its turns never overlap."""
 
-    name: str
-    problem: str
-    """Why its last turn has failed; empty if it has not."""
+    def __init__(
+        self, turns: Turns, name: str, turn: Callable[[], Coroutine[Any, Any, bool]]
+    ) -> None:
+        """`turn` does a bounded part, and returns whether there is more to do at once. It raises
+        StoreError."""
+        self.name = name
+        self.turn = turn
+        self.problem = ""
+        """Why its last turn has failed; empty if it has not."""
+        self.failures = 0
+        """In a row."""
+        self.is_wanted = False
+        self._turns = turns
 
-    async def turn(self) -> bool:
-        """Do a bounded part; True if there may be more to do at once. Raises StoreError."""
+    def want(self) -> None:
+        """Have a turn that begins after this call. A pause is not cut short."""
+        self.is_wanted = True
+        self._turns.add(self)
+
+    def cancel(self) -> None:
+        """Have no further turn, until the next `want`."""
+        self.is_wanted = False
+        self._turns.discard(self)
 
 
 class Turns:
-    """The queue of one broker."""
+    """The queue of one kind of work."""
+
+    def __init__(
+        self,
+        reactor: Reactor,
+        kind: str,
+        queues: Queues,
+        places: Callable[[], int] = lambda: AT_ONCE,
+        rate: Callable[[], int] = lambda: 0,
+    ) -> None:
+        """`rate` limits the bytes per second that are given to `spend`; 0 is no limit."""
+        self._reactor = reactor
+        self._kind = kind
+        self._queues = queues
+        self._places = places
+        self._rate = rate
+        self._waiting: list[dict[Job, None]] = [{} for _ in range(DOUBLINGS_MAX + 1)]
+        """By the number of their failures."""
+        self._running: dict[Job, bool] = {}
+        """With False if it was cancelled meanwhile."""
+        self._pausing: dict[Job, Timer] = {}
+        self._failures = 0
+        """In a row, of any jobs."""
+        self._retried_us = 0
+        self._owed_bytes = self._owed_us = 0
+        """Bytes that were spent ahead of the rate, as of that time."""
+        self._timer: Timer | None = None
+        self._timer_us = 0
+
+    def add(self, job: Job) -> None:
+        """See `Job.want`."""
+        if job not in self._running and job not in self._pausing:
+            self._waiting[job.failures][job] = None
+            self._start_after(0)
+
+    def discard(self, job: Job) -> None:
+        """See `Job.cancel`."""
+        self._waiting[job.failures].pop(job, None)
+        if job in self._running:
+            self._running[job] = False
+        elif job in self._pausing:
+            self._pausing.pop(job).cancel()
+
+    def spend(self, size: int) -> None:
+        """A transfer of `size` bytes begins. The next turn waits until the rate allows for it."""
+        self._repay()
+        self._owed_bytes += size
+
+    def _repay(self) -> int:
+        """The time until nothing is owed."""
+        now_us, rate = self._reactor.now_us(), self._rate()
+        repaid = (now_us - self._owed_us) * rate // 1_000_000 if rate else self._owed_bytes
+        self._owed_bytes, self._owed_us = max(0, self._owed_bytes - repaid), now_us
+        return self._owed_bytes * 1_000_000 // rate if rate else 0
+
+    def _pause_us(self, failures: int) -> int:
+        longest_us = self._queues.limits().interval_us
+        return min(FIRST_PAUSE_US << (failures - 1), longest_us) if failures else 0
+
+    def _start_after(self, delay_us: int) -> None:
+        when_us = self._reactor.now_us() + delay_us
+        if any(self._waiting) and (self._timer is None or when_us < self._timer_us):
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer, self._timer_us = self._reactor.call_at(when_us, self._start), when_us
+
+    def _start(self) -> None:
+        """One turn in a pass: thousands that have nothing to do must not hold the loop."""
+        self._timer = None
+        if len(self._running) >= self._places():
+            return
+        if wait_us := self._repay():
+            self._start_after(min(wait_us, self._queues.limits().interval_us))
+            return
+        job = self._next_retry() or next(iter(self._waiting[0]), None)
+        if job is not None:
+            del self._waiting[job.failures][job]
+            self._running[job], job.is_wanted = True, False
+            run(self._contained(job), partial(self._ended, job))
+            self._start_after(0)
+
+    def _next_retry(self) -> Job | None:
+        """The job that has failed least often, if it may begin now."""
+        failed = next(filter(None, self._waiting[1:]), None)
+        places, now_us = self._places(), self._reactor.now_us()
+        if failed is None or sum([job.failures > 0 for job in self._running]) >= -(-places // 2):
+            return None
+        wait_us = self._retried_us + self._pause_us(self._failures) // places - now_us
+        if wait_us > 0:
+            self._start_after(wait_us)
+            return None
+        self._retried_us = now_us
+        return next(iter(failed))
+
+    async def _contained(self, job: Job) -> bool:
+        try:
+            return await job.turn()
+        except StoreError:
+            raise
+        except Exception as error:
+            if not boundary_of(self._reactor).contain(f"duty {self._kind}", error):
+                return False
+            text = f"an unexpected {type(error).__name__}, which the broker's log has"
+        raise StoreUnavailable(text)
+
+    def _ended(self, job: Job, result: bool | StoreError) -> None:
+        goes_on = self._running.pop(job)
+        if isinstance(result, StoreError):
+            job.problem = str(result)
+            job.failures = min(job.failures + 1, DOUBLINGS_MAX)
+            self._failures = min(self._failures + 1, DOUBLINGS_MAX)
+            self._queues.failed(job)
+            if goes_on or job.is_wanted:
+                pause_us = self._pause_us(job.failures)
+                pause_us -= self._reactor.random.randrange(pause_us // 2 + 1)
+                when_us = self._reactor.now_us() + pause_us
+                self._pausing[job] = self._reactor.call_at(when_us, partial(self._paused, job))
+        else:
+            job.problem, job.failures, self._failures = "", 0, 0
+            if job.is_wanted or (result and goes_on):
+                self.add(job)
+        self._start_after(0)
+
+    def _paused(self, job: Job) -> None:
+        del self._pausing[job]
+        self.add(job)
+
+
+class Queues:
+    """The queues of one broker, and what they have in common."""
 
     def __init__(self, reactor: Reactor, limits: Callable[[], Limits]) -> None:
         self.counters = Counters()
         self.limits = limits
+        self.uploads = Turns(
+            reactor, "uploads", self, lambda: limits().uploads, lambda: limits().bytes_per_second
+        )
+        self.manifests = Turns(reactor, "manifests", self)
+        self.local_retention = Turns(reactor, "local retention", self)
+        self.removals = Turns(reactor, "removals", self)
+        self.restores = Turns(reactor, "restores", self)
         self._reactor = reactor
-        self._waiting: dict[Job, None] = {}
-        self._running: set[Job] = set()
-        self._failures = 0
-        """In a row, of any jobs."""
-        self._owed_bytes = self._owed_us = 0
-        """Bytes that were uploaded ahead of the rate, as of that time."""
-        self._will_start = False
         self._quiet_until_us = 0
         self._has_warned = False
-
-    def add(self, job: Job) -> None:
-        """Give `job` a turn, unless it has one or waits for one."""
-        if job not in self._running:
-            self._waiting[job] = None
-            self._start_after(0)
-
-    def discard(self, job: Job) -> None:
-        """Give it no further turn."""
-        self._waiting.pop(job, None)
-
-    def spend(self, size: int) -> None:
-        """An upload of `size` bytes begins. The next turn waits until the rate allows for it."""
-        self._repay()
-        self._owed_bytes += size
 
     async def remove(self, store: ObjectStore, keys: Sequence[str]) -> None:
         """Remove the objects of one page of a listing, and count that. Raises StoreError."""
@@ -101,46 +238,8 @@ class Turns:
             raise
         self.counters.objects_removed += len(keys)
 
-    def all_is_well(self) -> None:
-        """No job has a problem."""
-        if self._has_warned:
-            self._has_warned = False
-            log.warning("tiered storage works again")
-
-    def _repay(self) -> int:
-        """The time until nothing is owed."""
-        now_us, rate = self._reactor.now_us(), self.limits().bytes_per_second
-        self._owed_bytes = max(0, self._owed_bytes - (now_us - self._owed_us) * rate // 1_000_000)
-        self._owed_us = now_us
-        return self._owed_bytes * 1_000_000 // rate
-
-    def _start_after(self, delay_us: int) -> None:
-        if self._waiting and not self._will_start:
-            self._will_start = True
-            self._reactor.call_at(self._reactor.now_us() + delay_us, self._start)
-
-    def _start(self) -> None:
-        """One turn in a pass: thousands that have nothing to do must not hold the loop."""
-        self._will_start, limits = False, self.limits()
-        if not self._waiting or len(self._running) >= limits.at_once:
-            return
-        if wait_us := self._repay():
-            self._start_after(min(wait_us, limits.interval_us))
-            return
-        job = next(iter(self._waiting))
-        del self._waiting[job]
-        self._running.add(job)
-        run(job.turn(), partial(self._ended, job))
-        self._start_after(0)
-
-    def _ended(self, job: Job, result: bool | StoreError) -> None:
-        if not isinstance(result, StoreError):
-            job.problem, self._failures = "", 0
-            self._release(job)
-            if result:
-                self.add(job)
-            return
-        job.problem = str(result)
+    def failed(self, job: Job) -> None:
+        """A turn has failed."""
         self.counters.failed_turns += 1
         now_us = self._reactor.now_us()
         if now_us >= self._quiet_until_us:
@@ -151,14 +250,12 @@ class Turns:
                 reason=job.problem,
                 failures=self.counters.failed_turns,
             )
-        pause_us = min(FIRST_PAUSE_US << self._failures, self.limits().interval_us)
-        self._failures = min(self._failures + 1, DOUBLINGS_MAX)
-        pause_us -= self._reactor.random.randrange(pause_us // 2 + 1)
-        self._reactor.call_at(now_us + pause_us, partial(self._release, job))
 
-    def _release(self, job: Job) -> None:
-        self._running.remove(job)
-        self._start_after(0)
+    def all_is_well(self) -> None:
+        """No job has a problem."""
+        if self._has_warned:
+            self._has_warned = False
+            log.warning("tiered storage works again")
 
 
 def grace_us(limits: Limits) -> int:

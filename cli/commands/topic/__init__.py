@@ -16,6 +16,7 @@ from cli.commands.reassign import reassign
 from cli.commands.topic.changes import add_partitions, alter, trim
 from cli.commands.topic.compact import compact
 from cli.commands.topic.restore import restore
+from cli.commands.topic.resume import resume
 from cli.exits import ExitCode
 from cli.input.names import name_argument
 from cli.kafka.completion import complete_assignments, complete_topics
@@ -45,6 +46,7 @@ topic.add_command(add_partitions)
 topic.add_command(compact)
 topic.add_command(reassign)
 topic.add_command(restore)
+topic.add_command(resume)
 topic.add_command(trim)
 
 

@@ -4,6 +4,9 @@ The question is DescribeConfigs with one resource of the type STORED, whose name
 the cluster's URL. The entries of "" are the folders of clusters, and those of a cluster its topics.
 Of a topic, the request's keys name partitions, and each value sums up a manifest as JSON; it is
 null if there is none. No other object is ever read.
+
+`quorate topic resume` sends IncrementalAlterConfigs with the same type to a leader. The resource's
+name is then a topic, and each entry has a partition and the id of its stop.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.errors import ErrorCode, KafkaError
-from partitions.security import CLUSTER, Operation
+from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.storage.remote.calls import run
 from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
 from partitions.storage.remote.store import ObjectMissing, StoreError, is_key
@@ -68,6 +71,25 @@ def describe(
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     body = schema.DescribeConfigsResponse(results=[result])
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+def resume(
+    services: AdminServices,
+    context: RequestContext,
+    topic: str,
+    stops: Sequence[tuple[str, str]],
+    validate_only: bool,
+) -> None:
+    """It deletes records, so it takes the right of DeleteRecords."""
+    services.access.require(context, Operation.DELETE, topic_resource(topic))
+    if validate_only or not all(_NUMBER.fullmatch(number) for number, _ in stops):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "name partitions, and do not only validate")
+    for number, stop_id in stops:
+        if not services.configs.resume_tiering(topic, int(number), stop_id):
+            text = f"partition {number} has another leader now, or other objects: look again"
+            raise KafkaError(ErrorCode.INVALID_CONFIG, text)
+        subject = f"stored:{topic} {number}"
+        services.access.audit.changed(context, [(subject, ErrorCode.NONE.name)])
 
 
 def _are_partitions(numbers: Sequence[str]) -> bool:

@@ -212,6 +212,9 @@ class Configs(Protocol):
     def remote_state(self, topic: str | None) -> Mapping[str, str]:
         """The state of tiered storage, of a topic or of this broker, as names and texts."""
 
+    def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
+        """End the stop of a partition that is led here; False unless it has this id."""
+
     def stored(self) -> ObjectStore | None:
         """The object store at the cluster's URL, if it has one."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Final, TypeVar
 
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import URL
@@ -12,6 +13,7 @@ from partitions.storage.remote.folders import mark_key
 from partitions.storage.remote.store import (
     Content,
     Done,
+    Listing,
     ObjectMissing,
     ObjectStore,
     OnBytes,
@@ -24,6 +26,9 @@ from partitions.storage.remote.store import (
 )
 from raftlog.seams import Reactor
 
+T = TypeVar("T")
+MARK_US: Final = 60_000_000
+"""A bucket's mark is not looked for again within this time, unless something is missing."""
 OpenStore = Callable[[StoreUrl, LiveSettings, Reactor], ObjectStore]
 """The host's stores. It neither blocks nor fails: requests do. Callbacks use the reactor."""
 
@@ -46,7 +51,8 @@ class ClusterObjects:
 
     It writes only where it sees the cluster's mark. Otherwise a broker whose share is not mounted,
     or whose endpoint is wrong, would upload to a place that the others cannot read, and all
-    replicas would then delete their copies.
+    replicas would then delete their copies. For the same reason, a missing object or an empty
+    listing is only reported if the mark is seen afterwards.
     """
 
     def __init__(
@@ -59,6 +65,7 @@ class ClusterObjects:
         self._url = ""
         self._store: ObjectStore | None = None
         self._marked: ObjectStore | None = None
+        self._marked_us = 0
 
     @property
     def url(self) -> str | None:
@@ -89,7 +96,7 @@ class ClusterObjects:
 
     def copy(self, source: str, key: str, done: Done) -> None:
         """See `ObjectStore`."""
-        self._when_marked(lambda store: store.copy(source, key, done), done)
+        self._when_marked(lambda store: store.copy(source, key, self._sure(done)), done)
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
         """See `ObjectStore`."""
@@ -100,16 +107,25 @@ class ClusterObjects:
     ) -> None:
         """See `ObjectStore`."""
         if (store := self._present(done)) is not None:
-            store.get(key, position, length, done, background=background)
+            store.get(key, position, length, self._sure(done), background=background)
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
         """See `ObjectStore`. An empty listing of another place must not pass for this one's."""
-        self._when_marked(lambda store: store.list(folder, after, done), done)
+        self._when_marked(lambda store: store.list(folder, after, self._sure(done)), done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
         """See `ObjectStore`."""
         if (store := self._present(done)) is not None:
             store.folders(folder, done)
+
+    def _sure(self, done: Callable[[T | StoreError], None]) -> Callable[[T | StoreError], None]:
+        def answered(result: T | StoreError) -> None:
+            if isinstance(result, ObjectMissing) or result == Listing((), False):
+                self._when_marked(lambda store: done(result), done, anew=True)
+            else:
+                done(result)
+
+        return answered
 
     def _present(self, failed: Callable[[StoreError], None]) -> ObjectStore | None:
         url = self.url
@@ -120,7 +136,11 @@ class ClusterObjects:
         return self.at(url)
 
     def _when_marked(
-        self, then: Callable[[ObjectStore], None], failed: Callable[[StoreError], None]
+        self,
+        then: Callable[[ObjectStore], None],
+        failed: Callable[[StoreError], None],
+        *,
+        anew: bool = False,
     ) -> None:
         store, url = self._present(failed), self._url
         if store is None:
@@ -128,14 +148,20 @@ class ClusterObjects:
 
         def found(result: bytes | StoreError) -> None:
             if isinstance(result, ObjectMissing):
+                self._marked = None
                 failed(_unmarked(url, self._mark))
             elif isinstance(result, StoreError):
                 failed(result)
             else:
                 self._marked = None if url.startswith("file:") else store  # it can be unmounted
+                self._marked_us = self._reactor.now_us()
                 then(store)
 
-        if store is self._marked:
+        if (
+            store is self._marked
+            and not anew
+            and self._reactor.now_us() < self._marked_us + MARK_US
+        ):
             then(store)
         else:
             store.get(self._mark, 0, 1, found, background=True)

@@ -8,6 +8,7 @@ from partitions.storage import reading, retention
 from partitions.storage.log.contents import AbortedScan
 from partitions.storage.log.trimming import ABORTED_PER_TURN, TrimmedLog
 from partitions.storage.remote.objects import Upload
+from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.segment import BatchFile
 
 ABORTED_MAX = 50_000
@@ -32,22 +33,42 @@ class TieredLog(TrimmedLog):
         if self.is_restoring or file is None:
             return None
         base = start if start == tiered_end else max(tiered_end, file.place_before(start).offset)
-        scan = self._find_aborted(base, file)
+        return self._upload_of(base, file.end_offset)
+
+    @property
+    def files_start(self) -> int:
+        """The first offset in a local file. It may be below the log's start."""
+        return (self.compacted.files[0] if self.compacted.files else self._segments[0]).base
+
+    def upload_again(self, segment: RemoteSegment) -> Upload | None:
+        """What makes the objects of a named segment, if all its records are local."""
+        if segment.base < self.files_start or segment.end > self.end:
+            return None
+        return self._upload_of(segment.base, segment.end)
+
+    def _upload_of(self, base: int, end: int) -> Upload:
+        scan = self._find_aborted(base, end)
+        file = self.file_at(base)
         position = file.position_of(base)
-        size = file.position_of(scan.end) - position
+        size, has_gaps = file.position_of(scan.end) - position, file.has_gaps
+        further: list[tuple[int, str]] = []
+        if file.end_offset < scan.end:
+            for each in self.batch_files():
+                if base < each.base < scan.end and each.size:
+                    further.append((size, each.log_path))
+                    size, has_gaps = size + each.position_of(scan.end), has_gaps or each.has_gaps
         self._upload_scan = None
         epochs = self._all_epochs()
         first = (reading.epoch_at(epochs, base)[0], base)
-        own = (first, *[each for each in epochs if base < each[1] < scan.end])
-        return Upload(
-            file.log_path, position, size, base, scan.end, file.has_gaps, own, tuple(scan.found)
-        )
+        own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
+        aborted, rest = tuple(scan.found), tuple(further)
+        return Upload(file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest)
 
-    def _find_aborted(self, base: int, file: BatchFile) -> AbortedScan:
+    def _find_aborted(self, base: int, end: int) -> AbortedScan:
         """After WouldBlock, it goes on where it was."""
         scan = self._upload_scan
-        if scan is None or scan.base != base or scan.end > file.end_offset:
-            scan = self._upload_scan = AbortedScan(base, file.end_offset, [])
+        if scan is None or scan.base != base or scan.end > end:
+            scan = self._upload_scan = AbortedScan(base, end, [])
         found = scan.found
         rest = found[-1].last_offset + 1 if found else base
         for each in reading.aborted_transactions(self._segments, rest, scan.end):
@@ -68,9 +89,11 @@ class TieredLog(TrimmedLog):
         return len(sizes), sum(sizes)
 
     def local_retention_target(
-        self, now_ms: int, retention_ms: int, retention_bytes: int
+        self, now_ms: int, retention_ms: int, retention_bytes: int, end: int = 1 << 62
     ) -> int | None:
-        """The local start by these limits, never beyond the remote tier; None for no change."""
+        """The local start by these limits, never beyond the remote tier or `end`; None for no
+        change."""
         config = replace(self.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
         start = max(self.local_start_offset, self.tier.local_start)
-        return retention.retention_target(self.batch_files(), config, start, now_ms, self.tier.end)
+        end = min(end, self.tier.end)
+        return retention.retention_target(self.batch_files(), config, start, now_ms, end)

@@ -29,21 +29,34 @@ class Call(Generic[T]):
 
 
 def run(work: Coroutine[Any, Any, T], done: Callable[[T | StoreError], None]) -> None:
-    """Begin `work`, which awaits only calls. If it awaits none, `done` is called at once."""
+    """Begin `work`, which awaits only calls. If it awaits none, `done` is called at once. An
+    exception of a call's `begin` is raised in `work`, where it awaits the call."""
+    steps = 0
 
-    def step(result: object) -> None:
+    def step(resume: Callable[[Any], Call[Any]], value: object) -> None:
+        nonlocal steps
+        steps += 1
         try:
-            call = work.send(result)
+            call = resume(value)
         except StopIteration as end:
             outcome = end.value
         except StoreError as error:
             outcome = error
         else:
-            call.begin(step)
+            begin(call)
             return
         done(outcome)
 
-    step(None)
+    def begin(call: Call[Any]) -> None:
+        before = steps
+        try:
+            call.begin(partial(step, work.send))
+        except Exception as error:
+            if steps != before:
+                raise  # the call has answered at once, and the work has gone on
+            step(work.throw, error)
+
+    step(work.send, None)
 
 
 async def page_of(store: ObjectStore, folder: str, after: str) -> tuple[list[str], bool]:

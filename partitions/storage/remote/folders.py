@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from hashlib import sha256
 
+KEEP = "keep-"
 _PLAIN = re.compile(r"[A-Za-z0-9_+-][A-Za-z0-9._+-]{0,99}")
 
 
@@ -33,6 +34,13 @@ def partition_of(prefix: str) -> tuple[bytes, int]:
     """The topic's id and the number in a partition's folder."""
     _, topic_id, partition = prefix.split("/")
     return bytes.fromhex(topic_id), int(partition)
+
+
+def keep_key(prefix: str) -> str:
+    """The note that a partition's folder must outlast its topic. It is in the topic's folder, and
+    in a listing after all partitions."""
+    topic, _, partition = prefix.rpartition("/")
+    return f"{topic}/{KEEP}{partition}"
 
 
 def mark_key(cluster_id: str) -> str:

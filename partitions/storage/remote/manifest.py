@@ -2,7 +2,9 @@
 
 A *head*, `manifest-<term>-<number>`, has the topic, the log start and the newest segments. It is
 never changed: the leader writes the next one, and the highest name counts. So nothing that a
-deposed leader writes, however late, takes the place of its successor's.
+deposed leader writes, however late, takes the place of its successor's. If the folder has a head of
+another history that is not lower, the leader keeps that head's term, and has its own in the high
+bits of the number.
 
 Older segments are in *pages*, which link backwards, so a change costs the same at any length of the
 log. A page is named after its last segment, and is removed with it. Whoever writes a page has seen
@@ -41,6 +43,10 @@ PAGE_SEGMENTS: Final = 256
 OBJECT_BYTES_MAX: Final = 4 * 1024 * 1024
 ATTEMPTS_MAX: Final = 5
 """Of a reader, if the leader replaces the head between the listing and the read."""
+Head = tuple[int, int]
+"""The term and the number in its name."""
+_TERM_SHIFT: Final = 32
+_CONTESTED: Final = 1 << 31
 _HEAD = re.compile(rf"{HEADS}([0-9]{{10}})-([0-9]{{20}})")
 _PAGE = Table({"follows": BOOL, "rows": Bytes(PAGE_BYTES_MAX)})
 """If it follows another page, the first row is that one's last."""
@@ -96,10 +102,15 @@ def head_key(prefix: str, term: int, number: int) -> str:
     return f"{prefix}/{HEADS}{term:010d}-{number:020d}"
 
 
-def parse_head(key: str) -> tuple[int, int] | None:
-    """(term, number); None if this is no head's key."""
+def parse_head(key: str) -> Head | None:
+    """None if this is no head's key."""
     found = _HEAD.fullmatch(key.rpartition("/")[2])
     return None if found is None else (int(found[1]), int(found[2]))
+
+
+def is_contested(head: Head) -> bool:
+    """Has its writer taken the folder back from another cluster?"""
+    return bool(head[1] & _CONTESTED)
 
 
 def page_key(last: RemoteSegment) -> str:
@@ -117,14 +128,28 @@ class ManifestWriter:
         self, store: ObjectStore, prefix: str, term: int, page_segments: int = PAGE_SEGMENTS
     ) -> None:
         self.head = (term, 0)
-        """Term and number of the last head that is known to be stored; 0 before the first."""
+        """The last one that is known to be stored, if `has_written`."""
+        self.has_written = False
+        self._term = term
+        self._tried = self.head
+        """The last one that may be stored."""
         self._store = store
         self._prefix = prefix
         self._page_segments = page_segments
-        self._attempts = 0
         self._paged: RemoteSegment | None = None
         """The last segment that is in a page."""
         self._has_looked = False
+
+    def is_below(self, head: Head | None) -> bool:
+        """Would that head count instead of this writer's?"""
+        return head is not None and head > self._tried
+
+    def rise_above(self, head: Head | None, *, contested: bool) -> None:
+        """Give further heads higher names than this one, which no successor has written."""
+        if head is not None and self.is_below(head):
+            number = self._term << _TERM_SHIFT | _CONTESTED * contested
+            self._tried = head[0] + (number <= head[1]), number
+            self._paged, self._has_looked = None, True  # the pages may be another history's
 
     async def write(self, facts: TopicFacts, log_start: int, segments: RemoteList) -> None:
         """Store the pages that are missing, then a head. Raises StoreError."""
@@ -140,11 +165,10 @@ class ManifestWriter:
                 break
             await self._put(page_key(page.segments[-1]), page, {})
             self._paged = page.segments[-1]
-        self._attempts += 1
-        head = self.head[0], self._attempts
+        head = self._tried = self._tried[0], self._tried[1] + 1
         summary = facts._asdict() | {"settings": dict(facts.settings), "log_start": log_start}
         await self._put(head_key(self._prefix, *head), page, summary)
-        self.head = head
+        self.head, self.has_written = head, True
 
     async def _paged_before(self) -> RemoteSegment | None:
         """How far earlier leaders have written pages. If in doubt, all are written again."""
@@ -203,6 +227,12 @@ async def newest_head(store: ObjectStore, prefix: str) -> tuple[Manifest, Page]:
         except ObjectMissing:
             continue
     raise BadManifest(f"the manifest of {prefix} changes faster than it can be read")
+
+
+async def read_head(store: ObjectStore, prefix: str, head: Head) -> tuple[Manifest, Page]:
+    """One that was listed. Raises StoreError."""
+    key = head_key(prefix, *head)
+    return decode_head(prefix, key, await _get(store, key))
 
 
 def decode_head(prefix: str, key: str, data: bytes) -> tuple[Manifest, Page]:

@@ -39,6 +39,18 @@ class Upload(NamedTuple):
     """The file is from a time when the topic was compacted."""
     epochs: tuple[tuple[int, int], ...]
     aborted: tuple[AbortedTransaction, ...]
+    further: tuple[tuple[int, str], ...] = ()
+    """Files in which the bytes go on, each after so many of them: replicas roll on their own."""
+
+    def place_of(self, position: int) -> tuple[str, int, int]:
+        """The file that has this byte, its position there, and the bytes from there on."""
+        path, shift, end = self.path, self.position, self.size
+        for start, following in self.further:
+            if start > position:
+                end = start
+                break
+            path, shift = following, -start
+        return path, position + shift, end - position
 
 
 class Packer:
@@ -66,12 +78,11 @@ class Packer:
         """The next part. Raises CorruptLog, and OSError, also if the file was removed."""
         if position != self._read_bytes:
             raise ValueError(f"byte {position} was asked for where {self._read_bytes} was due")
-        upload, at = self._upload, self._upload.position + position
-        with closing(self._fs.try_open(upload.path)) as file:
-            data = file.pread_nowait(length, at)  # what was not cached does not become so
-            data = file.pread_once(length, at) if data is None else data
-        if len(data) != length:
-            raise self._corrupt("the file is cut short")
+        upload, pieces, end = self._upload, [], position + length
+        while position < end:
+            pieces.append(self._read_file(position, end - position))
+            position += len(pieces[-1])
+        data = b"".join(pieces)
         self._sum_up(memoryview(data))
         self._scan(memoryview(data))
         if self._read_bytes == self.size:
@@ -79,6 +90,16 @@ class Packer:
                 raise self._corrupt(f"the batches do not end at offset {upload.end}")
             if self._max_timestamp < 0:
                 self._modified_ms = self._fs.modified_ms(upload.path)
+        return data
+
+    def _read_file(self, position: int, length: int) -> bytes:
+        path, at, left = self._upload.place_of(position)
+        length = min(length, left)
+        with closing(self._fs.try_open(path)) as file:
+            data = file.pread_nowait(length, at)  # what was not cached does not become so
+            data = file.pread_once(length, at) if data is None else data
+        if len(data) != length or not data:
+            raise self._corrupt("the file is cut short")
         return data
 
     def finish(self) -> tuple[RemoteSegment, bytes]:
@@ -143,5 +164,5 @@ class Packer:
         self._due = header.next_offset
 
     def _corrupt(self, text: str) -> CorruptLog:
-        position = self._upload.position + self._position
-        return CorruptLog(f"{self._upload.path} at byte {position}: {text}. {ADVICE}")
+        path, position, _ = self._upload.place_of(self._position)
+        return CorruptLog(f"{path} at byte {position}: {text}. {ADVICE}")

@@ -17,6 +17,7 @@ from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.storage.remote.store import StoreUnavailable
 from partitions.testing import SimCluster, broker
 from partitions.testing.bucket import Fate
+from partitions.testing.tiers import folder_of
 from raftlog.testing.reactor import EPOCH_MS
 
 SETTINGS = {"remote.log.storage.url": "s3://b", "remote.log.manager.task.interval.ms": "200"}
@@ -206,6 +207,28 @@ def test_describe_says_that_uploads_wait_for_a_transaction(quorate, simulated):
     simulated.run(producer.end(commits=True))
     until(simulated, lambda: any(r.tiered_end_offset for r in simulated.replicas("t", 0).values()))
     assert not quorate("topic", "describe", "t").err
+
+
+def test_a_stop_is_described_and_ends_after_a_preview_and_a_restore(ask, quorate, simulated, lost):
+    objects = simulated.world.bucket.objects
+    simulated.run(simulated.client().create_topic("u", 2, 1, TIERED))
+    folder = folder_of(simulated, "u")
+    objects |= {f"{folder}/{key.split('/', 2)[2]}": lost[key] for key in lost if "/0/" in key}
+    for each in simulated.running():
+        each.kill()
+    simulated.start()
+    until(simulated, lambda: f"{folder}/keep-0" in objects)
+    said = quorate("topic", "describe", "u").err
+    assert f"offsets {FIRST} to {RECORDS - 1}" in said and "topic resume u --dry-run" in said
+    assert quorate("topic", "resume", "u").code == ExitCode.USAGE
+    (row,) = ask("topic resume u --dry-run")
+    assert (row["discard_from"], row["discard_until"], row["state"]) == (FIRST, RECORDS, "stopped")
+    assert f"topic restore {folder} --as" in quorate("topic", "resume", "u", "--dry-run").err
+    ask(f"topic restore {folder} --as saved")
+    assert [row["state"] for row in ask("topic resume u --discard")] == ["resumed"]
+    until(simulated, lambda: sum(key.startswith(folder) for key in objects) == 2)
+    assert ask("topic resume u --discard") == []
+    assert read(simulated, "saved", FIRST, RECORDS) == [(n, n) for n in range(FIRST, RECORDS)]
 
 
 def test_config_get_tells_a_secret_from_a_missing_value(quorate, simulated):

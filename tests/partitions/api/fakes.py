@@ -512,6 +512,9 @@ class FakeServices(BrokerServices):
     def remote_state(self, topic: str | None) -> Mapping[str, str]:
         return {}
 
+    def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
+        return False
+
     def stored(self) -> None:
         return None
 

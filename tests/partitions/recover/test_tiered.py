@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cli.kafka.tiers import stops
 from partitions.recover.copies import AHEAD_OF_ITS_LOG
 from partitions.testing.network import US
 from partitions.testing.tiers import check_objects
@@ -22,6 +23,7 @@ async def left_behind(rig: Rig) -> int:
     await rig.until(lambda: all(each.local_start_offset == 2 for each in replicas.values()))
     node = next(node for node, replica in replicas.items() if not replica.is_leader)
     rig.cluster.brokers[node].crash()
+    await rig.cluster.sleep(US)  # nothing is on its way to it when it returns
     await rig.write(5)
     await rig.until(lambda: rig.leader.local_start_offset == 7)
     return node
@@ -30,28 +32,25 @@ async def left_behind(rig: Rig) -> int:
 def test_a_replica_with_the_list_and_without_its_entries_is_not_forced() -> None:
     rig = Rig(3)
 
-    async def story() -> None:
-        node = await left_behind(rig)
-        survivor = rig.cluster.brokers[node]
-        survivor.start()
+    cluster = rig.cluster
+    node = cluster.run(left_behind(rig))
+    survivor = cluster.brokers[node]
+    survivor.start()
 
-        def has_the_list() -> bool:
-            replica = rig.cluster.replicas(TOPIC, 0).get(node)
-            return replica is not None and replica.log.tier.end == 7
+    def has_the_list() -> bool:
+        replica = cluster.replicas(TOPIC, 0).get(node)
+        return replica is not None and replica.log.tier.end == 7
 
-        while not has_the_list():
-            await rig.cluster.sleep(50)
-        rig.cluster.cut_off(node)
-        await rig.cluster.sleep(US)
-        survivor.crash()
-        assert named(look(survivor.disk), NAME)[0].offline == AHEAD_OF_ITS_LOG
-        with pytest.raises(Misconfigured, match="quorate topic restore"):
-            plan_of(survivor.disk, NAME)
-
-    rig.run(story())
+    assert cluster.reactor.run_until(has_the_list, limit_us=cluster.reactor.now_us() + 60 * US)
+    cluster.cut_off(node)
+    cluster.reactor.run_until(lambda: False, limit_us=cluster.reactor.now_us() + US)
+    survivor.crash()
+    assert named(look(survivor.disk), NAME)[0].offline == AHEAD_OF_ITS_LOG
+    with pytest.raises(Misconfigured, match="quorate topic restore"):
+        plan_of(survivor.disk, NAME)
 
 
-def test_a_forced_replica_keeps_its_objects_and_removes_those_of_records_that_it_lacks() -> None:
+def test_a_forced_replica_leaves_the_objects_of_records_that_it_lacks_until_it_is_told() -> None:
     rig = Rig(3)
 
     async def story() -> None:
@@ -60,7 +59,13 @@ def test_a_forced_replica_keeps_its_objects_and_removes_those_of_records_that_it
             broker.crash()
         force(survivor.disk, plan_of(survivor.disk))
         survivor.start()
+        segments = rig.keys(".log")
         await rig.write(2)
+        await rig.cluster.sleep(US)
+        assert rig.keys(".log") == segments and len(segments) == 7
+        found, _ = await stops.stopped(rig.client, TOPIC, ())
+        assert (found[0].start, found[0].end) == (2, 7)
+        assert not await stops.end(rig.client, TOPIC, found, 10)
         await check_objects(rig.cluster, TOPIC, 1)
         assert await rig.offsets() == [*range(5)] and len(rig.keys(".log")) == 4
 

@@ -26,6 +26,7 @@ from partitions.testing.consumer import visible
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
 from partitions.testing.tiers import BucketWatch, check_deleted, check_objects, stored_manifest
+from partitions.tiering.turns import AT_ONCE
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
 from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig
@@ -89,8 +90,8 @@ def test_without_the_store_data_stays_health_says_why_and_requests_and_lines_are
             await rig.write(3, partition)
         before = rig.bucket.requests.total()
         await rig.cluster.sleep(2 * US)
-        turns = 2 * 2 * 10 + 1  # a pause is at least half an interval
-        assert rig.bucket.requests.total() - before <= 2 * turns
+        retries = 20 * (1 + AT_ONCE)  # in each interval, one for each place of uploads and removals
+        assert rig.bucket.requests.total() - before <= 2 * 8 + retries
         assert rig.leader.local_start_offset == 0 and await rig.offsets() == [0, 1, 2]
         assert await rig.reasons() == [
             f"broker 1: tiered storage fails for t-0 and 7 more, and local data is kept: {GONE}"
@@ -212,7 +213,7 @@ def test_a_deleted_topics_folder_is_watched_for_longer_than_a_request_takes() ->
         await rig.create()
         await rig.client.delete_topic(TOPIC)
         await rig.cluster.sleep(20 * US // 2)  # the time limit of a copy
-        rig.bucket.objects[f"{rig.folder}/0/late.log"] = b"late"
+        rig.bucket.objects[f"{rig.folder}/0/{0:020d}-{1:020d}-1-1.log"] = b"late"
         await rig.cluster.sleep(4 * US)
         assert not rig.keys()
         await check_deleted(rig.cluster)
@@ -240,7 +241,7 @@ def test_an_hour_without_the_store_only_delays_the_uploads() -> None:
         for minute in range(minutes):
             assert await time_of_a_record(3 + minute) <= 2 * usual_us
             await rig.cluster.sleep(60 * US)
-        assert rig.bucket.requests.total() - before <= 2 * minutes
+        assert rig.bucket.requests.total() - before <= 3 * minutes
         assert (rig.leader.local_start_offset, rig.leader.log.upload_lag()[0]) == (2, minutes)
         assert await rig.reasons() == [
             f"broker 1: tiered storage fails for t-0, and local data is kept: {GONE}"
@@ -355,7 +356,7 @@ async def written_while_uploads_fail(rig: Rig) -> None:
     rig.bucket.fate = lambda what, key, random: Fate(1000, None, GONE) if what == "put" else Fate()
     await rig.write(3)
     await rig.cluster.sleep(US)
-    if rig.cluster.offline(TOPIC, 0) or rig.leader.local_start_offset > 1:
+    if rig.cluster.offline(TOPIC, 0) or rig.leader.log.files_start > 1:
         raise Violation("a local segment is given up, and its object does not exist")
     rig.bucket.fail(None)
 

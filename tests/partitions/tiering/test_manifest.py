@@ -89,7 +89,7 @@ def test_no_page_below_the_log_start_is_needed(log_start: int) -> None:
     writer = rig.writer(3)
     rig.write(writer, 0, segments(0, 13))
     rig.write(writer, log_start, left)
-    for key in [*filter(Garbage(PREFIX, 3, log_start, left, 2, 7).has, rig.objects)]:
+    for key in [*filter(Garbage(PREFIX, 3, log_start, left, (3, 2), 7).has, rig.objects)]:
         del rig.objects[key]
     assert len(rig.objects) == 1 + sum(end > log_start for end in (40, 80, 120))
     assert rig.read() == manifest(log_start, max(130, log_start), left)
@@ -137,4 +137,4 @@ def test_a_missing_page_is_not_taken_for_a_shorter_log() -> None:
     ],
 )
 def test_what_the_leader_of_term_5_may_remove(key: str, goes: bool) -> None:
-    assert Garbage(PREFIX, 5, 25, segments(2, 4), head=2, serial=7).has(key) is goes
+    assert Garbage(PREFIX, 5, 25, segments(2, 4), head=(5, 2), serial=7).has(key) is goes

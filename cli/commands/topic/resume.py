@@ -1,0 +1,90 @@
+"""`quorate topic resume`: ends the stop of uploads and removals."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.exits import CommandFailed, ExitCode
+from cli.input.names import name_argument
+from cli.kafka.completion import complete_topics
+from cli.shared_options import Target, output_option, partitions_option, target_options, wait_option
+from cli.terminal.output import emit_rows, note
+
+if TYPE_CHECKING:
+    from partitions.client import Client
+
+COLUMNS = {
+    "topic": "TOPIC",
+    "partition": "PARTITION",
+    "remote_end": "REMOTE UNTIL",
+    "discard_from": "DISCARD FROM",
+    "discard_until": "DISCARD UNTIL",
+    "state": "STATE",
+}
+
+
+@click.command(epilog="Example: quorate topic resume orders --dry-run")
+@name_argument("name", "--topic", shell_complete=complete_topics)
+@partitions_option("A partition to resume.")
+@click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
+@click.option("--discard", is_flag=True, help="Delete those objects. This cannot be undone.")
+@wait_option("How long to wait until the leaders go on.")
+@output_option
+@target_options
+def resume(
+    name: str,
+    partitions: tuple[int, ...],
+    dry_run: bool,
+    discard: bool,
+    wait_s: float,
+    output: str,
+    target: Target,
+) -> None:
+    """Let a tiered topic whose uploads are stopped go on, and delete the objects that stop it.
+
+    A leader stops if the object store has records of its partition that its log does not name:
+    after a forced recovery, on an old copy of the brokers' directories, and in a clone. They may be
+    the last copy, so first save them with `quorate topic restore`. Never use this while another
+    cluster still uses these objects. It takes the right DELETE on the topic.
+
+    Exits with 0 when no partition is stopped any more, and after --dry-run; with 1 when a partition
+    has no leader that responds; with 4 when one is still stopped after --wait.
+    """
+    from cli.kafka.connecting import run
+
+    if not (dry_run or discard):
+        raise CommandFailed("give --dry-run to see what is deleted, then --discard", ExitCode.USAGE)
+    run(target, end_stops, name, partitions, None if dry_run else wait_s, output)
+
+
+async def end_stops(
+    client: Client, name: str, partitions: tuple[int, ...], wait_s: float | None, output: str
+) -> None:
+    """Without `wait_s`, nothing is changed."""
+    from cli.kafka.tiers import stops
+    from metadata.input.text import hint
+
+    found, unknown = await stops.stopped(client, name, partitions)
+    left = found if wait_s is None else await stops.end(client, name, found, wait_s)
+    rows: list[dict[str, Any]] = []
+    for number, each in found.items():
+        start, end = (each.start, each.end) if each.start < each.end else (None, None)
+        row = {"topic": name, "partition": number, "remote_end": each.remote_end}
+        state = "stopped" if number in left else "resumed"
+        row |= {"discard_from": start, "discard_until": end, "state": state}
+        rows.append({**row, "reason": left.get(number, each).reason, "folder": each.folder})
+    emit_rows(output, rows, COLUMNS)
+    if found and wait_s is None:
+        first = next(iter(found.values()))
+        save = hint("quorate topic restore", first.folder, options="--as NAME -c retention.ms=-1")
+        note(f"quorate: partition {min(found)} is stopped: {first.reason}")
+        note(f"quorate: to keep the stored records, first run {save}")
+    elif left:
+        text = f"{len(left)} of {len(found)} partitions are still stopped: {left[min(left)].reason}"
+        raise CommandFailed(text, ExitCode.TIMED_OUT)
+    if unknown:
+        raise CommandFailed(f"partition {unknown[0]} has no leader that responds: try again")
+    if not found:
+        note("quorate: no partition is stopped")

@@ -1,0 +1,69 @@
+"""Partitions whose leaders neither upload nor remove objects, and how that is ended."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final, NamedTuple
+
+from cli.exits import CommandFailed, ExitCode
+from cli.kafka.connecting import doing
+from cli.kafka.tiers.states import states, tiered
+from cli.kafka.topics import partition_rows
+from partitions.client import Client, TopicPartition, configs
+from partitions.client.configs import ResourceType
+
+POLL_S: Final = 0.25
+
+
+class Stopped(NamedTuple):
+    """What a leader says about its stop."""
+
+    leader: int
+    remote_end: int
+    reason: str
+    start: int
+    end: int
+    """The offsets of the objects that the log does not name."""
+    id: str
+    folder: str
+
+
+async def stopped(
+    client: Client, name: str, partitions: Collection[int]
+) -> tuple[dict[int, Stopped], list[int]]:
+    """Of these partitions, or of all: the stopped ones, and those whose state is unknown."""
+    leaders = {row["partition"]: row["leader"] for row in await partition_rows(client, [name])}
+    if absent := sorted({*partitions} - leaders.keys()):
+        raise CommandFailed(f"topic {name!r} has no partition {absent[0]}", ExitCode.USAGE)
+    places = {TopicPartition(name, n): leaders[n] for n in sorted(partitions or leaders)}
+    told = await states(client, places)
+    found = {}
+    for place, state in told.items():
+        if stop := state["stop"]:
+            values = [stop[field] for field in Stopped._fields[2:]]
+            found[place.partition] = Stopped(leaders[place.partition], state["remote_end"], *values)
+    unknown = [place.partition for place in places if place not in told]
+    return found, unknown if told or await tiered(client, [name]) else []
+
+
+async def end(
+    client: Client, name: str, shown: Mapping[int, Stopped], wait_s: float
+) -> dict[int, Stopped]:
+    """Give up what was shown, and nothing that a leader finds later. Returns those that are still
+    stopped after `wait_s`."""
+    left, told = dict(shown), set[tuple[int, int]]()
+    give_up_s = client.network.now_s() + wait_s
+    while left:
+        for number, each in left.items():
+            if each.id == shown[number].id and (number, each.leader) not in told:
+                told.add((number, each.leader))
+                change = {name: {str(number): each.id}}
+                with doing(f"resuming partition {number} of {name!r}"):
+                    leader = client.routes.brokers[each.leader]
+                    await configs.alter(client, ResourceType.STORED, change, leader)
+        await client.network.sleep(POLL_S)
+        found, unknown = await stopped(client, name, [*left])
+        left = found | {number: left[number] for number in unknown}
+        if client.network.now_s() >= give_up_s:
+            break
+    return left

@@ -1,0 +1,93 @@
+"""Local retention. A segment leaves the disks only after its objects were seen with their sizes."""
+
+from __future__ import annotations
+
+from functools import partial
+from itertools import islice, takewhile
+from typing import Final
+
+from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.remote.calls import Call
+from partitions.storage.remote.segments import RemoteSegment
+from partitions.storage.remote.store import ObjectMissing, ObjectStore
+from partitions.tiering.leader import TierLeader
+from partitions.tiering.surroundings import Surroundings
+from partitions.tiering.turns import Job
+from raftlog.errors import CorruptLog
+
+SEGMENTS_PER_TURN: Final = 256
+
+
+async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
+    """A sentence if one of its objects is missing, or has another size. Raises StoreError."""
+    for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
+        try:
+            last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))
+        except ObjectMissing as error:
+            return str(error)
+        if len(last) != min(1, size):
+            return f"the object {key} is damaged: it does not have {size} bytes"
+    return ""
+
+
+class LocalCopies:
+    """The leader decides for all replicas. One whose disk is nearly full may get no entries, so it
+    also decides for itself."""
+
+    def __init__(
+        self, replica: PartitionReplica, manager: ReplicaManager, around: Surroundings
+    ) -> None:
+        self.replica = replica
+        self.leader: TierLeader | None = None
+        name = f"{replica.topic}-{replica.partition}"
+        self.job = Job(around.queues.local_retention, name, self._turn)
+        self._manager = manager
+        self._around = around
+
+    def look(self) -> None:
+        """To be called periodically."""
+        if self._target() is not None:
+            self.job.want()
+
+    def _target(self) -> int | None:
+        replica, leader, config = self.replica, self.leader, self.replica.config
+        if not (self._manager.is_steady(replica) and config.remote_storage_enable):
+            return None
+        if leader is not None and leader.leads:
+            end = leader.safe_end()
+        elif self._manager.disk_nearly_full and not replica.is_leader:
+            end = replica.log.tier.end
+        else:
+            return None
+        now_ms = self._around.reactor.wall_ms()
+        return replica.log.local_retention_target(now_ms, config.local_ms, config.local_bytes, end)
+
+    async def _turn(self) -> bool:
+        replica, target = self.replica, self._target()
+        if target is None:
+            return False
+        named = replica.log.tier.segments.since(replica.log.tier.local_start)
+        seen: RemoteSegment | None = None
+        for segment in islice(takewhile(lambda each: each.base < target, named), SEGMENTS_PER_TURN):
+            if fault := await fault_of(self._around.store, segment):
+                if self.leader is not None and self.leader.leads:
+                    self.leader.found_bad(segment, fault)
+                break
+            seen = segment
+        still = self._target()
+        if (
+            seen is not None
+            and still is not None
+            and replica.log.tier.segments.names(seen.data_key)
+        ):
+            self._remove_below(min(seen.end, target, still))
+        return False
+
+    def _remove_below(self, offset: int) -> None:
+        self.replica.trim_local(offset)
+        if self._manager.disk_nearly_full:
+            try:
+                self.replica.trim_local_here(offset)
+            except CorruptLog as error:
+                self.replica.group_handle.take_offline(str(error))

@@ -1,0 +1,25 @@
+"""What the jobs of tiered storage use of their broker."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from metadata.cluster.image import MetadataImage
+from partitions.storage.remote.store import ObjectStore
+from partitions.tiering.turns import Queues
+from raftlog.seams import FileSystem, Reactor
+
+OnDone = Callable[[bool], None]
+
+
+class Surroundings(NamedTuple):
+    """One per broker."""
+
+    reactor: Reactor
+    fs: FileSystem
+    store: ObjectStore
+    queues: Queues
+    image: Callable[[], MetadataImage]
+    catch_up: Callable[[OnDone], None]
+    """Calls back with True when the image has all that was committed before the call."""
