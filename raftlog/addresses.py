@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from raftlog.errors import Misconfigured
 
 _ADDRESS: Final = re.compile(r"(?:\[([0-9A-Za-z:.%_-]+)\]|([\w.-]*)):([0-9]{1,5})")
+URL_CHARACTERS_MAX: Final = 1_000
 _PLAIN_HOST: Final = re.compile(r"[\w.-]*")
 
 
@@ -100,6 +101,17 @@ def normal_host(text: str) -> str:
 def join(host: str, port: int) -> str:
     """The address of a host and port."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def client_url(url: str) -> str:
+    """The canonical form of a URL that clients are told to connect to. Raises InvalidAddress."""
+    scheme, _, address = url.removesuffix("/").partition("://")
+    if scheme not in ("http", "https") or len(url) > URL_CHARACTERS_MAX or not is_address(address):
+        raise InvalidAddress(f"{url!r} is not a URL for clients: write http[s]://host:port")
+    host, _ = split(address)
+    if not is_name(host) and ip_address(host).is_unspecified:
+        raise InvalidAddress(f"clients cannot connect to {url}: give a name or an address")
+    return f"{scheme}://{normal(address)}"
 
 
 def normal(address: str) -> str:

@@ -12,11 +12,12 @@ from typing import Final
 from metadata.etcd.ask_members import ask_members
 from metadata.rpc import Answer, OnAnswer
 from metadata.store.member import Member
+from raftlog.addresses import URL_CHARACTERS_MAX
 from raftlog.cbor_schema import ANYTHING, Text
 from raftlog.types import ReplicaId
 
 OPERATION: Final = "etcd_url"
-URL: Final = Text(1_000)
+URL: Final = Text(URL_CHARACTERS_MAX)
 
 
 class ClientUrls:

@@ -29,11 +29,11 @@ from metadata.host.client_connections import (
     serve_connections,
 )
 from metadata.host.protection import Protection, common_name, etcd_context
-from metadata.store.arguments import wrong_type
+from metadata.store.arguments import text_option, wrong_type
 from metadata.store.member import Member
 from metadata.store.tls import Tls
 from raftlog import system
-from raftlog.addresses import is_address, is_loopback, join, split
+from raftlog.addresses import client_url, is_address, is_loopback, is_name, join, split
 from raftlog.boundary import Duty
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host import RaftHost
@@ -123,7 +123,7 @@ async def start_metrics(
             await port.serve(listener, MONITORS_MAX)
 
     nursery.start_soon(serve)
-    return url_of(listener, member)
+    return url_of(listener, member, name, None)
 
 
 async def start(
@@ -133,11 +133,13 @@ async def start(
     address: str | int,
     protection: Protection,
     tls: Tls | bool,
+    advertise: str,
 ) -> str:
     """Serve the API of one member in the background, as `Store.serve_etcd`; returns the URL."""
     name, port = _to_bind(address)
     if not isinstance(tls, Tls | bool | None):
         raise wrong_type("tls", "True, False or a metadata.Tls", tls)
+    advertise = text_option("advertise", advertise) and client_url(advertise)
     chosen = tls if isinstance(tls, Tls) else protection.tls if tls else None
     context = None if chosen is None else etcd_context(chosen)
     if protection.secret and not (is_loopback(name or LOOPBACK) or (context and context.verifies)):
@@ -149,9 +151,11 @@ async def start(
     assert mesh is not None
     cluster_id = host.properties.cluster_id
     complaints = Complaints(member.reactor)
-    nursery.start_soon(serve_etcd, listener, member, cluster_id, mesh.run_pass, complaints, context)
+    url = advertise or url_of(listener, member, name, context)
+    about = member, cluster_id, url, mesh.run_pass, complaints, context
+    nursery.start_soon(serve_etcd, listener, *about)
     nursery.start_soon(follow_files, [context])
-    return url_of(listener, member, "http" if context is None else "https")
+    return url
 
 
 def _to_bind(address: str | int) -> tuple[str, int]:
@@ -159,27 +163,30 @@ def _to_bind(address: str | int) -> tuple[str, int]:
     return split(f":{address}" if isinstance(address, int) else address, to_bind=True)
 
 
-def url_of(listener: socket.socket, member: Member, scheme: str = "http") -> str:
-    """The URL for clients. A listener on all interfaces is reached where the member is."""
+def url_of(listener: socket.socket, member: Member, name: str, tls: TlsContext | None) -> str:
+    """The URL for clients. It keeps the `name` that was bound, because certificates have names. A
+    listener on all interfaces is reached where the member is."""
     host, port, *_ = listener.getsockname()
-    if ip_address(host).is_unspecified:
+    if is_name(name):
+        host = name
+    elif ip_address(host).is_unspecified:
         for each in member.membership.listed:
             if each.node == member.me.node and is_address(each.address):
                 host, _ = split(each.address)
-    return f"{scheme}://{join(host, port)}"
+    return f"{'http' if tls is None else 'https'}://{join(host, port)}"
 
 
 async def serve_etcd(
     listener: socket.socket,
     member: Member,
     cluster_id: str,
+    url: str,
     run_pass: RunPass,
     complaints: Complaints,
     tls: TlsContext | None = None,
     connections_max: int = sys.maxsize,
 ) -> NoReturn:
-    """Serve the API of one member until cancelled."""
-    url = url_of(listener, member, "http" if tls is None else "https")
+    """Serve the API of one member until cancelled. The list of members gives clients `url`."""
     hash_in_threads(member)
     port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls)
     with listener:

@@ -65,11 +65,13 @@ class LocalStore(Store):
         await self._checkpoint()
         return self.member.membership.status()
 
-    async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
+    async def serve_etcd(
+        self, address: str | int, *, tls: Tls | bool = True, advertise: str = ""
+    ) -> str:
         assert self._host is not None
         start = _etcd("etcd's API").start
         url: str = await start(
-            self.nursery, self.member, self._host, address, self._protection, tls
+            self.nursery, self.member, self._host, address, self._protection, tls, advertise
         )
         return url
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 
@@ -13,7 +13,7 @@ from metadata.host.background import background
 from metadata.host.bootstrap import ensure_founded
 from metadata.host.client_connections import Connections, guests_of
 from metadata.host.member import LocalStore
-from metadata.host.peers import Peers
+from metadata.host.peers import Peers, checked_moves
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store import arguments
@@ -124,6 +124,7 @@ async def open_store(
     objects: Objects | None = None,
     tls: Tls | None = None,
     peer_secret: str = "",
+    moved: Mapping[str, str] | None = None,
 ) -> AsyncIterator[LocalStore]:
     """Run a member of a store. `peers` are the addresses of all members: the same for each.
 
@@ -136,6 +137,7 @@ async def open_store(
 
     `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
     Without `sync`, writes do not wait for the disk: a power loss may lose acknowledged ones.
+    `moved` has the new addresses by the old ones, for a start after a majority has moved.
     `objects` are for `metadata.syncobj`.
     """
     directory = arguments.path("directory", directory)
@@ -144,7 +146,7 @@ async def open_store(
         check_address(each)
     where = split(arguments.text_option("listen", listen) or address)
     timeout, limits = arguments.checked_timeout(timeout), checked_limits(limits)
-    sync = arguments.flag("sync", sync)
+    sync, moved = arguments.flag("sync", sync), checked_moves(moved)
     if objects is not None and not hasattr(objects, "captured"):
         raise arguments.wrong_type("objects", "the table of `metadata.syncobj`", objects)
     protection = Protection.of_member(secret, peer_secret, tls)
@@ -153,7 +155,7 @@ async def open_store(
     await ensure_founded(directory, address, peers, protection, where)
     peer_tls = protection if tls else None
     host = RaftHost(directory, listen=where, secret=protection.peer_secret, sync=sync, tls=peer_tls)
-    others = Peers(OsFileSystem(directory), host, address)
+    others = Peers(OsFileSystem(directory), host, address, moved)
     opened = _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
     async def begin(nursery: trio.Nursery) -> None:
@@ -168,6 +170,7 @@ async def open_store(
         try:
             await others.check_address(peers, opened.connections, store._write)
             nursery.start_soon(others.warn_if_moved, opened.member)
+            nursery.start_soon(others.record_move, opened.member, store._write)
             yield store
         finally:
             store.end()

@@ -9,9 +9,11 @@ import trio
 
 from metadata.host.client_connections import Connections, ask_once
 from metadata.input.text import hint
+from metadata.store.arguments import InvalidOption, wrong_type
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Founded, New
-from metadata.store.errors import Removed
+from metadata.store.errors import Removed, StoreError
 from metadata.store.member import Member
+from metadata.store.membership import check_address
 from metadata.store.operations import Operation, UpdateMember
 from metadata.store.state.members import Listed
 from raftlog.addresses import is_address, normal, split
@@ -27,6 +29,9 @@ log = get_logger()
 
 PATIENCE_S: Final = 2.0
 """Time without a leader after which this member asks whether it was removed."""
+RECORD_RETRY_S: Final = 5.0
+
+Write = Callable[[Operation], Awaitable[object]]
 
 
 def usable_addresses(members: Iterable[Listed], known: Mapping[int, str]) -> dict[int, str]:
@@ -44,11 +49,30 @@ def usable_addresses(members: Iterable[Listed], known: Mapping[int, str]) -> dic
     return found
 
 
+def checked_moves(given: object) -> dict[str, str]:
+    """The option `moved`: new addresses by old ones. Raises TypeError and Misconfigured."""
+    if not isinstance(given, Mapping | None):
+        raise wrong_type("moved", "a dict of new addresses by old ones", given)
+    pairs = [(normal(old), normal(new)) for old, new in (given or {}).items()]
+    for _, new in pairs:
+        check_address(new)
+    moves = {old: new for old, new in pairs if old != new}
+    if len({*moves, *moves.values()}) < 2 * len(moves):
+        raise InvalidOption(
+            "each member has to move to an address of its own, which no member had before: to "
+            "exchange addresses, move twice"
+        )
+    return moves
+
+
 class Peers:
     """The other members, as one member knows them."""
 
-    def __init__(self, fs: FileSystem, host: RaftHost, address: str) -> None:
-        """`address` is where this member was opened."""
+    def __init__(
+        self, fs: FileSystem, host: RaftHost, address: str, moved: Mapping[str, str] | None = None
+    ) -> None:
+        """`address` is where this member was opened. `moved` is from `checked_moves`."""
+        self._moved = moved or {}
         self._address = normal(address)
         self._changed = Wake()
         self.fs = fs
@@ -60,8 +84,8 @@ class Peers:
     def _set(self, addresses: Mapping[int, str]) -> None:
         for node in self._addresses.keys() - addresses.keys():
             self._host.forget_peer(node)
-        self._addresses = dict(addresses)
-        self._host.set_peers({node: split(address) for node, address in addresses.items()})
+        self._addresses = {node: self._moved.get(each, each) for node, each in addresses.items()}
+        self._host.set_peers({node: split(each) for node, each in self._addresses.items()})
 
     def changed(self, members: tuple[Listed, ...], last: int) -> None:
         """Update the members up to node id `last`. While this member catches up, later ones are
@@ -86,7 +110,7 @@ class Peers:
         self,
         peers: Sequence[str],
         connections: Connections,
-        write: Callable[[Operation], Awaitable[object]],
+        write: Write,
     ) -> None:
         """Raises Misconfigured if this member was opened where the others do not look for it. The
         only member of a store moves there."""
@@ -106,7 +130,8 @@ class Peers:
                 f"this is the directory of the member at {listed_at}, not {self._address}. To move "
                 f"it, first call `update_member` "
                 f"({hint('quorate meta member update', listed_at, self._address)}) "
-                "at a running member. To only bind another address, use `listen`"
+                "at a running member. If a majority has moved, open each with `moved` (--moved). "
+                "To only bind another address, use `listen`"
             )
 
     async def _ask_whether_moved(self, other: str, connections: Connections) -> None:
@@ -117,6 +142,23 @@ class Peers:
         if type(store) is Founded and Listed(*me, self._address) in store.members:
             self._was_listed_at = self._address
             self.changed(store.members, max(member.node for member in store.members))
+
+    async def record_move(self, member: Member, write: Write) -> None:
+        """Give the store this member's address of `moved`, as soon as there is a majority."""
+        former = [old for old, new in self._moved.items() if new == self._address]
+        while former:
+            current = trio.Event()
+            member.reads.confirm(current.set)
+            await current.wait()
+            if Listed(*member.me, former[0]) not in member.membership.listed:
+                return
+            try:
+                await write(UpdateMember(member.me.node, self._address))
+            except StoreError as error:
+                log.warning("this member's new address is not recorded yet", reason=str(error))
+                await trio.sleep(RECORD_RETRY_S)
+            else:
+                log.info("this member has moved", was=former[0], now=self._address)
 
     async def warn_if_moved(self, member: Member) -> None:
         """Log whenever the store lists this member at another address than the one it has."""

@@ -24,7 +24,14 @@ from raftlog import system
 from raftlog.addresses import split
 from raftlog.disk.bootstrap import found_with
 from raftlog.disk.fs import OsFileSystem
-from raftlog.disk.properties import DIRECTORY_ID_BYTES, Voter, mark_directory
+from raftlog.disk.properties import (
+    DIRECTORY_ID_BYTES,
+    LOCK_NAME,
+    DirectoryLock,
+    Voter,
+    mark_directory,
+)
+from raftlog.disk.properties import FILE_NAME as PROPERTIES
 from raftlog.errors import Misconfigured
 from raftlog.host.service import WAL_PART_BYTES, format_directory
 from raftlog.logs import get_logger
@@ -34,6 +41,9 @@ log = get_logger()
 
 SNAPSHOT = Kind("a snapshot", 32 * 1024 * MIB)
 """Four times the largest quota that etcd suggests."""
+DRAFT = ".restoring"
+NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
+"""What an empty directory may have: of a new file system, and of a restore that was interrupted."""
 
 
 async def save_parts(parts: AsyncIterable[bytes], path: Path) -> Saved:
@@ -84,33 +94,65 @@ def _replaceable(path: Path) -> Path:
 
 def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], address: str) -> None:
     """Create a new store from a snapshot file of a store or an etcd, with `directory` as its only
-    member.
+    member. That must not exist, or be empty.
 
     Its revisions start far above the saved ones, so that watchers of the old store get Compacted.
     Open it at `address`. This call blocks. Raises Misconfigured and OSError.
     """
     file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
     check_address(address)
-    if directory.exists():
-        raise Misconfigured(f"{directory} exists: a store can only be restored to a new directory")
+    _check_empty(directory)
     state = b"".join(_read(Path(file)).snapshot())
+    if directory.exists():
+        _restore_into(directory, state, address)
+        return
     draft = directory.with_name(f".{directory.name}.{os.getpid()}")
-    me = ReplicaId(1, os.urandom(DIRECTORY_ID_BYTES))
     try:
-        format_directory(draft, str(uuid4()), me, [Voter(*me, *split(address))])
-        mark_directory(OsFileSystem(draft), level_mark.VERSION)
-        found_with(
-            OsFileSystem(draft),
-            GROUP,
-            Configuration((me,)),
-            state,
-            part_bytes=WAL_PART_BYTES,
-            random=SystemRandom(),
-        )
+        _create(draft, state, address)
         draft.rename(directory)
     finally:
         shutil.rmtree(draft, ignore_errors=True)
     OsFileSystem(directory.parent).sync_directory("")
+
+
+def _check_empty(directory: Path) -> None:
+    if not directory.exists():
+        return
+    rule = "a store can only be restored to a new or an empty directory"
+    if not directory.is_dir():
+        raise Misconfigured(f"{directory} exists, and is no directory: {rule}")
+    if found := {*os.listdir(directory)} - {*NO_DATA}:
+        raise Misconfigured(f"{directory} exists, and has {min(found)}: {rule}")
+
+
+def _restore_into(directory: Path, state: bytes, address: str) -> None:
+    """A mount point cannot be replaced, so the files are moved into it. The write-ahead log comes
+    first and the properties last: no member starts with only the former."""
+    draft, fs = directory / DRAFT, OsFileSystem(directory)
+    with DirectoryLock(directory):
+        _check_empty(directory)
+        shutil.rmtree(draft, ignore_errors=True)
+        try:
+            _create(draft, state, address)
+            for name in ("wal", *sorted({*os.listdir(draft)} - {"wal", PROPERTIES}), PROPERTIES):
+                (draft / name).rename(directory / name)
+                fs.sync_directory("")
+        finally:
+            shutil.rmtree(draft, ignore_errors=True)
+
+
+def _create(directory: Path, state: bytes, address: str) -> None:
+    me = ReplicaId(1, os.urandom(DIRECTORY_ID_BYTES))
+    format_directory(directory, str(uuid4()), me, [Voter(*me, *split(address))])
+    mark_directory(OsFileSystem(directory), level_mark.VERSION)
+    found_with(
+        OsFileSystem(directory),
+        GROUP,
+        Configuration((me,)),
+        state,
+        part_bytes=WAL_PART_BYTES,
+        random=SystemRandom(),
+    )
 
 
 def _read(path: Path) -> StoreMachine:

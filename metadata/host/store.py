@@ -268,12 +268,17 @@ class Store(AuthMethods):
             stale = False
         return await save_parts(self._snapshot(stale), path)
 
-    async def serve_etcd(self, address: str | int, *, tls: Tls | bool = True) -> str:
+    async def serve_etcd(
+        self, address: str | int, *, tls: Tls | bool = True, advertise: str = ""
+    ) -> str:
         """Serve etcd's API, gRPC and JSON, until this store is closed; returns the URL.
 
         `address` is host:port, or a port on this machine's loopback interface. `tls` is True for
         that of the member, if it has any; False for none; or other certificates. Only members can
         do this (`metadata.open`), and it needs the extra `etcd` (docs/start/install.md).
+
+        `advertise` is the URL that the list of members gives to clients, if they do not reach this
+        member at `address` (containers, proxies).
         """
         raise TypeError("only a member serves etcd's API: call this on a store of `metadata.open`")
 

@@ -27,7 +27,7 @@ from metadata.settings.security import QUOTAS
 from metadata.settings.stored_data import STORED_DATA
 from metadata.settings.topics import INT32, INT64
 from metadata.settings.transactions import TRANSACTIONS
-from raftlog.addresses import normal
+from raftlog.addresses import client_url, normal
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
@@ -70,6 +70,10 @@ def _peer_address(text: str) -> str:
 
 def _optional_address(text: str) -> str:
     return _peer_address(text) if text else text
+
+
+def _optional_url(text: str) -> str:
+    return client_url(text) if text else text
 
 
 def _store_limit(name: str, default: int, least: int, meaning: str) -> ConfigDef:
@@ -278,6 +282,17 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "other clients of etcd. Its TLS settings have the prefix `listener.name.etcd.`. With "
         "`store.secret`, it must be a loopback address or require certificates. It needs "
         "the extra `etcd` (docs/start/install.md).",
+        kafka=False,
+    ),
+    ConfigDef(
+        "store.etcd.advertised.url",
+        ConfigType.STRING,
+        None,
+        Scope.BROKER,
+        Parsed(_optional_url, "http[s]://host:port, or empty for none"),
+        "The URL of this broker in the list of members that clients of etcd's API get. Defaults "
+        "to `store.etcd.listener`; if that is on all interfaces, with the host that other brokers "
+        "connect to.",
         kafka=False,
     ),
     ConfigDef(

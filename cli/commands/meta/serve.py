@@ -32,7 +32,7 @@ from cli.shared_options import (
 )
 from cli.stacks import write_on_request
 from cli.terminal.output import echo, emit_json, note
-from raftlog.addresses import is_loopback
+from raftlog.addresses import InvalidAddress, client_url, is_loopback
 
 if TYPE_CHECKING:
     from metadata import StoreLimits, Tls
@@ -142,10 +142,26 @@ def _ports_tls(given: dict[str, Any]) -> PortsTls:
     help="Another member of a new store. May be repeated.",
 )
 @click.option(
+    "--moved",
+    "moves",
+    multiple=True,
+    metavar="OLD=NEW",
+    help="A member has moved from this address to that one while the store was stopped. Give all "
+    "members all moves, for one start.",
+)
+@click.option(
     "--etcd",
     type=AddressText(port=2379),
     help="Also serve etcd's API at this address, gRPC and JSON, for etcdctl and other clients of "
     "etcd.",
+)
+@click.option(
+    "--advertise-client-url",
+    "advertise",
+    default="",
+    metavar="URL",
+    help="The URL that the list of members gives to clients of etcd's API, if they do not reach "
+    "this member at --etcd (containers, proxies).",
 )
 @click.option(
     "--metrics",
@@ -206,7 +222,9 @@ def serve(
     address: Address,
     listen: Address | None,
     peers: tuple[tuple[Address, ...], ...],
+    moves: tuple[str, ...],
     etcd: Address | None,
+    advertise: str,
     metrics: Address | None,
     quota_mib: float,
     history: int,
@@ -225,6 +243,8 @@ def serve(
     from raftlog import system
     from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
 
+    moved = _moved(moves)
+    _check_advertised(advertise, etcd)
     configure(log_format, "stderr")
     write_on_request()
     system.raise_descriptor_limit(DESCRIPTORS_MAX)  # half of them are for clients
@@ -233,19 +253,43 @@ def serve(
     )
     others = [str(each) for some in peers for each in some]
     try:
-        where = str(address), others, str(listen or address)
-        trio.run(_run, directory, where, limits, etcd, metrics, tls, output)
+        where = str(address), others, str(listen or address), moved
+        trio.run(_run, directory, where, limits, etcd, advertise, metrics, tls, output)
     except (Misconfigured, CorruptLog, MemberLost, NotAMember, Removed) as error:
         raise CommandFailed(f"{directory}: {error}", ExitCode.PRECONDITION) from error
     except (StoreError, DiskFailed, OSError) as error:
         raise CommandFailed(f"{directory}: {error}") from error
 
 
+def _moved(moves: tuple[str, ...]) -> dict[str, str]:
+    from metadata.host.peers import checked_moves
+    from raftlog.errors import Misconfigured
+
+    moved = dict([move.partition("=")[::2] for move in moves])
+    if len(moved) < len(moves) or not all(moved.values()):
+        raise click.BadParameter("write OLD=NEW, once for each member", param_hint="--moved")
+    try:
+        return checked_moves(moved)
+    except Misconfigured as error:
+        raise click.BadParameter(str(error), param_hint="--moved") from None
+
+
+def _check_advertised(url: str, etcd: Address | None) -> None:
+    if url and etcd is None:
+        raise click.UsageError("--advertise-client-url needs --etcd")
+    try:
+        if url:
+            client_url(url)
+    except InvalidAddress as error:
+        raise click.BadParameter(str(error), param_hint="--advertise-client-url") from None
+
+
 async def _run(
     directory: Path,
-    where: tuple[str, list[str], str],
+    where: tuple[str, list[str], str, dict[str, str]],
     limits: StoreLimits,
     etcd: Address | None,
+    advertise: str,
     metrics: Address | None,
     tls: PortsTls,
     output: str,
@@ -265,19 +309,24 @@ async def _run(
             async def watch(nursery: trio.Nursery) -> None:
                 nursery.start_soon(end)
 
-            address, peers, listen = where
+            address, peers, listen, moved = where
             member = open(
                 directory,
                 address,
                 peers,
                 listen=listen,
+                moved=moved,
                 limits=limits,
                 secret=os.environ.get(SECRET_VARIABLE, ""),
                 peer_secret=os.environ.get(PEER_SECRET_VARIABLE, ""),
                 tls=tls.own,
             )
             async with background(watch), member as store:
-                url = await store.serve_etcd(str(etcd), tls=tls.etcd or False) if etcd else None
+                url = (
+                    await store.serve_etcd(str(etcd), tls=tls.etcd or False, advertise=advertise)
+                    if etcd
+                    else None
+                )
                 monitoring = await store.serve_metrics(str(metrics)) if metrics else None
                 gc.freeze()  # scanning the modules would be half of every full collection
                 _announce(address, url, monitoring, output)

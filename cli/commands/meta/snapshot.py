@@ -88,7 +88,7 @@ def _save_directory(directory: Path, file: Path) -> Saved:
     "-d",
     required=True,
     type=UserPath(),
-    help="Data directory of the first member; must not exist.",
+    help="Data directory of the first member; new, or empty.",
 )
 @click.option(
     "--address",

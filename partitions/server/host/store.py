@@ -59,7 +59,11 @@ async def serve_store(
             guests = guests_of(store, cluster_id, mesh.run_pass, complaints, protection)
             nursery.start_soon(serve_guests, own, guests, connections_max)
         if etcd is not None:
-            from metadata.host.etcd import serve_etcd
+            from metadata.host.etcd import serve_etcd, url_of
 
-            about = (store, cluster_id, mesh.run_pass, complaints, tls.etcd, connections_max)
+            assert settings.store_etcd_listener is not None
+            url = settings.optional_text("store.etcd.advertised.url") or url_of(
+                etcd, store, settings.store_etcd_listener.host, tls.etcd
+            )
+            about = (store, cluster_id, url, mesh.run_pass, complaints, tls.etcd, connections_max)
             nursery.start_soon(serve_etcd, etcd, *about)

@@ -51,6 +51,7 @@ WRONG: dict[str, tuple[Any, ...]] = {
     "serve_etcd.address": (*NO_ADDRESS, -1, 65_536),
     "serve_metrics.address": (*NO_ADDRESS, -1, 65_536),
     "tls": (*NEVER, "no", 5),
+    "advertise": (*NO_TEXT, "a:1", "ftp://a:1", "http://a", "http://a:1/b", "http://0.0.0.0:1"),
     **dict.fromkeys(("file", "directory"), NO_PATH),
 }
 OF_OPTIONS = {
@@ -62,6 +63,7 @@ OF_OPTIONS = {
     "peer_secret": (*NO_TEXT, "\ud800"),
     "listen": (*NO_TEXT, "x", "[127.0.0..1]:1"),
     "sync": (*NO_FLAG, None),
+    "moved": (*NEVER, "a:1=b:1", {"a:1": "x"}, {"a:1": "b:1", "b:1": "a:1"}),
     "objects": (*NEVER, 5),
     "tls": (*NEVER, "no", 5, True),
     "password": NO_TEXT,

@@ -78,3 +78,15 @@ def test_only_members_serve_it(tmp_path: Path) -> None:
         pytest.raises(TypeError, match="member"),
     ):
         client.serve_etcd(0)
+
+
+@pytest.mark.parametrize("advertise", ["", "https://store.example:443"])
+def test_the_list_of_members_has_the_name_or_the_given_url(tmp_path: Path, advertise: str) -> None:
+    where = _address().replace("127.0.0.1", "localhost")
+    with metadata.blocking.open(tmp_path, _address(), sync=False) as store:
+        url = store.serve_etcd(where, advertise=advertise)
+        connection = HTTPConnection(where, timeout=PATIENCE_S)
+        connection.request("POST", "/v3/cluster/member/list", "{}")
+        (member,) = json.load(connection.getresponse())["members"]
+        connection.close()
+    assert member["clientURLs"] == [url] == [advertise or f"http://{where}"]

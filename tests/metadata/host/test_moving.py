@@ -11,6 +11,7 @@ from structlog.testing import capture_logs
 from metadata.host.opening import open_store
 from metadata.store.errors import InvalidRequest, NotAMember
 from raftlog.errors import Misconfigured
+from tests.metadata.host.processes import PATIENCE_S
 from tests.metadata.host.test_store import free_ports
 
 
@@ -76,3 +77,33 @@ async def test_one_of_several_moves_when_the_store_was_told(tmp_path) -> None:
         with pytest.raises(Misconfigured, match=f"the member at {new}"):
             async with open_store(tmp_path / "2", peers[2]):
                 pass
+
+
+async def test_all_members_move_while_they_are_stopped(tmp_path) -> None:
+    every = addresses(6)
+    old, new = every[:3], every[3:]
+
+    async def start(where: list[str], value: str, **options) -> None:
+        done = [trio.Event() for _ in where]
+
+        async def run(number: int) -> None:
+            async with open_store(tmp_path / str(number), where[number], where, **options) as store:
+                await store.put(f"{value}/{number}", "")
+                while await listed(store) != set(where):
+                    await store.count()  # it waits for what the others have written
+                assert await store.get(f"old/{number}")
+                done[number].set()
+                for each in done:
+                    await each.wait()
+
+        async with trio.open_nursery() as nursery:
+            for number in range(3):
+                nursery.start_soon(run, number)
+
+    with trio.fail_after(PATIENCE_S):
+        await start(old, "old")
+        with pytest.raises(Misconfigured, match="--moved"):
+            async with open_store(tmp_path / "0", new[0]):
+                pass
+        await start(new, "moved", moved=dict(zip(old, new, strict=True)))
+        await start(new, "new")

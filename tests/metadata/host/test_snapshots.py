@@ -10,7 +10,7 @@ import pytest
 
 from metadata.host.client import connect
 from metadata.host.opening import open_store
-from metadata.host.snapshots import restore
+from metadata.host.snapshots import DRAFT, restore
 from metadata.store.snapshots import GAP
 from raftlog.errors import Misconfigured
 from tests.metadata.host.test_store import free_ports
@@ -60,3 +60,19 @@ def test_what_cannot_be_restored_leaves_no_directory(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match="exists"):
         restore(file, tmp_path, "127.0.0.1:1")
     assert list(tmp_path.iterdir()) == [file]
+
+
+async def test_a_store_is_restored_into_an_empty_volume(tmp_path: Path) -> None:
+    address, volume = f"127.0.0.1:{free_ports(1)[0]}", tmp_path / "volume"
+    async with open_store(tmp_path / "old", address) as store:
+        await store.put("a", "1")
+        await store.save(tmp_path / "file")
+    for name in ("lost+found", f"{DRAFT}/wal"):
+        (volume / name).mkdir(parents=True)
+    mount = volume.stat().st_ino
+    restore(tmp_path / "file", volume, address)
+    assert (volume.stat().st_ino, (volume / DRAFT).exists()) == (mount, False)
+    with pytest.raises(Misconfigured, match="a new or an empty directory"):
+        restore(tmp_path / "file", volume, address)
+    async with open_store(volume, address) as store:
+        assert (await store.get("a")).value == b"1"
