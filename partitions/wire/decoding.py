@@ -57,9 +57,9 @@ def _repaired(data: Buffer) -> str:
 
 
 def _compact_length(data: Buffer, position: int) -> tuple[int, int]:
-    """A length plus one, as Java's int has it."""
+    """A length plus one. The length overflows as Java's int does."""
     value, position = read_uvarint(data, position)
-    return (value + 2**31) % 2**32 - 2**31, position
+    return (value - 1 + 2**31) % 2**32 - 2**31 + 1, position
 
 
 _SCOPE = {

@@ -43,8 +43,8 @@ WHAT_IT_IS = {
         framed(head(ApiKey.METADATA, 1) + b"\x7f\xff\xff\xff"),
         "METADATA|metadata",
     ),
-    "a compact array of 2^35 topics": (
-        framed(head(ApiKey.METADATA, 9) + b"\x00\xff\xff\xff\xff\x7f\x00"),
+    "a compact array of 2^31-2 topics": (
+        framed(head(ApiKey.METADATA, 9) + b"\x00\xff\xff\xff\xff\x07\x00"),
         "METADATA|metadata",
     ),
     "a body that ends too early": (

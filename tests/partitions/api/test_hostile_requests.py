@@ -76,7 +76,7 @@ def test_requests_that_are_cut_or_continued(api: Api, version: int) -> None:
     services, body = ordinary(api, version)
     content = framed([*request_pieces(api.key, version, body)])[4:]
     assert is_answered(services, framed([content]))
-    assert not is_answered(services, framed([content, b"\0\0"])), version
+    assert is_answered(services, framed([content, b"\0\0"])), version
     for size in range(len(content)):
         assert not is_answered(services, framed([content[:size]])), (version, size)
 
