@@ -8,7 +8,7 @@ from typing import Any
 
 from partitions.api.error_meanings import MEANINGS
 from partitions.api.registry import APIS, Api
-from partitions.api.rights import RIGHTS
+from partitions.api.rights import DELEGATION_TOKENS, RIGHTS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.generate import OLDER
@@ -29,14 +29,12 @@ log; only ApiVersions is then answered in version 0 (KIP-511).
 feature `metadata.version` in ApiVersions is at Kafka 4.4's level, for tools that derive the
 supported APIs from it; it cannot be changed, and nothing else depends on it.
 
-Not served and not listed below are StreamsGroupTopologyDescriptionUpdate (93) and
-UnregisterController (94), which Kafka has since 4.4.
+The advertised APIs and versions are those of a broker of Kafka 4.4, so tools that guess the release
+from them say so. APIs of missing features are answered as by a Kafka on which these are off.
 """
 
 BEYOND: dict[ApiKey, dict[int, str]] = {
     ApiKey.INIT_PRODUCER_ID: {6: "two-phase commit, which Kafka itself does not advertise yet"},
-    ApiKey.ADD_PARTITIONS_TO_TXN: dict.fromkeys((4, 5), "between Kafka's brokers"),
-    ApiKey.LIST_TRANSACTIONS: {2: "a regular expression, which could block the event loop"},
 }
 """Features of Kafka 4.4's versions above ours."""
 
@@ -53,29 +51,26 @@ WITHIN: dict[ApiKey, str] = {
     ApiKey.ADD_RAFT_VOTER: "always answered when the broker votes",
     ApiKey.UPDATE_FEATURES: "of `quorate.version` only; levels never fall",
     ApiKey.DESCRIBE_QUORUM: "of `__cluster_metadata` and `__store`, in [our terms](differences.md)",
+    ApiKey.ADD_PARTITIONS_TO_TXN: "4 and 5, which are meant for Kafka's brokers, refuse internal "
+    "topics",
+    ApiKey.LIST_TRANSACTIONS: "a pattern is refused if the ids have more than two million "
+    "characters, or more than 256 different ones",
+    ApiKey.ALTER_REPLICA_LOG_DIRS: "there is one directory, so nothing moves",
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: "refused, as by a Kafka without a plug-in",
+    ApiKey.UNREGISTER_CONTROLLER: "no controller is registered: voters are brokers",
+    **dict.fromkeys(DELEGATION_TOKENS, "refused, as by a Kafka without a key for tokens"),
+    **dict.fromkeys(SHARE_GROUP_STATES, "refused: only Kafka's brokers send it"),
 }
 """Differences from Kafka within the served versions."""
 
 _KAFKA_S_BROKERS = "between Kafka's brokers and controllers; quorate has its own protocol for them"
 
 ABSENT: dict[str, tuple[ApiKey, ...]] = {
-    "several log directories": (ApiKey.ALTER_REPLICA_LOG_DIRS,),
-    "delegation tokens": (
-        ApiKey.CREATE_DELEGATION_TOKEN,
-        ApiKey.RENEW_DELEGATION_TOKEN,
-        ApiKey.EXPIRE_DELEGATION_TOKEN,
-        ApiKey.DESCRIBE_DELEGATION_TOKEN,
-    ),
     "metrics that clients send (KIP-714)": (
         ApiKey.GET_TELEMETRY_SUBSCRIPTIONS,
         ApiKey.PUSH_TELEMETRY,
     ),
     _KAFKA_S_BROKERS: (
-        ApiKey.INITIALIZE_SHARE_GROUP_STATE,
-        ApiKey.READ_SHARE_GROUP_STATE,
-        ApiKey.WRITE_SHARE_GROUP_STATE,
-        ApiKey.DELETE_SHARE_GROUP_STATE,
-        ApiKey.READ_SHARE_GROUP_STATE_SUMMARY,
         ApiKey.VOTE,
         ApiKey.BEGIN_QUORUM_EPOCH,
         ApiKey.END_QUORUM_EPOCH,

@@ -248,6 +248,23 @@ MEANINGS: dict[E, Meaning] = {
         "offline, or a read took longer than `log.read.timeout.ms`.",
         "Free disk space; `quorate log dirs` and the broker's log name offline replicas.",
     ),
+    E.LOG_DIR_NOT_FOUND: Meaning(
+        "A replica should move to a directory that is not the broker's.",
+        "A broker has one directory: leave `log_dirs` out of the reassignment, or write `any`.",
+    ),
+    E.REPLICA_NOT_AVAILABLE: Meaning(
+        "A replica should move to a directory of a broker that does not have it yet.", _CLIENT
+    ),
+    E.DELEGATION_TOKEN_AUTH_DISABLED: Meaning(
+        "There are no delegation tokens.", "Use SCRAM, or tokens of OAUTHBEARER."
+    ),
+    E.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED: Meaning(
+        "A client without a login asks about delegation tokens.", "There are none anyway."
+    ),
+    E.CONTROLLER_ID_NOT_REGISTERED: Meaning(
+        "A controller should be unregistered, but voters are brokers.",
+        "Use `quorate cluster voters remove`, and `quorate broker remove`.",
+    ),
     E.NON_EMPTY_GROUP: Meaning(
         "The group cannot be deleted, nor its offsets, because it has members.",
         "Stop them first.",
@@ -316,7 +333,7 @@ MEANINGS: dict[E, Meaning] = {
         "Choose another one.",
     ),
     E.INVALID_REGULAR_EXPRESSION: Meaning(
-        "The regular expression of a subscription is not valid in RE2, or takes too long.",
+        "A regular expression is not valid in RE2, or takes too long.",
         "The message says which.",
     ),
     E.FENCED_INSTANCE_ID: Meaning(

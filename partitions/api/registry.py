@@ -1,7 +1,8 @@
 """The one list of all APIs this broker serves, with the versions it advertises.
 
-An API is listed only when it works: clients choose their behaviour by this list. The upper bounds
-are those of Kafka 4.4; before raising one, read the KIPs in between.
+Clients choose their behaviour by this list, and franz-go only names a broker's release if it is
+exactly that release's. So it is the list of Kafka 4.4, and the APIs of missing features are
+answered as by a Kafka on which these are off. Before raising a version, read the KIPs in between.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from partitions import wire
 from partitions.api.admin import (
     alter_configs,
+    alter_replica_log_dirs,
     describe_configs,
     describe_log_dirs,
     describe_quorum,
@@ -46,8 +48,9 @@ from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import Answer, R, RequestContext
 from partitions.api.security import acls, credentials, logins, quotas
+from partitions.api.security import delegation_tokens as tokens
 from partitions.api.security.services import SecurityServices
-from partitions.api.share_groups import acknowledge
+from partitions.api.share_groups import acknowledge, state_requests
 from partitions.api.share_groups import fetch as share_fetch
 from partitions.api.share_groups import members as share
 from partitions.api.share_groups import offsets as share_offsets
@@ -185,7 +188,7 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
     _api(
         ApiKey.TXN_OFFSET_COMMIT,
         0,
-        5,
+        6,
         offset_commit.commit_in_transaction,
         offset_commit.refuse_commit_in_transaction,
     ),
@@ -204,40 +207,49 @@ SHARE_GROUPS: list[Api[ShareServices]] = [
     ),
     _api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.alter),
     _api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, share_offsets.delete),
+    *[
+        _api(key, 0, last, state_requests.handle, state_requests.refuse)
+        for key, last in (
+            (ApiKey.INITIALIZE_SHARE_GROUP_STATE, 0),
+            (ApiKey.READ_SHARE_GROUP_STATE, 0),
+            (ApiKey.WRITE_SHARE_GROUP_STATE, 1),
+            (ApiKey.DELETE_SHARE_GROUP_STATE, 0),
+            (ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, 1),
+        )
+    ],
 ]
 STREAMS_GROUPS: list[Api[StreamsServices]] = [
-    # Version 1 is for plugins that store descriptions of topologies.
     _api(
         ApiKey.STREAMS_GROUP_HEARTBEAT,
         0,
-        0,
+        1,
         streams_heartbeat.handle,
         streams_heartbeat.HEARTBEATS.refuse,
     ),
-    _api(
-        ApiKey.STREAMS_GROUP_DESCRIBE,
-        0,
-        0,
-        streams.DESCRIPTIONS.handle,
-        streams.DESCRIPTIONS.refuse,
-    ),
+    _api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 1, streams.handle, streams.DESCRIPTIONS.refuse),
+    _api(ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, 0, 0, streams.update),
 ]
 TRANSACTIONS: list[Api[TransactionServices]] = [
     _api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
-    # Later versions are for brokers of Kafka, which send several transactions at once.
-    _api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3, partitions.add, partitions.refuse_add),
+    _api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 5, partitions.add, partitions.refuse_add),
     _api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets),
     _api(ApiKey.END_TXN, 0, 5, end_txn.handle),
     _api(ApiKey.WRITE_TXN_MARKERS, 1, 2, write_markers.handle, write_markers.refuse),
     _api(ApiKey.DESCRIBE_TRANSACTIONS, 0, 0, transactions.describe, transactions.refuse_describe),
-    # Version 2 has a pattern, which could take the broker any time to match.
-    _api(ApiKey.LIST_TRANSACTIONS, 0, 1, transactions.list_transactions),
+    _api(ApiKey.LIST_TRANSACTIONS, 0, 2, transactions.list_transactions),
 ]
 ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
     _api(ApiKey.DELETE_TOPICS, 1, 6, topics.delete, topics.refuse_delete),
     _api(ApiKey.DESCRIBE_CONFIGS, 1, 4, describe_configs.handle, describe_configs.refuse),
     _api(ApiKey.ALTER_CONFIGS, 0, 2, alter_configs.replace, alter_configs.refuse_replace),
+    _api(
+        ApiKey.ALTER_REPLICA_LOG_DIRS,
+        1,
+        2,
+        alter_replica_log_dirs.handle,
+        alter_replica_log_dirs.refuse,
+    ),
     _api(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, describe_log_dirs.handle, describe_log_dirs.refuse),
     _api(ApiKey.CREATE_PARTITIONS, 0, 3, topics.grow, topics.refuse_grow),
     _api(ApiKey.ELECT_LEADERS, 0, 2, elect_leaders.handle, elect_leaders.refuse),
@@ -255,6 +267,7 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.REMOVE_RAFT_VOTER, 0, 0, members.remove),
     _api(ApiKey.UPDATE_FEATURES, 0, 2, update_features.handle),
     _api(ApiKey.UNREGISTER_BROKER, 0, 0, members.unregister),
+    _api(ApiKey.UNREGISTER_CONTROLLER, 0, 0, members.unregister_controller),
     _api(ApiKey.LIST_CONFIG_RESOURCES, 0, 1, list_config_resources.handle),
 ]
 SECURITY: list[Api[SecurityServices]] = [
@@ -267,6 +280,10 @@ SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
     _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake),
     _api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
+    _api(ApiKey.CREATE_DELEGATION_TOKEN, 1, 3, tokens.handle, tokens.refuse_create),
+    _api(ApiKey.RENEW_DELEGATION_TOKEN, 1, 2, tokens.handle, tokens.refuse_renew),
+    _api(ApiKey.EXPIRE_DELEGATION_TOKEN, 1, 2, tokens.handle, tokens.refuse_expire),
+    _api(ApiKey.DESCRIBE_DELEGATION_TOKEN, 1, 3, tokens.handle),
 ]
 _OTHERS: list[Api[Any]] = [*DATA, *DISCOVERY, *TRANSACTIONS, *ADMIN, *SECURITY]
 _OTHERS += [*CONSUMER_GROUPS, *SHARE_GROUPS, *STREAMS_GROUPS]

@@ -11,6 +11,20 @@ from partitions.wire import ApiKey
 
 Right = tuple[Op, Kind]
 
+DELEGATION_TOKENS: Final = (
+    ApiKey.CREATE_DELEGATION_TOKEN,
+    ApiKey.RENEW_DELEGATION_TOKEN,
+    ApiKey.EXPIRE_DELEGATION_TOKEN,
+    ApiKey.DESCRIBE_DELEGATION_TOKEN,
+)
+SHARE_GROUP_STATES: Final = (
+    ApiKey.INITIALIZE_SHARE_GROUP_STATE,
+    ApiKey.READ_SHARE_GROUP_STATE,
+    ApiKey.WRITE_SHARE_GROUP_STATE,
+    ApiKey.DELETE_SHARE_GROUP_STATE,
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY,
+)
+
 RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     ApiKey.PRODUCE: ((Op.WRITE, Kind.TOPIC), (Op.WRITE, Kind.TRANSACTIONAL_ID)),
     ApiKey.FETCH: ((Op.READ, Kind.TOPIC),),
@@ -50,7 +64,11 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
         (Op.IDEMPOTENT_WRITE, Kind.CLUSTER),
         (Op.WRITE, Kind.TRANSACTIONAL_ID),
     ),
-    ApiKey.ADD_PARTITIONS_TO_TXN: ((Op.WRITE, Kind.TRANSACTIONAL_ID), (Op.WRITE, Kind.TOPIC)),
+    ApiKey.ADD_PARTITIONS_TO_TXN: (
+        (Op.WRITE, Kind.TRANSACTIONAL_ID),
+        (Op.WRITE, Kind.TOPIC),
+        (Op.CLUSTER_ACTION, Kind.CLUSTER),  # instead, from version 4 on
+    ),
     ApiKey.ADD_OFFSETS_TO_TXN: ((Op.WRITE, Kind.TRANSACTIONAL_ID), (Op.READ, Kind.GROUP)),
     ApiKey.END_TXN: ((Op.WRITE, Kind.TRANSACTIONAL_ID),),
     ApiKey.WRITE_TXN_MARKERS: ((Op.ALTER, Kind.CLUSTER),),
@@ -118,6 +136,11 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
         (Op.CREATE, Kind.TOPIC),
     ),
     ApiKey.STREAMS_GROUP_DESCRIBE: ((Op.DESCRIBE, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: ((Op.READ, Kind.GROUP),),
+    ApiKey.ALTER_REPLICA_LOG_DIRS: ((Op.ALTER, Kind.CLUSTER),),
+    ApiKey.UNREGISTER_CONTROLLER: ((Op.ALTER, Kind.CLUSTER),),
+    **dict.fromkeys(DELEGATION_TOKENS, ()),
+    **dict.fromkeys(SHARE_GROUP_STATES, ((Op.CLUSTER_ACTION, Kind.CLUSTER),)),
     ApiKey.API_VERSIONS: (),
 }
 """Lists omit topics and groups that the client may not describe. CreateTopics, ListGroups and

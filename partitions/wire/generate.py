@@ -2,8 +2,8 @@
 
 kio is needed here and in tests only; a broker never imports it. kio has one class per struct and
 version; differences between versions become version ranges, so that the files have every struct
-once. Versions newer than kio's are in `NEWER`, older ones in `OLDER`. A test checks that the files
-are up to date. Their types are written afterwards, by `stubgen`.
+once. Versions newer than kio's are in `NEWER` and `NEW_APIS`, older ones in `OLDER`. A test
+checks that the files are up to date. Their types are written afterwards, by `stubgen`.
 """
 
 from __future__ import annotations
@@ -33,33 +33,111 @@ Row = dict[str, Any]
 Structs = dict[str, dict[str, Row]]
 
 
+def _field(name: str, kind: str, version: int = 0, **more: Any) -> Row:
+    """A field that only `version` has."""
+    return {"name": name, "type": kind, "versions": [version, version], **more}
+
+
+def _optional(name: str, kind: str, version: int = 0) -> Row:
+    return _field(name, kind, version, nullable=[version, version], default=None)
+
+
+def _topology_description(version: int) -> dict[str, tuple[Row, ...]]:
+    """The structs of KIP-1331."""
+    node = "TopologyDescriptionNode"
+    return {
+        "TopologyDescription": (
+            _field("subtopologies", "[]TopologyDescriptionSubtopology", version),
+            _field("global_stores", "[]TopologyDescriptionGlobalStore", version),
+        ),
+        "TopologyDescriptionSubtopology": (
+            _field("subtopology_id", "string", version),
+            _field("nodes", f"[]{node}", version),
+        ),
+        node: (
+            _field("name", "string", version),
+            _field("node_type", "int8", version),
+            _field("source_topics", "[]string", version),
+            _optional("sink_topic", "string", version),
+            _field("stores", "[]string", version),
+            _field("successors", "[]string", version),
+        ),
+        "TopologyDescriptionGlobalStore": (
+            _field("source", node, version),
+            _field("processor", node, version),
+        ),
+    }
+
+
 NEWER: dict[str, dict[str, tuple[Row, ...]]] = {
     "api_versions": {
         "ApiVersionsRequest": (
-            {
-                "name": "cluster_id",
-                "type": "string",
-                "versions": [5, 5],
-                "nullable": [5, 5],
-                "default": None,
-            },
-            {"name": "node_id", "type": "int32", "versions": [5, 5], "default": -1},
+            _optional("cluster_id", "string", 5),
+            _field("node_id", "int32", 5, default=-1),
         )
     },
-    "delete_groups": {
-        "DeletableGroupResult": (
-            {
-                "name": "error_message",
-                "type": "string",
-                "versions": [3, 3],
-                "nullable": [3, 3],
-                "default": None,
-            },
+    "delete_groups": {"DeletableGroupResult": (_optional("error_message", "string", 3),)},
+    "streams_group_describe": {
+        "DescribedGroup": (
+            _optional("topology_description", "TopologyDescription", 1),
+            _field("topology_description_status", "int8", 1),
+            _optional("assignor_name", "string", 1),
+        ),
+        "StreamsGroupDescribeRequest": (_field("include_topology_description", "bool", 1),),
+        **_topology_description(1),
+    },
+    "streams_group_heartbeat": {
+        "StreamsGroupHeartbeatResponse": (
+            _field(
+                "acceptable_recovery_lag_v1",
+                "int64",
+                1,
+                default=-1,
+                after="task_offset_interval",
+                replaces="acceptable_recovery_lag",
+            ),
+            _field("topology_description_required", "bool", 1, after="warmup_tasks"),
         )
+    },
+    "txn_offset_commit": {
+        f"TxnOffsetCommit{side}Topic": (
+            _field("topic_id", "uuid", 6, after="name", replaces="name"),
+        )
+        for side in ("Request", "Response")
     },
 }
-"""One version of Kafka 4.4 above kio's last, by API: the fields that it adds to the ends of
-structs."""
+"""One version of Kafka 4.4 above kio's last, by API: its new structs, and the fields that it adds
+to the others. A field comes last, or `after` another; the one that it `replaces` ends before it."""
+
+_RESULT = (
+    _field("throttle_time", "int32"),
+    _field("error_code", "int16"),
+    _optional("error_message", "string"),
+)
+NEW_APIS: dict[int, tuple[str, dict[str, tuple[Row, ...]]]] = {
+    93: (
+        "streams_group_topology_description_update",
+        {
+            "StreamsGroupTopologyDescriptionUpdateRequest": (
+                _field("group_id", "string"),
+                _field("member_id", "string"),
+                _field("topology_epoch", "int32"),
+                _field("topology_description", "TopologyDescription"),
+            ),
+            **_topology_description(0),
+            "StreamsGroupTopologyDescriptionUpdateResponse": _RESULT,
+        },
+    ),
+    94: (
+        "unregister_controller",
+        {
+            "UnregisterControllerRequest": (_field("controller_id", "int32"),),
+            "UnregisterControllerResponse": _RESULT,
+        },
+    ),
+}
+"""The APIs of Kafka 4.4 that kio lacks, by key: the name, and the structs of version 0. The request
+comes first, and the response last."""
 
 
 class Older(NamedTuple):
@@ -102,8 +180,11 @@ def generate() -> dict[str, str]:
     from kio.schema.index import api_key_map, schema_name_map
 
     files, index = {}, []
-    for key, name in sorted(api_key_map.items()):
-        schema = _api(key, name, sorted(schema_name_map[name]))
+    schemas = [
+        _api(key, name, sorted(schema_name_map[name])) for key, name in sorted(api_key_map.items())
+    ]
+    for schema in (*schemas, *[_new_api(key, *api) for key, api in NEW_APIS.items()]):
+        key, name = schema["key"], schema["name"]
         files[name] = _render(schema)
         index.append([name, key, schema["first"], schema["last"], schema["flexible"]])
     for name in sorted(set(schema_name_map) - set(api_key_map.values())):
@@ -153,10 +234,29 @@ def _extend(structs: Structs, added: Mapping[str, tuple[Row, ...]], version: int
             for span in (row["versions"], row.get("nullable", [])):
                 if span and span[1] == version - 1:
                     span[1] = version
-    for struct in structs.keys() & added.keys():
-        for row in added[struct]:
+    for struct, new in added.items():
+        is_used = any(_mentions(rows, [struct]) for rows in structs.values())
+        for row in map(dict, new if is_used or struct in structs else ()):
             assert row["versions"][0] == version, f"kio has {row['name']} by now: remove it here"
-            structs[struct][row["name"]] = row
+            rows = structs.setdefault(struct, {})
+            if "replaces" in row:
+                rows[row.pop("replaces")]["versions"][1] = version - 1
+            position = list(rows).index(row.pop("after")) + 1 if "after" in row else len(rows)
+            _merge_field(rows, row, position)
+
+
+def _new_api(key: int, name: str, structs: Mapping[str, tuple[Row, ...]]) -> Row:
+    request, *_, response = structs
+    return {
+        "key": key,
+        "name": name,
+        "first": 0,
+        "last": 0,
+        "flexible": 0,
+        "request": request,
+        "response": response,
+        "structs": {struct: {row["name"]: row for row in rows} for struct, rows in structs.items()},
+    }
 
 
 def _extend_back(structs: Structs, older: Older, version: int) -> None:

@@ -8,7 +8,11 @@ from partitions.errors import ErrorCode, KafkaError
 
 
 def test_codes_and_retriability_are_kafka_s() -> None:
-    ours = {code.name.lower(): (code.value, code.retriable) for code in ErrorCode}
+    ours = {
+        code.name.lower(): (code.value, code.retriable)
+        for code in ErrorCode
+        if code <= max(KioErrorCode)
+    }
     theirs = {code.name: (int(code), code.retriable) for code in KioErrorCode}
     assert ours == theirs
 

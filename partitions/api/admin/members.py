@@ -4,10 +4,11 @@ UnregisterBroker (64) removes a stopped broker from the cluster."""
 from __future__ import annotations
 
 from metadata.quorum.controller_operations import ADD_VOTER, REMOVE_BROKER, REMOVE_VOTER
+from partitions import wire
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import A, Items, fail
-from partitions.errors import ErrorCode
+from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import add_raft_voter, remove_raft_voter, unregister_broker
 
@@ -55,6 +56,17 @@ def unregister(
     items = Items[unregister_broker.UnregisterBrokerResponse]()
     items.ask(body, {"node": request.broker_id}, f"broker:{request.broker_id}")
     return services.calls.forward(context, REMOVE_BROKER, {}, items, body, REMOVE_TIMEOUT_MS)
+
+
+def unregister_controller(
+    services: AdminServices,
+    context: RequestContext,
+    request: wire.unregister_controller.UnregisterControllerRequest,
+) -> wire.unregister_controller.UnregisterControllerResponse:
+    """Voters are only registered as brokers."""
+    services.access.require(context, Operation.ALTER, CLUSTER)
+    text = "there are no controllers beside the brokers: see `quorate broker remove`"
+    raise KafkaError(ErrorCode.CONTROLLER_ID_NOT_REGISTERED, text)
 
 
 def _forward(

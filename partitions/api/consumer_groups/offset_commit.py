@@ -16,6 +16,7 @@ from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import asked_topic
 from partitions.api.transactions.errors import shown
+from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.kinds import Classic
 from partitions.coordinators.groups.offsets import Committer, TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
@@ -37,6 +38,8 @@ TOPIC_ID_VERSION = 10
 """First version of OffsetCommit and OffsetFetch with topic ids (KIP-848)."""
 ADDS_OFFSETS_VERSION = 5
 """First version of TxnOffsetCommit that needs no AddOffsetsToTxn before it (KIP-890)."""
+TRANSACTION_TOPIC_ID_VERSION = 6
+"""First version of TxnOffsetCommit with topic ids, and with OffsetCommit's errors (KIP-1319)."""
 INT64_MAX = 2**63 - 1
 """The latest time that a record can hold. Clients use larger values to keep an offset for ever."""
 
@@ -222,10 +225,15 @@ def commit_in_transaction(
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
     wanted, answer = _Wanted(services, context), txn.TxnOffsetCommitResponsePartition
-    topics = []
+    topics, by_id = [], context.api_version >= TRANSACTION_TOPIC_ID_VERSION
     for asked in request.topics:
-        parts = wanted.read(asked.name, None, asked.partitions, -1, answer)
-        topics.append(txn.TxnOffsetCommitResponseTopic(name=asked.name, partitions=parts))
+        topic_id = asked.topic_id if by_id else None
+        parts = wanted.read(asked.name, topic_id, asked.partitions, -1, answer)
+        topics.append(
+            txn.TxnOffsetCommitResponseTopic(
+                name=asked.name, topic_id=asked.topic_id, partitions=parts
+            )
+        )
     adds = context.api_version >= ADDS_OFFSETS_VERSION
     producer = Producer(request.producer_id, request.producer_epoch)
     member = Committer(request.member_id, request.group_instance_id, request.generation_id)
@@ -235,6 +243,7 @@ def commit_in_transaction(
         last = coordinator.last_batch_of(producer)
 
         def done(error: ErrorCode) -> None:
+            error = _in_detail(coordinator, request, error) if by_id else error
             settled(shown(error, context.api_version, 4))
 
         def admitted(error: ErrorCode) -> None:
@@ -260,6 +269,18 @@ def commit_in_transaction(
     return when_written(services, context, begin, wanted.answers, response)
 
 
+def _in_detail(
+    coordinator: Coordinator, request: txn.TxnOffsetCommitRequest, error: ErrorCode
+) -> ErrorCode:
+    """The errors for which earlier versions have ILLEGAL_GENERATION."""
+    if error is not ErrorCode.ILLEGAL_GENERATION:
+        return error
+    group = coordinator.groups.get(request.group_id)
+    if group is not None:
+        return ErrorCode.STALE_MEMBER_EPOCH if group.has_epoch(request.member_id) else error
+    return error if coordinator.get(request.group_id, Classic) else ErrorCode.GROUP_ID_NOT_FOUND
+
+
 def refuse_commit_in_transaction(
     context: RequestContext, request: txn.TxnOffsetCommitRequest, error: KafkaError
 ) -> txn.TxnOffsetCommitResponse:
@@ -268,6 +289,7 @@ def refuse_commit_in_transaction(
         topics=[
             txn.TxnOffsetCommitResponseTopic(
                 name=topic.name,
+                topic_id=topic.topic_id,
                 partitions=[
                     txn.TxnOffsetCommitResponsePartition(
                         partition_index=part.partition_index, error_code=error.code.value

@@ -1,6 +1,6 @@
 """Reads regular expressions in the syntax of RE2, as Kafka's library RE2/J does.
 
-They are only matched with names of topics, so a class is the set of its characters in `ALPHABET`.
+They are only matched with known names, so a class is the set of its characters in their alphabet.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "._-")
+"""That of topics."""
 WORD: Final = ALPHABET - {".", "-"}
 REPETITIONS_MAX: Final = 1000
 """In one pair of braces."""
@@ -46,20 +47,25 @@ Node = frozenset[str] | str | Sequence | Alternatives | Repetition
 
 _LETTERS: Final = frozenset(string.ascii_letters)
 _NONE: Final = frozenset[str]()
-_PERL: Final = {"d": frozenset(string.digits), "s": _NONE, "w": WORD}
+_PERL: Final = {"d": frozenset(string.digits), "s": frozenset("\t\n\f\r "), "w": WORD}
 _POSIX: Final = {
-    **dict.fromkeys(("ascii", "graph", "print"), ALPHABET),
-    **dict.fromkeys(("blank", "cntrl", "space"), _NONE),
+    "ascii": frozenset(map(chr, range(128))),
+    "blank": frozenset("\t "),
+    "cntrl": frozenset(map(chr, (*range(32), 127))),
+    "graph": frozenset(map(chr, range(33, 127))),
+    "print": frozenset(map(chr, range(32, 127))),
+    "space": frozenset(string.whitespace),
     "alnum": WORD - {"_"},
     "alpha": _LETTERS,
     "digit": frozenset(string.digits),
     "lower": frozenset(string.ascii_lowercase),
-    "punct": frozenset("._-"),
+    "punct": frozenset(string.punctuation),
     "upper": frozenset(string.ascii_uppercase),
     "word": WORD,
     "xdigit": frozenset(string.hexdigits),
 }
-_SCRIPTS: Final = {"Any": ALPHABET, "Latin": _LETTERS, "Common": ALPHABET - _LETTERS}
+_SCRIPTS: Final = {"Latin": _LETTERS, "Common": _POSIX["ascii"] - _LETTERS}
+"""Their characters in ASCII."""
 _CATEGORY: Final = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?")
 _FOLDED: Final = {"\u017f": "s", "\u212a": "k"}
 """Other characters that are a letter of ASCII if case is ignored."""
@@ -79,9 +85,9 @@ _CHARACTER: Final = re.compile(
 )
 
 
-def parse(pattern: str) -> tuple[Node, set[frozenset[str]]]:
+def parse(pattern: str, alphabet: frozenset[str] = ALPHABET) -> tuple[Node, set[frozenset[str]]]:
     """The expression, and all sets of characters in it. Raises ValueError."""
-    parser = _Parser(pattern)
+    parser = _Parser(pattern, alphabet)
     return parser.parse(), parser.sets
 
 
@@ -97,8 +103,9 @@ class _Group:
 
 
 class _Parser:
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, alphabet: frozenset[str]) -> None:
         self._text = text
+        self._alphabet = alphabet
         self._at = 0
         self._groups = [_Group(ignores_case=False)]
         self._names: set[str] = set()
@@ -140,11 +147,11 @@ class _Parser:
             self._structure()
             return []
         if found := self._take(_ASSERTION):
-            return [found[1] or {"^": "A", "$": "z"}[found[0]]]  # names have no line breaks
+            return [found[1] or {"^": "A", "$": "z"}[found[0]]]  # a name is one line
         if found := self._take(_QUOTED):
             sets = [self._set(each) for each in found[1]]
         elif self._skip("."):
-            sets = [ALPHABET]
+            sets = [self._alphabet - {"\n"}]
         elif self._skip("["):
             sets = [self._class()]
         else:
@@ -183,7 +190,7 @@ class _Parser:
                 raise ValueError("a class has no end")
             members |= self._class_member()
             first = False
-        return ALPHABET - members if negated else members
+        return self._alphabet - members if negated else members
 
     def _class_member(self) -> frozenset[str]:
         if self._text.find(":]", self._at) > 0 and (found := self._take(_POSIX_NAMED)):
@@ -199,7 +206,7 @@ class _Parser:
         high = self._character()
         if high < low:
             raise ValueError(f"the range from {low!r} to {high!r} is empty")
-        return self._set([each for each in (*ALPHABET, *_FOLDED) if low <= each <= high])
+        return self._set([each for each in (*self._alphabet, *_FOLDED) if low <= each <= high])
 
     def _named(self) -> frozenset[str] | None:
         """Read a class such as `\\d` or `\\p{Lu}`, if one follows."""
@@ -209,7 +216,8 @@ class _Parser:
         perl, letter, caret, name, short = found.groups("")
         if perl:
             return self._set(_PERL[perl.lower()], negated=perl.isupper())
-        return self._set(_unicode_class(name or short), negated=(letter == "P") != bool(caret))
+        members = _unicode_class(name or short, self._alphabet)
+        return self._set(members, negated=(letter == "P") != bool(caret))
 
     def _character(self) -> str:
         found = self._take(_CHARACTER)
@@ -226,9 +234,10 @@ class _Parser:
     def _set(self, members: Iterable[str], *, negated: bool = False) -> frozenset[str]:
         text = "".join(members)
         if self._groups[-1].ignores_case:
-            text = "".join([each if each.isascii() else _FOLDED.get(each, "") for each in text])
-            text += text.swapcase()
-        return ALPHABET.difference(text) if negated else ALPHABET.intersection(text)
+            text += "".join([_FOLDED.get(each, "") for each in text])
+            others = [(each, each.swapcase()) for each in text]
+            text += "".join([b for a, b in others if len(b) == 1 and a.isascii() == b.isascii()])
+        return self._alphabet.difference(text) if negated else self._alphabet.intersection(text)
 
 
 def _counts(repeat: re.Match[str]) -> tuple[int, int | None]:
@@ -241,12 +250,19 @@ def _counts(repeat: re.Match[str]) -> tuple[int, int | None]:
     return low, None if comma and not most else high
 
 
-def _unicode_class(name: str) -> Iterable[str]:
+def _unicode_class(name: str, alphabet: frozenset[str]) -> Iterable[str]:
+    if name == "Any":
+        return alphabet
     if _CATEGORY.fullmatch(name):
-        return [each for each in ALPHABET if unicodedata.category(each).startswith(name)]
+        return [each for each in alphabet if unicodedata.category(each).startswith(name)]
     if name not in _SCRIPTS and not _is_script(name):
         raise ValueError(f"Unicode has no category or script {name[:80]!r}")
-    return _SCRIPTS.get(name, _NONE)
+    members = list(_SCRIPTS.get(name, _NONE))
+    if beyond_ascii := "".join(alphabet - _POSIX["ascii"]):
+        import regex
+
+        members += regex.findall(rf"\p{{Script={name}}}", beyond_ascii)
+    return members
 
 
 def _is_script(name: str) -> bool:

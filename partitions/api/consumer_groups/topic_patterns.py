@@ -1,4 +1,4 @@
-"""Matches the regular expressions of subscriptions with the names of topics.
+"""Matches the regular expressions of subscriptions with the names of topics, and others with ids.
 
 As in RE2 there is no backtracking: an automaton reads each name once. Its states are made when a
 name first needs them, and repetitions are counted instead of written out. The steps for making
@@ -29,6 +29,9 @@ PATTERN_CHARACTERS_MAX: Final = 8_000
 STEPS_MAX: Final = 50_000
 """For all topics, besides what an ordinary pattern needs. A step takes a few microseconds."""
 STEPS_PER_TOPIC: Final = 10
+ID_CHARACTERS_MAX: Final = 2_000_000
+ALPHABET_MAX: Final = 256
+"""The characters of all ids that are matched at once, and how many different ones."""
 _LOOKUPS_PER_STEP: Final = 8
 _EDGE: Final = ""
 """In the place of a character: the start or the end of a name."""
@@ -37,14 +40,31 @@ _MATCHED: Final = -1
 
 
 def matching(pattern: str, names: Collection[str]) -> list[str]:
-    """The names that match as a whole. KafkaError: the pattern is not valid, or takes too long."""
+    """The topics that match as a whole. KafkaError: the pattern is not valid, or takes too long."""
+    return _matching("subscribed_topic_regex", pattern, names, ALPHABET)
+
+
+def matching_ids(field: str, pattern: str, ids: Collection[str]) -> list[str]:
+    """The same for names that may have any characters. `field` has the pattern."""
+    if sum(map(len, ids)) <= ID_CHARACTERS_MAX:
+        alphabet = ALPHABET.union(*ids)
+        if len(alphabet) <= ALPHABET_MAX:
+            return _matching(field, pattern, ids, alphabet)
+    reason = f"{field}: there are too many ids for a pattern, or they have too many characters"
+    raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, reason)
+
+
+def _matching(
+    field: str, pattern: str, names: Collection[str], alphabet: frozenset[str]
+) -> list[str]:
     try:
         if len(pattern) > PATTERN_CHARACTERS_MAX:
             raise ValueError(f"it has more than {PATTERN_CHARACTERS_MAX} characters")
-        automaton = _Automaton(*parse(pattern), STEPS_MAX + STEPS_PER_TOPIC * len(names))
+        steps = STEPS_MAX + STEPS_PER_TOPIC * len(names)
+        automaton = _Automaton(*parse(pattern, alphabet), steps, alphabet)
         return [name for name in names if automaton.matches(name)]
     except ValueError as error:
-        reason = f"subscribed_topic_regex: {error}"
+        reason = f"{field}: {error}"
         raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, reason) from error
 
 
@@ -59,9 +79,11 @@ class _State(NamedTuple):
 
 
 class _Automaton:
-    def __init__(self, expression: Node, sets: Iterable[frozenset[str]], steps: int) -> None:
+    def __init__(
+        self, expression: Node, sets: Iterable[frozenset[str]], steps: int, alphabet: frozenset[str]
+    ) -> None:
         self._steps = steps
-        self._alike = _representatives([WORD, *sets])
+        self._alike = _representatives([WORD, *sets], alphabet)
         self._positions: list[tuple[Node, int, int]] = []
         """A node, how many of its items or repetitions are done, and the position after it."""
         self._position_numbers: dict[tuple[Node, int, int], int] = {}
@@ -154,11 +176,11 @@ class _Automaton:
             raise ValueError("it takes too long: avoid large counts of repetitions")
 
 
-def _representatives(sets: list[frozenset[str]]) -> dict[str, str]:
+def _representatives(sets: list[frozenset[str]], alphabet: frozenset[str]) -> dict[str, str]:
     """For each character, the first one that is in the same sets."""
     first: dict[tuple[bool, ...], str] = {}
     found = {_EDGE: _EDGE}
-    for character in sorted(ALPHABET):
+    for character in sorted(alphabet):
         found[character] = first.setdefault(tuple([character in each for each in sets]), character)
     return found
 

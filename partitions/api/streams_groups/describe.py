@@ -1,4 +1,5 @@
-"""StreamsGroupDescribe (89): the topology and the members of streams groups, for operators."""
+"""StreamsGroupDescribe (89): the topology and the members of streams groups, for operators; and
+StreamsGroupTopologyDescriptionUpdate (93)."""
 
 from __future__ import annotations
 
@@ -6,18 +7,52 @@ from collections.abc import Iterable
 
 from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.descriptions import Descriptions
+from partitions.api.framework.context import RequestContext
+from partitions.api.streams_groups.services import StreamsServices
 from partitions.coordinators.groups.assigned.members import Member
 from partitions.coordinators.groups.kinds import Streams
 from partitions.coordinators.groups.streams.requests import Instance
 from partitions.coordinators.groups.streams.tasks import Role, Tasks, by_subtopology
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
+from partitions.errors import ErrorCode, KafkaError
+from partitions.security import Operation, group_resource
 from partitions.wire import streams_group_describe as described
+from partitions.wire import streams_group_topology_description_update as updates
+
+ASSIGNOR = "sticky"
+NOT_STORED = 1
+"""The status of a description of the topology. Kafka only has them with a plug-in (KIP-1331)."""
+
+
+def handle(
+    services: StreamsServices,
+    context: RequestContext,
+    request: described.StreamsGroupDescribeRequest,
+) -> described.StreamsGroupDescribeResponse:
+    """Each group, or its error."""
+    response = DESCRIPTIONS.handle(services, context, request)
+    for group in response.groups:
+        if request.include_topology_description and not group.error_code:
+            group.topology_description_status = NOT_STORED
+    return response
+
+
+def update(
+    services: StreamsServices,
+    context: RequestContext,
+    request: updates.StreamsGroupTopologyDescriptionUpdateRequest,
+) -> updates.StreamsGroupTopologyDescriptionUpdateResponse:
+    """Members only send a description when a heartbeat asks for one, and none does."""
+    services.access.require(context, Operation.READ, group_resource(request.group_id))
+    raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, "descriptions of topologies are not stored")
 
 
 def _described(image: MetadataImage, group: Streams) -> described.DescribedGroup:
     machine = group.machine
     members = [_member(member, machine.target(member)) for member in machine.members.values()]
-    return described.DescribedGroup(topology=_topology(image, machine.topology), members=members)
+    return described.DescribedGroup(
+        topology=_topology(image, machine.topology), members=members, assignor_name=ASSIGNOR
+    )
 
 
 def _topology(image: MetadataImage, topology: Topology) -> described.Topology:

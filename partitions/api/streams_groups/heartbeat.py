@@ -39,6 +39,8 @@ from partitions.wire import streams_group_heartbeat as beats
 
 TASK_OFFSETS_MS = 60_000
 """How often members report the offsets of their tasks: Kafka's default."""
+RECOVERY_LAG = 10_000
+"""The lag up to which members count a task as warmed up: Kafka's default."""
 
 
 def handle(
@@ -190,6 +192,8 @@ def _fill(
     if answer.missing:
         created = services.streams_topics.create(context, seen, answer.missing)
     response.task_offset_interval = TASK_OFFSETS_MS if answer.epoch >= JOINS else 0
+    if answer.epoch >= JOINS:
+        response.acceptable_recovery_lag_v1 = RECOVERY_LAG
     response.status = [
         beats.Status(
             status_code=code.value,

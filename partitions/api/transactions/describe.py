@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from partitions import wire
+from partitions.api.consumer_groups.topic_patterns import matching_ids
 from partitions.api.framework.context import RequestContext
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.coordinator import State
@@ -100,6 +101,9 @@ def list_transactions(
         if (not request.state_filters or known.status in states)
         and services.access.is_allowed(context, Operation.DESCRIBE, transaction_resource(name))
     ]
+    if pattern := request.transactional_id_pattern:
+        by_id = {each.transactional_id: each for each in found}
+        found = [by_id[name] for name in matching_ids("transactional_id_pattern", pattern, by_id)]
     return wire.list_transactions.ListTransactionsResponse(
         error_code=0,
         unknown_state_filters=[

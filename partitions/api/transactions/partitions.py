@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 from partitions import wire
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
@@ -10,52 +12,97 @@ from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
-from partitions.security import Operation, group_resource, topic_resource, transaction_resource
+from partitions.security import (
+    CLUSTER,
+    Operation,
+    group_resource,
+    topic_resource,
+    transaction_resource,
+)
+from partitions.wire import add_partitions_to_txn as adding
 
 TIMEOUT_US = 5_000_000
 FENCED_VERSION = 2
 """First version of both with PRODUCER_FENCED."""
 ABORTABLE_VERSION = 4
+ADDING_ABORTABLE_VERSION = 5
+"""The first versions of AddOffsetsToTxn and of AddPartitionsToTxn with TRANSACTION_ABORTABLE."""
+BROKERS_VERSION = 4
+"""From here on, AddPartitionsToTxn has several transactions, and is meant for Kafka's brokers."""
 
 
 def add(
     services: TransactionServices,
     context: RequestContext,
-    request: wire.add_partitions_to_txn.AddPartitionsToTxnRequest,
-) -> Answer[wire.add_partitions_to_txn.AddPartitionsToTxnResponse]:
-    """Add partitions: all, or none if there is an error with one."""
-    name = request.v3_and_below_transactional_id
-    services.access.require(context, Operation.WRITE, transaction_resource(name))
-    coordinator = services.transactions.find(name)
+    request: adding.AddPartitionsToTxnRequest,
+) -> Answer[adding.AddPartitionsToTxnResponse]:
+    """Add the partitions of each transaction: all, or none if there is an error with one."""
+    gather: Gather[adding.AddPartitionsToTxnResponse] = Gather()
+    if context.api_version >= BROKERS_VERSION:
+        services.access.require(context, Operation.CLUSTER_ACTION, CLUSTER)
+        results = [
+            adding.AddPartitionsToTxnResult(
+                transactional_id=each.transactional_id,
+                topic_results=_add(services, context, each, gather),
+            )
+            for each in request.transactions
+        ]
+        body = adding.AddPartitionsToTxnResponse(results_by_transaction=results)
+    else:
+        one = adding.AddPartitionsToTxnTransaction(
+            transactional_id=request.v3_and_below_transactional_id,
+            producer_id=request.v3_and_below_producer_id,
+            producer_epoch=request.v3_and_below_producer_epoch,
+            topics=request.v3_and_below_topics,
+        )
+        resource = transaction_resource(one.transactional_id)
+        services.access.require(context, Operation.WRITE, resource)
+        topics = _add(services, context, one, gather)
+        body = adding.AddPartitionsToTxnResponse(results_by_topic_v3_and_below=topics)
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+def _add(
+    services: TransactionServices,
+    context: RequestContext,
+    wanted: adding.AddPartitionsToTxnTransaction,
+    gather: Gather[adding.AddPartitionsToTxnResponse],
+) -> list[adding.AddPartitionsToTxnTopicResult]:
+    """The results of one transaction, which are final when `gather` is complete."""
+    name, version = wanted.transactional_id, context.api_version
+    try:
+        coordinator = services.transactions.find(name)
+    except KafkaError as error:
+        code = error.code
+        return _results(wanted.topics, lambda place: code)
     faults = {
         (topic.name, number): _fault(services, context, topic.name, number)
-        for topic in request.v3_and_below_topics
+        for topic in wanted.topics
         for number in topic.partitions
     }
     if any(faults.values()):
-        return _body(
-            request, {k: v or ErrorCode.OPERATION_NOT_ATTEMPTED for k, v in faults.items()}
-        )
-    producer = Producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch)
-    body = _body(request, dict.fromkeys(faults, OPEN))
-    gather: Gather[wire.add_partitions_to_txn.AddPartitionsToTxnResponse] = Gather()
+        return _results(wanted.topics, lambda at: faults[at] or ErrorCode.OPERATION_NOT_ATTEMPTED)
+    results = _results(wanted.topics, lambda place: OPEN)
 
     def done(error: ErrorCode) -> None:
-        error = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
-        for topic in body.results_by_topic_v3_and_below:
+        error = shown(error, version, ADDING_ABORTABLE_VERSION, FENCED_VERSION)
+        for topic in results:
             for part in topic.results_by_partition:
                 part.partition_error_code = error.value
         gather.arrived()
 
     gather.expect()
-    coordinator.add_partitions(name, producer, faults, guarded(context, done))
-    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+    act = coordinator.check_partitions if wanted.verify_only else coordinator.add_partitions
+    act(name, Producer(wanted.producer_id, wanted.producer_epoch), faults, guarded(context, done))
+    return results
 
 
 def _fault(
     services: TransactionServices, context: RequestContext, name: str, number: int
 ) -> ErrorCode:
-    allowed = services.access.may_access(context, Operation.WRITE, topic_resource(name))
+    allowed = context.api_version >= BROKERS_VERSION or services.access.may_access(
+        context, Operation.WRITE, topic_resource(name)
+    )
     if not allowed or name in INTERNAL_TOPICS:
         return ErrorCode.TOPIC_AUTHORIZATION_FAILED
     topic = services.image().topic(name)
@@ -64,36 +111,32 @@ def _fault(
     return ErrorCode.NONE
 
 
-def _body(
-    request: wire.add_partitions_to_txn.AddPartitionsToTxnRequest,
-    errors: dict[tuple[str, int], ErrorCode],
-) -> wire.add_partitions_to_txn.AddPartitionsToTxnResponse:
-    return wire.add_partitions_to_txn.AddPartitionsToTxnResponse(
-        results_by_topic_v3_and_below=[
-            wire.add_partitions_to_txn.AddPartitionsToTxnTopicResult(
-                name=topic.name,
-                results_by_partition=[
-                    wire.add_partitions_to_txn.AddPartitionsToTxnPartitionResult(
-                        partition_index=number,
-                        partition_error_code=errors[topic.name, number].value,
-                    )
-                    for number in topic.partitions
-                ],
-            )
-            for topic in request.v3_and_below_topics
-        ]
-    )
+def _results(
+    topics: Sequence[adding.AddPartitionsToTxnTopic], error: Callable[[tuple[str, int]], ErrorCode]
+) -> list[adding.AddPartitionsToTxnTopicResult]:
+    return [
+        adding.AddPartitionsToTxnTopicResult(
+            name=topic.name,
+            results_by_partition=[
+                adding.AddPartitionsToTxnPartitionResult(
+                    partition_index=number, partition_error_code=error((topic.name, number)).value
+                )
+                for number in topic.partitions
+            ],
+        )
+        for topic in topics
+    ]
 
 
 def refuse_add(
-    context: RequestContext,
-    request: wire.add_partitions_to_txn.AddPartitionsToTxnRequest,
-    error: KafkaError,
-) -> wire.add_partitions_to_txn.AddPartitionsToTxnResponse:
-    """The error for every partition."""
-    code = shown(error.code, context.api_version, ABORTABLE_VERSION, FENCED_VERSION)
-    topics = request.v3_and_below_topics
-    return _body(request, {(t.name, number): code for t in topics for number in t.partitions})
+    context: RequestContext, request: adding.AddPartitionsToTxnRequest, error: KafkaError
+) -> adding.AddPartitionsToTxnResponse:
+    """The error for every partition, or in later versions for the request."""
+    code = shown(error.code, context.api_version, ADDING_ABORTABLE_VERSION, FENCED_VERSION)
+    results = _results(request.v3_and_below_topics, lambda place: code)
+    return adding.AddPartitionsToTxnResponse(
+        error_code=code.value, results_by_topic_v3_and_below=results
+    )
 
 
 def add_offsets(

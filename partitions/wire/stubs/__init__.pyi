@@ -93,11 +93,13 @@ from . import snapshot_footer_record as snapshot_footer_record
 from . import snapshot_header_record as snapshot_header_record
 from . import streams_group_describe as streams_group_describe
 from . import streams_group_heartbeat as streams_group_heartbeat
+from . import streams_group_topology_description_update as streams_group_topology_description_update
 from . import streams_records as streams_records
 from . import sync_group as sync_group
 from . import transaction_records as transaction_records
 from . import txn_offset_commit as txn_offset_commit
 from . import unregister_broker as unregister_broker
+from . import unregister_controller as unregister_controller
 from . import update_features as update_features
 from . import update_raft_voter as update_raft_voter
 from . import vote as vote

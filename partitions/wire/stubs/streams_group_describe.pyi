@@ -1,10 +1,11 @@
-# Written by `python -m partitions.wire.stubgen`; do not edit. Versions 0-0.
+# Written by `python -m partitions.wire.stubgen`; do not edit. Versions 0-1.
 from collections.abc import Sequence
 from partitions.wire.messages import Message, Records, Request, Response
 
 class StreamsGroupDescribeRequest(Request[StreamsGroupDescribeResponse]):
     group_ids: Sequence[str] = ...
     include_authorized_operations: bool = ...
+    include_topology_description: bool = ...  # 1-1
 
 class StreamsGroupDescribeResponse(Response):
     throttle_time: int = ...
@@ -20,6 +21,9 @@ class DescribedGroup(Message):
     topology: Topology | None = ...
     members: Sequence[Member] = ...
     authorized_operations: int = ...
+    topology_description: TopologyDescription | None = ...  # 1-1
+    topology_description_status: int = ...  # 1-1
+    assignor_name: str | None = ...  # 1-1
 
 class Topology(Message):
     epoch: int = ...
@@ -76,3 +80,23 @@ class Assignment(Message):
 class TaskIds(Message):
     subtopology_id: str = ...
     partitions: Sequence[int] = ...
+
+class TopologyDescription(Message):
+    subtopologies: Sequence[TopologyDescriptionSubtopology] = ...  # 1-1
+    global_stores: Sequence[TopologyDescriptionGlobalStore] = ...  # 1-1
+
+class TopologyDescriptionSubtopology(Message):
+    subtopology_id: str = ...  # 1-1
+    nodes: Sequence[TopologyDescriptionNode] = ...  # 1-1
+
+class TopologyDescriptionNode(Message):
+    name: str = ...  # 1-1
+    node_type: int = ...  # 1-1
+    source_topics: Sequence[str] = ...  # 1-1
+    sink_topic: str | None = ...  # 1-1
+    stores: Sequence[str] = ...  # 1-1
+    successors: Sequence[str] = ...  # 1-1
+
+class TopologyDescriptionGlobalStore(Message):
+    source: TopologyDescriptionNode | None = ...  # 1-1
+    processor: TopologyDescriptionNode | None = ...  # 1-1

@@ -1,4 +1,4 @@
-# Written by `python -m partitions.wire.stubgen`; do not edit. Versions 0-5.
+# Written by `python -m partitions.wire.stubgen`; do not edit. Versions 0-6.
 from collections.abc import Sequence
 from partitions.wire.messages import Message, Records, Request, Response
 
@@ -7,19 +7,20 @@ class TxnOffsetCommitRequest(Request[TxnOffsetCommitResponse]):
     group_id: str = ...
     producer_id: int = ...
     producer_epoch: int = ...
-    generation_id: int = ...  # 3-5
-    member_id: str = ...  # 3-5
-    group_instance_id: str | None = ...  # 3-5
+    generation_id: int = ...  # 3-6
+    member_id: str = ...  # 3-6
+    group_instance_id: str | None = ...  # 3-6
     topics: Sequence[TxnOffsetCommitRequestTopic] = ...
 
 class TxnOffsetCommitRequestTopic(Message):
-    name: str = ...
+    name: str = ...  # 0-5
+    topic_id: bytes = ...  # 6-6
     partitions: Sequence[TxnOffsetCommitRequestPartition] = ...
 
 class TxnOffsetCommitRequestPartition(Message):
     partition_index: int = ...
     committed_offset: int = ...
-    committed_leader_epoch: int = ...  # 2-5
+    committed_leader_epoch: int = ...  # 2-6
     committed_metadata: str | None = ...
 
 class TxnOffsetCommitResponse(Response):
@@ -27,7 +28,8 @@ class TxnOffsetCommitResponse(Response):
     topics: Sequence[TxnOffsetCommitResponseTopic] = ...
 
 class TxnOffsetCommitResponseTopic(Message):
-    name: str = ...
+    name: str = ...  # 0-5
+    topic_id: bytes = ...  # 6-6
     partitions: Sequence[TxnOffsetCommitResponsePartition] = ...
 
 class TxnOffsetCommitResponsePartition(Message):

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from metadata.quorum.description import QuorumView
-from partitions.api import APIS, ControllerReply, ItemOutcome, ProducerIdReply, QuorumReply
+from partitions.api import APIS, BY_KEY, ControllerReply, ItemOutcome, ProducerIdReply, QuorumReply
+from partitions.api.rights import DELEGATION_TOKENS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome, EpochEnd, TrimOutcome
 from partitions.security import ANONYMOUS, RuleAuthorizer
@@ -29,7 +30,7 @@ from tests.partitions.api.transactionkit import (
     transaction_record,
     transaction_requests,
 )
-from tests.partitions.wire.bodies import classes_of
+from tests.partitions.wire.bodies import classes_of, request_body
 
 EVERY_VERSION = [(api, version) for api in APIS for version in range(api.first, api.last + 1)]
 IDS = [f"{api.key.name.lower()}-{version}" for api, version in EVERY_VERSION]
@@ -83,11 +84,25 @@ def request(key: int, version: int, topic_id: bytes) -> Any:
         **_admin_requests(m),
         **_login_requests(m),
         **_acl_requests(m),
-        **transaction_requests(key),
+        **transaction_requests(key, topic_id),
+        **_requests_of_missing_features(key, topic_id),
         **share_requests(key, topic_id),
         **streams_requests(key),
     }
     return makers[key]() if key in makers else group_request(key, version, topic_id)
+
+
+def _requests_of_missing_features(key: int, topic_id: bytes) -> dict[int, Any]:
+    """These have one item in every array."""
+    values = {"string": "t", "uuid": topic_id, "bytes": b"x"}
+
+    def value(field: Any, kind: str) -> Any:
+        return "/data/1" if field.name == "path" else values.get(kind, 0)
+
+    def make() -> Any:
+        return request_body(key, BY_KEY[key].last, value, lambda path: 1)
+
+    return dict.fromkeys((34, 93, 94, *DELEGATION_TOKENS, *SHARE_GROUP_STATES), make)
 
 
 def _acl_requests(m: Any) -> dict[int, Any]:

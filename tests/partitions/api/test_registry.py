@@ -15,7 +15,7 @@ from partitions.api import (
     ProducerIdReply,
 )
 from partitions.api.framework.authorization import REFUSALS
-from partitions.api.rights import RIGHTS, Right
+from partitions.api.rights import DELEGATION_TOKENS, RIGHTS, SHARE_GROUP_STATES, Right
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import AllowAll, Caller, Operation, Resource, ResourceKind
 from raftlog.boundary import watching
@@ -44,19 +44,24 @@ ADVERTISED = {
     21: (0, 2),
     22: (0, 5),
     23: (2, 4),
-    24: (0, 3),
+    24: (0, 5),
     25: (0, 4),
     26: (0, 5),
     27: (1, 2),
-    28: (0, 5),
+    28: (0, 6),
     29: (1, 3),
     30: (1, 3),
     31: (1, 3),
     32: (1, 4),
     33: (0, 2),
+    34: (1, 2),
     35: (1, 5),
     36: (0, 2),
     37: (0, 3),
+    38: (1, 3),
+    39: (1, 2),
+    40: (1, 2),
+    41: (1, 3),
     42: (0, 3),
     43: (0, 2),
     44: (0, 1),
@@ -73,7 +78,7 @@ ADVERTISED = {
     61: (0, 0),
     64: (0, 0),
     65: (0, 0),
-    66: (0, 1),
+    66: (0, 2),
     68: (0, 1),
     69: (0, 1),
     74: (0, 1),
@@ -84,16 +89,29 @@ ADVERTISED = {
     79: (1, 2),
     80: (0, 1),
     81: (0, 0),
-    88: (0, 0),
-    89: (0, 0),
+    83: (0, 0),
+    84: (0, 0),
+    85: (0, 1),
+    86: (0, 0),
+    87: (0, 1),
+    88: (0, 1),
+    89: (0, 1),
     90: (0, 1),
     91: (0, 0),
     92: (0, 0),
+    93: (0, 0),
+    94: (0, 0),
 }
+"""What a broker of Kafka 4.4 advertises. With anything else, franz-go guesses an earlier one."""
 
 
-NO_LOGINS = dict.fromkeys((17, 36), int(ErrorCode.ILLEGAL_SASL_STATE))
-"""What clients of a listener without SASL are told."""
+ALWAYS_REFUSED = {
+    **dict.fromkeys((17, 36), ErrorCode.ILLEGAL_SASL_STATE),  # the listener has no SASL
+    **dict.fromkeys(DELEGATION_TOKENS, ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
+    **dict.fromkeys(SHARE_GROUP_STATES, ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
+    93: ErrorCode.UNSUPPORTED_VERSION,
+    94: ErrorCode.CONTROLLER_ID_NOT_REGISTERED,
+}
 
 
 def test_what_is_advertised() -> None:
@@ -118,7 +136,9 @@ def test_every_version_answers_without_error(api: Api, version: int) -> None:
     ((answered, body),) = client.receive()
     assert answered == correlation_id
     assert client.log.errors == []
-    assert set(error_codes(body)) == {NO_LOGINS.get(api.key, 0)} or (api.key == 3 and version < 13)
+    assert set(error_codes(body)) == {ALWAYS_REFUSED.get(api.key, 0)} or (
+        api.key == 3 and version < 13
+    )
     if api.key == 3:
         assert {code for topic in body.topics for code in error_codes(topic)} == {0}
 
@@ -197,8 +217,8 @@ def test_who_has_no_rights_is_told_nothing(api: Api) -> None:
     assert not any(replica.trims for replica in services.replicas.values())
 
 
-TELLS_NOTHING = {16, 17, 18, 36, 60, 66}
-"""What they answer to nobody: no groups; versions; the brokers; no transactions; logins."""
+TELLS_NOTHING = {16, 17, 18, 36, 60, 66, *DELEGATION_TOKENS}
+"""What they answer to nobody: versions, the brokers, logins; no groups, transactions or tokens."""
 
 
 def test_software_names_are_checked() -> None:

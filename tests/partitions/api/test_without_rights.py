@@ -18,7 +18,7 @@ from tests.partitions.api.ordinary import broker, complete, request
 from tests.partitions.api.test_hostile_requests import oddities
 from tests.partitions.wire.bodies import schema_of
 
-BY_ID = {0: 13, 1: 13, 8: 10, 9: 10}
+BY_ID = {0: 13, 1: 13, 8: 10, 9: 10, 28: 6}
 """APIs that tell an unknown topic id from a forbidden one, from this version on, as Kafka does: ids
 are random, and who knows one knows that there was such a topic."""
 

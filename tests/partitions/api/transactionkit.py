@@ -38,7 +38,7 @@ def coordinate(services: FakeServices, *records: Record) -> FakeReplica:
     return replica
 
 
-def transaction_requests(key: int) -> dict[int, Any]:
+def transaction_requests(key: int, topic_id: bytes = bytes(16)) -> dict[int, Any]:
     """Requests about the open transaction of NAME."""
     m = classes_of(key)
     producer = {"producer_id": PRODUCER, "producer_epoch": EPOCH}
@@ -49,6 +49,11 @@ def transaction_requests(key: int) -> dict[int, Any]:
             v3_and_below_producer_id=PRODUCER,
             v3_and_below_producer_epoch=EPOCH,
             v3_and_below_topics=[m.AddPartitionsToTxnTopic(name="t", partitions=[0, 1])],
+            transactions=[
+                m.AddPartitionsToTxnTransaction(
+                    **named, topics=[m.AddPartitionsToTxnTopic(name="t", partitions=[0, 1])]
+                )
+            ],
         ),
         25: lambda: m.AddOffsetsToTxnRequest(**named, group_id="empty"),
         26: lambda: m.EndTxnRequest(**named, committed=True),
@@ -68,6 +73,7 @@ def transaction_requests(key: int) -> dict[int, Any]:
             topics=[
                 m.TxnOffsetCommitRequestTopic(
                     name="t",
+                    topic_id=topic_id,
                     partitions=[
                         m.TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=5)
                     ],

@@ -23,7 +23,7 @@ def test_data_files_equal_a_fresh_generation() -> None:
 
 def test_api_keys_are_those_of_the_schemas() -> None:
     named = {key.value: key.name.lower() for key in wire.ApiKey}
-    assert named == dict(api_key_map)
+    assert named == dict(api_key_map) | {key: name for key, (name, _) in generate.NEW_APIS.items()}
 
 
 @pytest.mark.parametrize("key", sorted(api_key_map))

@@ -29,3 +29,23 @@ def test_delete_groups_3() -> None:
         list(wire.decode_response(wire.delete_groups.DeleteGroupsResponse, 3, frame[4:])[1].results)
         == results
     )
+
+
+def test_txn_offset_commit_6_has_ids_instead_of_names() -> None:
+    m = wire.txn_offset_commit
+    topic = m.TxnOffsetCommitResponseTopic(name="t", topic_id=b"i" * 16)
+    frame = b"".join(wire.encode_response(28, 6, 7, m.TxnOffsetCommitResponse(topics=[topic])))
+    assert frame.endswith(bytes(4) + b"\x02" + b"i" * 16 + b"\x01\x00" + b"\x00")
+
+
+def test_streams_group_heartbeat_1() -> None:
+    response = wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse(
+        heartbeat_interval=1,
+        task_offset_interval=2,
+        acceptable_recovery_lag_v1=3,
+        topology_description_required=True,
+        endpoint_information_epoch=4,
+    )
+    intervals = (1).to_bytes(4) + (2).to_bytes(4) + (3).to_bytes(8)
+    rest = b"\x01" * 4 + b"\x01" + (4).to_bytes(4) + b"\x01\x00"
+    assert b"".join(wire.encode_response(88, 1, 7, response)).endswith(intervals + rest)

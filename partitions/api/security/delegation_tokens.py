@@ -1,0 +1,64 @@
+"""The APIs of delegation tokens (38 to 41), answered as by a Kafka without a key for them."""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from partitions.api.framework.context import RequestContext
+from partitions.api.security.services import SecurityServices
+from partitions.errors import ErrorCode, KafkaError
+from partitions.security import ANONYMOUS
+from partitions.wire import create_delegation_token as create
+from partitions.wire import describe_delegation_token as describe
+from partitions.wire import expire_delegation_token as expire
+from partitions.wire import renew_delegation_token as renew
+
+NO_TIME = -1
+USER = "User"
+_Request = (
+    create.CreateDelegationTokenRequest
+    | renew.RenewDelegationTokenRequest
+    | expire.ExpireDelegationTokenRequest
+    | describe.DescribeDelegationTokenRequest
+)
+
+
+def handle(services: SecurityServices, context: RequestContext, request: _Request) -> NoReturn:
+    """Like Kafka, it first asks whether the client could have a token."""
+    if context.principal == ANONYMOUS:
+        text = "delegation tokens are for clients that have logged in"
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, text)
+    raise KafkaError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED, "there are no delegation tokens")
+
+
+def refuse_create(
+    context: RequestContext, request: create.CreateDelegationTokenRequest, error: KafkaError
+) -> create.CreateDelegationTokenResponse:
+    """Java's client makes principals of the names, also beside an error."""
+    owner = request.owner_principal_name
+    return create.CreateDelegationTokenResponse(
+        error_code=error.code.value,
+        principal_type=(owner and request.owner_principal_type) or USER,
+        principal_name=owner or context.principal.name,
+        token_requester_principal_type=USER,
+        token_requester_principal_name=context.principal.name,
+        issue_timestamp=NO_TIME,
+        expiry_timestamp=NO_TIME,
+        max_timestamp=NO_TIME,
+    )
+
+
+def refuse_renew(
+    context: RequestContext, request: renew.RenewDelegationTokenRequest, error: KafkaError
+) -> renew.RenewDelegationTokenResponse:
+    """The error, without a time."""
+    return renew.RenewDelegationTokenResponse(error_code=error.code.value, expiry_timestamp=NO_TIME)
+
+
+def refuse_expire(
+    context: RequestContext, request: expire.ExpireDelegationTokenRequest, error: KafkaError
+) -> expire.ExpireDelegationTokenResponse:
+    """The error, without a time."""
+    return expire.ExpireDelegationTokenResponse(
+        error_code=error.code.value, expiry_timestamp=NO_TIME
+    )

@@ -1,0 +1,50 @@
+"""The requests by which Kafka's brokers keep the state of share groups (83 to 87).
+
+Ours have their own protocol for that, so these are always refused. They are advertised because
+tools take a broker without them for one before Kafka 4.1.
+"""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from partitions import wire
+from partitions.api.framework.context import RequestContext
+from partitions.api.share_groups.services import ShareServices
+from partitions.errors import ErrorCode, KafkaError
+from partitions.security import CLUSTER, Operation
+from partitions.wire.messages import message_classes
+
+_Request = (
+    wire.initialize_share_group_state.InitializeShareGroupStateRequest
+    | wire.read_share_group_state.ReadShareGroupStateRequest
+    | wire.write_share_group_state.WriteShareGroupStateRequest
+    | wire.delete_share_group_state.DeleteShareGroupStateRequest
+    | wire.read_share_group_state_summary.ReadShareGroupStateSummaryRequest
+)
+
+
+def handle(services: ShareServices, context: RequestContext, request: _Request) -> NoReturn:
+    """Also a client with the permission of a broker is none."""
+    services.access.require(context, Operation.CLUSTER_ACTION, CLUSTER)
+    raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, "only for brokers")
+
+
+def refuse(context: RequestContext, request: _Request, error: KafkaError) -> wire.Response:
+    """The error for every partition. The five responses only differ in fields that stay empty."""
+    schema = request.SCHEMA
+    classes = message_classes(schema.name)
+    (results,) = schema.structs[schema.response]
+    topic_result = getattr(classes, results.element)
+    return request.RESPONSE(
+        results=[
+            topic_result(
+                topic_id=topic.topic_id,
+                partitions=[
+                    classes.PartitionResult(partition=part.partition, error_code=error.code.value)
+                    for part in topic.partitions
+                ],
+            )
+            for topic in request.topics
+        ]
+    )
