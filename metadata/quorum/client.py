@@ -17,6 +17,7 @@ from metadata.quorum.controller_operations import (
 from metadata.quorum.fetch import FETCH, SNAPSHOT
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import TEXT, UNREACHABLE, UNREADABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
+from raftlog.boundary import boundary_of
 from raftlog.cbor_schema import ANYTHING, BOOL, Int, Kind, tuple_of
 from raftlog.errors import PeerFault
 from raftlog.logs import get_logger
@@ -282,7 +283,16 @@ class BrokerLifecycle:
     def _next(self, delay_us: int) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._tick)
+        self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._turn)
+
+    def _turn(self) -> None:
+        self._step(self._tick)
+
+    def _step(self, callback: Callable[..., None], *args: object) -> None:
+        """After a failure it asks again soon: a long pause would let the session expire."""
+        if not boundary_of(self._reactor).run("duty heartbeats", callback, *args):
+            self._asking = False
+            self._next(self._interval_us)
 
     def _controller_changed(self, state: SoftState) -> None:
         """Send a heartbeat at once: the new controller's session for this broker has already
@@ -317,7 +327,7 @@ class BrokerLifecycle:
 
         def answered(answer: Answer) -> None:
             if question == self._questions:
-                on_answer(answer)
+                self._step(on_answer, answer)
 
         self._client.call(operation, arguments, answered, timeout_us=self._timeout_us, answer=kind)
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.leaders import NOBODY, ROWS, LeaderRow, LeaderTable
 from metadata.rpc import Rpc
+from raftlog.boundary import Duty
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
@@ -31,12 +32,11 @@ class LeaderNotices:
     ) -> None:
         self.table = LeaderTable()
         self._watchers: list[Callable[[], None]] = []
-        self._reactor = reactor
         self._rpc = rpc
         self._me = me
         self._image = image
         self._sent: dict[int, int] = {}
-        self._scheduled = False
+        self._pushes = Duty(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
 
@@ -81,12 +81,10 @@ class LeaderNotices:
         self._schedule()
 
     def _schedule(self) -> None:
-        if not self._scheduled:
-            self._scheduled = True
-            self._reactor.call_at(self._reactor.now_us() + BATCH_US, self._push)
+        if not self._pushes.is_due:
+            self._pushes.after(BATCH_US)
 
     def _push(self) -> None:
-        self._scheduled = False
         for node, version in self._sent.items():
             delta = self.table.since(version)
             for topic, resigned in ((TOPIC, False), (RESIGNED, True)):

@@ -16,6 +16,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage, Partition
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Answer, OnAnswer, Rpc
+from raftlog.boundary import Duty
 from raftlog.cbor_schema import BOOL, Bytes, Int, Items, tuple_of
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
@@ -69,7 +70,7 @@ class TopicVisibility:
         self._leader = leader_notices.table.leader
         self._hears = hears
         self._waits: dict[_Wait, None] = {}
-        self._scheduled = False
+        self._looks = Duty(reactor, "visibility of topics", self._look)
         self._has_caught_up, self._was_current = has_caught_up, False
         self._new: dict[str, tuple[int, list[Partition]]] = {}
         """By name: until when a new topic is not shown, and its partitions without a leader."""
@@ -151,12 +152,10 @@ class TopicVisibility:
         self._look_soon()
 
     def _look_soon(self) -> None:
-        if self._waits and not self._scheduled:
-            self._scheduled = True
-            self._reactor.call_at(self._reactor.now_us(), self._look)
+        if self._waits and not self._looks.is_due:
+            self._looks.after(0)
 
     def _look(self) -> None:
-        self._scheduled = False
         for wait in list(self._waits):
             if wait.missing is not None and self._are_led(wait.missing):
                 self._answer(wait, known=True)

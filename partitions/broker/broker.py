@@ -51,6 +51,7 @@ from partitions.replicas.slow_disk import SlowDisk
 from partitions.security.quotas import Quotas
 from partitions.storage import FileLimits
 from raftlog.addresses import join
+from raftlog.boundary import Duty
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, StateMachines, Transport, open_groups
 from raftlog.engine.wal_sync import INLINE_BELOW_US
@@ -114,6 +115,7 @@ class Broker:
         protect_state(engine.boundary)
         self.watchdog = Watchdog(reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail)
         reactor = engine.reactor  # its failed callbacks end the process
+        self._stranded = Duty(reactor, "waiting for a controller", self._check_stranded)
         rpc = self.rpc = Rpc(reactor, me, engine.send_app_frame)
         engine.on_app_frame = rpc.receive
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
@@ -191,8 +193,7 @@ class Broker:
         self._check_stranded_later()
 
     def _check_stranded_later(self) -> None:
-        reactor, wait_ms = self.engine.reactor, self._settings.integer("broker.session.timeout.ms")
-        reactor.call_at(reactor.now_us() + wait_ms * 1000, self._check_stranded)
+        self._stranded.after(self._settings.integer("broker.session.timeout.ms") * 1000)
 
     def _check_stranded(self) -> None:
         """A broker that has started beyond a network cut can be elected, but serves no clients

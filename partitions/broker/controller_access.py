@@ -21,6 +21,7 @@ from partitions.api.framework.services import (
 )
 from partitions.errors import ErrorCode
 from partitions.security.quotas import ClientQuotas
+from raftlog.boundary import boundary_of
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
@@ -120,8 +121,13 @@ class ControllerAccess:
                 # the call has succeeded, even if this broker's image lags behind
                 self._client.when_covered(position, lambda covered: on_done(reply))
 
+        def contained(answer: Answer) -> None:
+            if not boundary_of(self._reactor).run(f"call {operation}", answered, answer):
+                text = "the controller's answer could not be used; see the broker's log"
+                on_done(ControllerReply(ErrorCode.REQUEST_TIMED_OUT, text))
+
         self._client.call(
-            operation, dict(arguments), answered, timeout_us=CALL_TIMEOUT_US, answer=OUTCOMES
+            operation, dict(arguments), contained, timeout_us=CALL_TIMEOUT_US, answer=OUTCOMES
         )
 
     def use_mutations(

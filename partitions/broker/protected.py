@@ -12,9 +12,12 @@ from raftlog.boundary import Boundary
 _COORDINATOR_READS = frozenset(
     {"all", "at", "by_state", "find", "node_of", "nodes", "partition_for", "partition_of"}
     | {"describe", "get", "ids", "is_unstable", "offsets", "or_empty", "state"}
+    | {"__iter__", "__len__", "label", "missing", "protocol_type", "size", "statistics"}
+    | {"assignor", "by_topic", "epoch", "held", "named_topics", "names_of", "subscriptions"}
+    | {"target", "target_epoch", "topics"}
 )
 _LOG_READS = frozenset(
-    {"aborted_between", "compactable", "has_garbage", "retention_target"}
+    {"aborted_between", "begins_without_time", "compactable", "has_garbage", "retention_target"}
     | {"local_retention_target", "next_sealed", "upload_lag", "files_start"}
 )
 _PRODUCER_READS = frozenset({"__len__", "check", "check_end", "state", "states"})
@@ -27,7 +30,7 @@ def protect_state(boundary: Boundary) -> None:
     boundary.protect("partitions.storage.log", but=_LOG_READS)
     boundary.exempt("partitions.storage.log.contents", "partitions.storage.log.fetching")
     boundary.protect("partitions.storage.states.producers", but=_PRODUCER_READS)
-    boundary.protect("partitions.storage.compaction.adoption", but={"compactable"})
+    boundary.protect("partitions.storage.compaction.adoption", but={"find_compactable", "_source"})
     boundary.protect("partitions.storage.tables.repair", but={"find", "repair_of"})
     # The apply of the metadata, with all that watches it, and the coordinators.
     boundary.protect("metadata.cluster.machine")

@@ -144,6 +144,8 @@ class _Move:
 
     def _check(self) -> None:
         """Begin when no later assignment can be complete: brokers delete replicas after that."""
+        if self._timer is not None:
+            self._timer.cancel()
 
         def checked(is_current: bool) -> None:
             if is_current and not self._stopped:

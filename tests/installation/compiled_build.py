@@ -67,6 +67,31 @@ reactor = Late(1)
 reactor.call_at(10, lambda: print(reactor.now_us()))
 reactor.run_until(100)
 """
+BOUNDARY = """
+from partitions.api.framework.context import RequestContext, guarded
+from partitions.replicas.watchers import Watchers
+from partitions.security import ANONYMOUS
+from partitions.testing import SimCluster
+from partitions.testing.logs import quiet_logs
+with quiet_logs():
+    cluster = SimCluster(1, 1)
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", 1, 1, {}))
+boundary, replica = cluster.brokers[1].broker.engine.boundary, cluster.replicas("t", 0)[1]
+context = RequestContext(
+    ANONYMOUS, "", "", None, 0, 0, 0, 0, 0, lambda key, error: print(boundary.is_fatal(error))
+)
+group, watchers = replica.group_handle, Watchers()
+group.when_heard(lambda: 1 / 0)
+watchers.add(lambda: 1 / 0)
+for call in (
+    group.wake,
+    lambda: replica.log.append([None]),
+    watchers.wake,
+    lambda: replica.log.read_batches(None, 1, 1, at_least_one=True),
+):
+    guarded(context, call)()
+"""
 EMBEDDING = """
 import metadata, raftlog.core.node, raftlog.testing
 from raftlog.launcher import compiled
@@ -112,6 +137,11 @@ def test_raft_gives_the_same_traces():
 
 def test_damaged_frames_of_peers_are_taken_or_refused_alike():
     assert set(same_in_both(PEERS)) == {"True", "False"}
+
+
+def test_the_boundary_sees_the_frames_of_compiled_code():
+    """The engine and an append are fatal, a watcher and a read are not."""
+    assert same_in_both(BOUNDARY) == ["True", "True", "False", "False"]
 
 
 def test_public_classes_can_be_subclassed():

@@ -13,8 +13,10 @@ from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
 from partitions.storage.compaction.process import NO_FSYNC
 from raftlog import launcher
+from raftlog.boundary import Boundary
 from raftlog.errors import PeerFault
 from raftlog.framing import FrameSplitter
+from raftlog.host.faults import plain_boundary
 from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
 
@@ -34,6 +36,8 @@ class CompactionProcesses:
 
     def __init__(self, reactor: Reactor, directory: str, *, sync: bool = True) -> None:
         """`directory`: the data directory, `sync`: whether files are synced."""
+        self.boundary: Boundary = plain_boundary()
+        """The host sets the broker's, which is created later."""
         self._reactor = reactor
         self._arguments = [directory] if sync else [directory, NO_FSYNC]
         self._idle: list[trio.Process] = []
@@ -57,6 +61,9 @@ class CompactionProcesses:
             result = await _ask(process, message, _limit_s(job))
         except (OSError, ValueError) as error:
             result = Failure(f"the compaction process cannot be used: {error}", False)
+        except Exception as error:
+            self.boundary.contain("duty compaction", error)
+            result = Failure(f"an unexpected {type(error).__name__}", False)
         else:
             if process.returncode is None:
                 self._idle.append(process)

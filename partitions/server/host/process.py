@@ -200,7 +200,7 @@ class _Process:
         gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
         dial = partial(_set_peers, mesh)
         broker = Broker(*about, self._fs, reactor, mesh, dial, compactor, self.die, *limits)
-        mesh.events = broker
+        mesh.events, compactor.boundary = broker, broker.engine.boundary
         broker.engine.wal.run_all = ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all
         LeadershipLog(broker.engine.reactor, broker.me.node, broker.metadata, broker.leader_notices)
         dial(broker.peers.known)

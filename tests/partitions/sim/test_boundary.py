@@ -95,6 +95,7 @@ async def idle(cluster, client):
         ("partitions.tiering.service:Tiering.look", "tiering"),
         ("metadata.quorum.controller_placement:ControllerPlacement._heard", "placement"),
         ("metadata.cluster.decisions:Sessions.expired", "fencing"),
+        ("metadata.quorum.client:BrokerLifecycle._heartbeat_answered", "heartbeats"),
     ],
 )
 def test_a_duty_is_tried_again(monkeypatch, where, duty):
@@ -123,6 +124,11 @@ def test_balancing_is_tried_again(monkeypatch, where):
         ("partitions.api.data.produce:_Produce.fill", produce, "request PRODUCE"),
         ("partitions.api.framework.gather:Gather.arrived", commit, "request OFFSET_COMMIT"),
         ("partitions.security:AuditLog.changed", create, "request CREATE_TOPICS"),
+        (
+            "metadata.quorum.visibility:TopicVisibility.when_everywhere",
+            create,
+            "call create_topics",
+        ),
         ("metadata.cluster.decisions.create_topic", create, "call decision"),
         ("metadata.quorum.controller:Controller._each", create, "call create_topics"),
     ],
