@@ -12,6 +12,7 @@ from partitions.api.framework.services import ControllerReply, ProducerIdReply, 
 from partitions.broker.controller_access import ControllerAccess, ProducerIds
 from partitions.errors import ErrorCode
 from raftlog.cbor_schema import Kind
+from tests.partitions.api.fakes import ManualReactor
 
 
 class FakeClient:
@@ -61,6 +62,7 @@ def test_no_producer_ids_from_an_unreadable_answer() -> None:
 def test_outcomes_of_other_items_than_those_asked_for(value: Any, error: ErrorCode) -> None:
     controller = ControllerAccess.__new__(ControllerAccess)
     controller._client = FakeClient(value)  # type: ignore[assignment]
+    controller._reactor = ManualReactor()
     replies: list[ControllerReply] = []
     controller.call("delete_topics", {"items": [{}]}, replies.append)
     assert [reply.error for reply in replies] == [error]
