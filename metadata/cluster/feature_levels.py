@@ -17,6 +17,7 @@ Until then, brokers only write what the release of the present level reads.
 | | `RemoteTopicSet`, manifests in the object store |
 | 8 | `format.version=5` in `meta.properties` |
 | | values of settings that have less effect than in Kafka, an empty `cleanup.policy` |
+| | the dynamic settings of the age of uploads, and of the scrub of the object store |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.
@@ -54,6 +55,7 @@ STORE_MEMBERS: Final = 5
 LARGE_DATA: Final = 6
 TIERED_STORAGE: Final = 7
 COALESCED_COMMITS: Final = 7
+TIERING_UPKEEP: Final = 8
 KAFKAS_VALUES: Final = 8
 """The level from which on the cluster may use each of these."""
 

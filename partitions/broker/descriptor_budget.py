@@ -26,7 +26,7 @@ ADMIN = 17
 """The admin port's connections, and one that replaces the oldest."""
 LOGINS = 16
 """Connections of the threads that check logins."""
-OBJECT_STORE = 64
+OBJECT_STORE = 80
 """Connections to the object store, or its files, at the default numbers of threads."""
 PER_LISTENER = 3
 PER_PEER = 4

@@ -14,15 +14,15 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.quorum.controller_operations import FORGET_REMOTE_TOPIC
 from metadata.settings import BrokerSettings
-from metadata.settings.tiering import UPLOADS_MAX
+from metadata.settings.tiering import SCRUB_RATE, UPLOAD_AGE, UPLOADS_MAX
 from partitions.broker.component_settings import compaction_settings
 from partitions.broker.control_plane import ControlPlane
 from partitions.broker.log_scrubbing import Scrub
+from partitions.broker.remote.objects import ClusterObjects
 from partitions.broker.table_upkeep import TableUpkeep
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.times import Times
-from partitions.storage.remote.store import ObjectStore
 from partitions.tiering.service import ClusterAccess, Tiering
 from partitions.tiering.surroundings import Surroundings
 from partitions.tiering.turns import Limits, Queues
@@ -104,7 +104,7 @@ class LogUpkeep:
         fs: FileSystem,
         compactor: Compactor,
         manager: ReplicaManager,
-        objects: ObjectStore,
+        objects: ClusterObjects,
         control: ControlPlane,
         image: Callable[[], MetadataImage],
     ) -> None:
@@ -117,7 +117,7 @@ class LogUpkeep:
         self._times = Times(reactor, manager)
         self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
-        queues = Queues(reactor, partial(_tiering_limits, live))
+        queues = Queues(reactor, partial(_tiering_limits, live), objects.requests)
         cluster = ClusterAccess(
             control.cluster_id, control.is_controller, partial(_forget, control)
         )
@@ -191,6 +191,8 @@ def _tiering_limits(live: LiveSettings) -> Limits:
         min(live.integer("remote.log.manager.copier.thread.pool.size"), UPLOADS_MAX),
         live.integer("remote.log.manager.copy.max.bytes.per.second"),
         live.integer("remote.log.storage.request.timeout.ms") * 1000,
+        live.integer(UPLOAD_AGE),
+        live.integer(SCRUB_RATE),
     )
 
 

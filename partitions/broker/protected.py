@@ -18,7 +18,8 @@ _COORDINATOR_READS = frozenset(
 )
 _LOG_READS = frozenset(
     {"aborted_between", "begins_without_time", "compactable", "has_garbage", "retention_target"}
-    | {"local_retention_target", "next_sealed", "upload_lag", "files_start"}
+    | {"local_retention_target", "next_sealed", "upload_lag", "files_start", "open_start"}
+    | {"pending"}
 )
 _PRODUCER_READS = frozenset({"__len__", "check", "check_end", "state", "states"})
 

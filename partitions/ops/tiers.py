@@ -31,6 +31,20 @@ _COUNTERS = (
     Metric(f"{_KAFKA}fetchbytes_total", _C, (), "Bytes that were read from the store."),
     Metric("quorate_remote_objects_removed_total", _C, (), "Objects that were removed."),
     Metric("quorate_remote_reads_damaged_total", _C, (), "Reads of missing or damaged objects."),
+    Metric("quorate_remote_scrub_bytes_total", _C, (), "Bytes that the scrub has read there."),
+    Metric(
+        "quorate_remote_bad_segments_total",
+        _C,
+        (),
+        "Segments whose objects a leader has found missing or damaged, without a consumer.",
+    ),
+)
+_REQUESTS = Metric(
+    "quorate_remote_requests_total",
+    _C,
+    ("kind",),
+    "All requests to the object store: `put`, `get`, `copy`, `list`, `delete`. The parts of an "
+    "upload, and retries within a request's time, count as one.",
 )
 _GAUGES = (
     Metric("quorate_remote_failing", _G, (), "1 while `quorate cluster status` names a problem."),
@@ -44,6 +58,12 @@ _SUMS = {
         f"{_KAFKA}logsizebytes", _G, (), "The partitions led here, in the store."
     ),
     "remote_segments": Metric(f"{_KAFKA}logmetadatacount", _G, (), "Their segments there."),
+    "pending_bytes": Metric(
+        "quorate_remote_pending_bytes", _G, (), "All that is not uploaded, with open segments."
+    ),
+    "bad_segments": Metric(
+        "quorate_remote_bad_segments", _G, (), "Segments with an object that is known to be bad."
+    ),
 }
 _EACH = {
     field: Metric(f"quorate_partition_{name}", _G, _PARTITION, text)
@@ -52,9 +72,16 @@ _EACH = {
         ("remote_end", "remote_end_offset", "The offset after the last one in the store."),
         ("remote_bytes", "remote_bytes", "Size of the segments in the store."),
         ("lag_bytes", "upload_lag_bytes", "Size of the closed segments not yet uploaded."),
+        ("pending_bytes", "upload_pending_bytes", "The same with the open segment."),
+        ("pending_seconds", "upload_pending_seconds", "Since the oldest of that was written."),
     )
 }
-TIERS = Section("Tiered storage", (*_COUNTERS, *_GAUGES, *_SUMS.values(), *_EACH.values()))
+_OLDEST = Metric(
+    "quorate_remote_pending_seconds", _G, (), "The age of the oldest record that is not uploaded."
+)
+TIERS = Section(
+    "Tiered storage", (*_COUNTERS, _REQUESTS, *_GAUGES, *_SUMS.values(), _OLDEST, *_EACH.values())
+)
 
 
 def rows(tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]) -> Iterator[Rows | None]:
@@ -70,12 +97,16 @@ def rows(tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]) -> Ite
         *(own.copy_requests, own.copy_errors, own.copy_bytes),
         *(own.delete_requests, own.delete_errors),
         *(reads.requests, reads.failures, reads.read_bytes, own.objects_removed, reads.damaged),
+        *(own.scrubbed_bytes, own.bad_segments),
         *(int(bool(tiering.problem())), reader.size_bytes, len(tiering.deleted)),
     )
     for metric, value in zip((*_COUNTERS, *_GAUGES), values, strict=True):
         yield one(metric.name, value)
     for field, metric in _SUMS.items():
         yield one(metric.name, sum([getattr(tiers, field) for _, tiers in led]))
+    yield one(_OLDEST.name, max([tiers.pending_seconds for _, tiers in led], default=0))
+    requests: list[Row] = [((kind,), count) for kind, count in tiering.queues.requests.items()]
+    yield Rows(_REQUESTS.name, lambda: requests)
     shown = sorted(led, key=lambda each: each[0])[:PARTITIONS_MAX]
 
     def of_each(field: str) -> list[Row]:

@@ -18,11 +18,13 @@ def retention_target(
     log_start: int,
     now_ms: int,
     high_watermark: int,
+    *,
+    by_last_write: bool = False,
 ) -> int | None:
     """The new log start by these limits, or None if there is no change.
 
     Only whole segments with committed entries are removed, oldest first. The newest segment is
-    removed by age only.
+    removed by age only. `by_last_write`: no timestamp makes a file younger than its last write.
     """
     excess = sum(segment.size for segment in segments) - config.retention_bytes
     target = log_start
@@ -33,7 +35,7 @@ def retention_target(
         if not segment.size:
             continue  # a compacted file without batches
         too_much = config.retention_bytes >= 0 and excess >= segment.size and not newest
-        if not too_much and not _too_old(segment, config, now_ms):
+        if not too_much and not _too_old(segment, config, now_ms, by_last_write):
             break
         excess -= segment.size
         target = segment.end_offset
@@ -66,5 +68,8 @@ def tiered_retention_target(
     return target if target > log_start else None
 
 
-def _too_old(segment: BatchFile, config: LogConfig, now_ms: int) -> bool:
-    return config.retention_ms >= 0 and segment.latest_ms() < now_ms - config.retention_ms
+def _too_old(segment: BatchFile, config: LogConfig, now_ms: int, by_last_write: bool) -> bool:
+    if config.retention_ms < 0:
+        return False
+    oldest_ms = now_ms - config.retention_ms
+    return segment.latest_ms() < oldest_ms or (by_last_write and segment.written_ms() < oldest_ms)

@@ -128,6 +128,10 @@ class BatchFile(ABC):
             return TIMESTAMP_MAX
         if self.max_timestamp >= 0 or not self.size:
             return self.max_timestamp
+        return self.written_ms()
+
+    def written_ms(self) -> int:
+        """The time of the last write to the file; TIMESTAMP_MAX if it is unknown."""
         try:
             return self.files.fs.modified_ms(self.log_path)
         except CorruptLog:

@@ -22,6 +22,7 @@ from partitions.storage.remote.store import Upload as Transfer
 from partitions.tiering.claim import Claim, new_serial
 from partitions.tiering.garbage import Garbage
 from partitions.tiering.restore import Restore
+from partitions.tiering.scrub import Scrub
 from partitions.tiering.surroundings import OnDone, Surroundings
 from partitions.tiering.turns import Job
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
@@ -69,7 +70,9 @@ class TierLeader:
         self._uploads = Job(queues.uploads, self.name, partial(self._turn, self._upload))
         self._removals = Job(queues.removals, self.name, partial(self._turn, self._remove))
         self._restores = Job(queues.restores, self.name, partial(self._turn, self._restore_some))
-        self.jobs = self._manifests, self._uploads, self._removals, self._restores
+        self._scrub = Scrub(replica, around, lambda: self.leads, self.bad, self.found_bad)
+        own = self._manifests, self._uploads, self._removals, self._restores
+        self.jobs = *own, *self._scrub.jobs
         self._serial = new_serial(replica, around)
         self._is_off = False
         """Tiering is certainly turned off, and the log names no object any more."""
@@ -119,8 +122,10 @@ class TierLeader:
             self._restores.want()  # nothing is removed meanwhile: copies are unnamed for a moment
             return
         named = self.replica.log.tier.segments
-        self.bad = {each: text for each, text in self.bad.items() if named.names(each.data_key)}
+        for segment in [each for each in self.bad if not named.names(each.data_key)]:
+            del self.bad[segment]
         self._beyond_repair &= self.bad.keys()
+        self._scrub.look()
         if self.claim.stop is not None:
             if self._is_sweep_due():
                 self._swept()

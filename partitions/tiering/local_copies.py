@@ -2,33 +2,19 @@
 
 from __future__ import annotations
 
-from functools import partial
 from itertools import islice, takewhile
 from typing import Final
 
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.calls import Call
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import ObjectMissing, ObjectStore
 from partitions.tiering.leader import TierLeader
+from partitions.tiering.scrub import fault_of
 from partitions.tiering.surroundings import Surroundings
 from partitions.tiering.turns import Job
 from raftlog.errors import CorruptLog
 
 SEGMENTS_PER_TURN: Final = 256
-
-
-async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
-    """A sentence if one of its objects is missing, or has another size. Raises StoreError."""
-    for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
-        try:
-            last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))
-        except ObjectMissing as error:
-            return str(error)
-        if len(last) != min(1, size):
-            return f"the object {key} is damaged: it does not have {size} bytes"
-    return ""
 
 
 class LocalCopies:

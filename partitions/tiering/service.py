@@ -23,6 +23,7 @@ from raftlog.boundary import boundary_of
 from raftlog.errors import CorruptLog
 
 REPLICAS_PER_PASS: Final = 100
+ROLL_BYTES: Final = 8 * 1024 * 1024
 _PLACE: Final = "duty tiering"
 
 
@@ -52,6 +53,11 @@ class PartitionTiers(NamedTuple):
     """The first offset of one for whose end the next upload waits."""
     stop: dict[str, object] | None
     """The fields of `claim.Stop`, if the leader neither uploads nor removes."""
+    pending_bytes: int
+    """All that is not uploaded, with the open segment."""
+    pending_seconds: int
+    """Since the oldest of that was written."""
+    bad_segments: int
 
 
 class Tiering:
@@ -152,13 +158,30 @@ class Tiering:
         return leader
 
     def _close_segment(self, replica: PartitionReplica) -> None:
-        """The newest segment is closed when it is old, or an idle log would keep it."""
-        config, log = replica.config, replica.log
-        now_ms = self._around.reactor.wall_ms()
-        if config.remote_storage_enable:
-            if not (config.remote_log_copy_disable or self._manager.disk_nearly_full):
-                age_ms = log.config.segment_ms
-                log.roll_after(config.local_ms if 0 <= config.local_ms < age_ms else age_ms, now_ms)
+        """The open segment is closed when it is old, or an idle log would keep it. On a nearly
+        full disk it is closed at once, so that it can be uploaded and removed."""
+        config, log, now_ms = replica.config, replica.log, self._around.reactor.wall_ms()
+        if not config.remote_storage_enable or config.remote_log_copy_disable:
+            return
+        if (open_ms := log.open_for_ms(now_ms)) < 0:
+            return
+        if self._manager.disk_nearly_full:
+            if (replica.is_leader or log.open_start < log.tier.end) and self._has_room():
+                log.roll()
+            return
+        age_ms = log.config.segment_ms
+        age_ms = config.local_ms if 0 <= config.local_ms < age_ms else age_ms
+        if open_ms > age_ms or 0 <= self.queues.limits().age_ms <= open_ms:
+            log.roll()
+        else:
+            log.roll_after(age_ms, now_ms)
+
+    def _has_room(self) -> bool:
+        """A new segment's files must fit, since a failed write ends the process."""
+        try:
+            return self._around.fs.free_bytes() >= ROLL_BYTES
+        except OSError:
+            return False
 
     def _look_at_deleted(self, image: MetadataImage) -> None:
         cluster, around = self._cluster, self._around
@@ -265,6 +288,9 @@ class Tiering:
         problem = next((job.problem for job in jobs if job.problem), "")
         if leader is not None and stop is not None:
             problem = f"it {_stop_of(leader)}"
+        pending_bytes, pending_ms = (
+            log.pending(self._around.reactor.wall_ms()) if copies else (0, 0)
+        )
         return PartitionTiers(
             log.local_start_offset,
             log.size_bytes,
@@ -276,6 +302,9 @@ class Tiering:
             problem or self._damage_of(replica) or None,
             stable if is_held else None,
             None if stop is None else stop._asdict(),
+            pending_bytes,
+            pending_ms // 1000,
+            len(leader.bad) if leader else 0,
         )
 
     def newest_segments(self) -> Iterator[RemoteSegment]:

@@ -8,7 +8,7 @@ requests in an interval, however many partitions wait, and jobs that are stuck h
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -36,6 +36,9 @@ class Limits(NamedTuple):
     uploads: int
     bytes_per_second: int
     request_us: int
+    age_ms: int
+    """An open segment is closed after this time; -1: no limit."""
+    scrub_bytes_per_second: int
 
 
 @dataclass(slots=True)
@@ -50,6 +53,7 @@ class Counters:
     objects_removed: int = 0
     failed_turns: int = 0
     bad_segments: int = 0
+    scrubbed_bytes: int = 0
 
 
 class Job:
@@ -105,8 +109,8 @@ class Turns:
         self._failures = 0
         """In a row, of any jobs."""
         self._retried_us = 0
-        self._owed_bytes = self._owed_us = 0
-        """Bytes that were spent ahead of the rate, as of that time."""
+        self._owed = self._owed_us = 0
+        """Millionths of bytes that were spent ahead of the rate, as of that time."""
         self._timer: Timer | None = None
         self._timer_us = 0
 
@@ -127,14 +131,23 @@ class Turns:
     def spend(self, size: int) -> None:
         """A transfer of `size` bytes begins. The next turn waits until the rate allows for it."""
         self._repay()
-        self._owed_bytes += size
+        self._owed += size * 1_000_000
+
+    async def pace(self, size: int) -> None:
+        """The same inside a long turn, which waits here for what it has spent before."""
+        while wait_us := min(self._repay(), self._queues.limits().interval_us):
+            await Call[None](partial(self._wake_after, wait_us))
+        self.spend(size)
+
+    def _wake_after(self, delay_us: int, done: Callable[[None], None]) -> None:
+        self._reactor.call_at(self._reactor.now_us() + delay_us, partial(done, None))
 
     def _repay(self) -> int:
         """The time until nothing is owed."""
         now_us, rate = self._reactor.now_us(), self._rate()
-        repaid = (now_us - self._owed_us) * rate // 1_000_000 if rate else self._owed_bytes
-        self._owed_bytes, self._owed_us = max(0, self._owed_bytes - repaid), now_us
-        return self._owed_bytes * 1_000_000 // rate if rate else 0
+        repaid = (now_us - self._owed_us) * rate if rate else self._owed
+        self._owed, self._owed_us = max(0, self._owed - repaid), now_us
+        return self._owed // rate if rate else 0
 
     def _pause_us(self, failures: int) -> int:
         longest_us = self._queues.limits().interval_us
@@ -212,8 +225,12 @@ class Turns:
 class Queues:
     """The queues of one broker, and what they have in common."""
 
-    def __init__(self, reactor: Reactor, limits: Callable[[], Limits]) -> None:
+    def __init__(
+        self, reactor: Reactor, limits: Callable[[], Limits], requests: Mapping[str, int]
+    ) -> None:
+        """`requests` are those of the whole broker to the object store, by kind."""
         self.counters = Counters()
+        self.requests = requests
         self.limits = limits
         self.uploads = Turns(
             reactor, "uploads", self, lambda: limits().uploads, lambda: limits().bytes_per_second
@@ -222,6 +239,10 @@ class Queues:
         self.local_retention = Turns(reactor, "local retention", self)
         self.removals = Turns(reactor, "removals", self)
         self.restores = Turns(reactor, "restores", self)
+        self.audits = Turns(reactor, "audits", self)
+        self.scrubs = Turns(
+            reactor, "remote scrub", self, lambda: 1, lambda: limits().scrub_bytes_per_second
+        )
         self._reactor = reactor
         self._quiet_until_us = 0
         self._has_warned = False

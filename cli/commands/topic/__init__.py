@@ -33,6 +33,8 @@ TIER_COLUMNS = {
     "remote_end": "REMOTE UNTIL",
     "remote_bytes": "REMOTE",
     "lag_bytes": "UPLOAD LAG",
+    "pending_bytes": "NOT UPLOADED",
+    "pending_seconds": "SINCE",
 }
 
 
@@ -144,6 +146,7 @@ def describe(
 
     Of a tiered topic it also shows the first offset and the size on the leader's disk, the end and
     the size in the object store, and the size of the closed segments that wait for their upload.
+    NOT UPLOADED also counts the open segment, and SINCE is the age of the oldest of that.
 
     Exits with 1 when a leader does not respond with its offsets, which are `-` then.
     """
@@ -190,7 +193,12 @@ def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
     from cli.console.words import size
 
     tiers = row.get("tiers") or {}
-    return row | {k: size(v) if k.endswith("_bytes") else v for k, v in tiers.items()}
+    row = row | {
+        k: size(v) if k.endswith("_bytes") and v is not None else v for k, v in tiers.items()
+    }
+    return row | {
+        "pending_seconds": f"{row['pending_seconds']} s" if row.get("pending_bytes") else None
+    }
 
 
 @topic.command(epilog="Example: quorate topic delete orders")

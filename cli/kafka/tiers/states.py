@@ -15,6 +15,7 @@ from partitions.errors import ErrorCode
 FIELDS: Final = (
     *("local_start", "local_bytes", "remote_end", "remote_bytes", "remote_segments"),
     *("lag_bytes", "lag_segments", "restoring", "problem", "open_transaction", "stop"),
+    *("pending_bytes", "pending_seconds", "bad_segments"),
 )
 State = dict[str, Any]
 

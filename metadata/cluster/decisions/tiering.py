@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import TIERED_STORAGE, require_level
+from metadata.cluster.feature_levels import TIERED_STORAGE, TIERING_UPKEEP, require_level
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.internal_topics import is_internal
 from metadata.cluster.live_settings import ALL_BROKERS
@@ -18,7 +18,9 @@ from metadata.settings.tiering import (
     MOVED_FROM,
     RESTORE_FROM,
     RESTORE_OFFSETS,
+    SCRUB_RATE,
     TIERING,
+    UPLOAD_AGE,
     URL,
 )
 from metadata.settings.tiering.url import plain_url
@@ -43,6 +45,9 @@ def require_tiering_level(image: MetadataImage, changed: Mapping[str, str | None
     """Raise UNSUPPORTED_VERSION for settings that earlier releases cannot read."""
     if is_tiered(changed) or any(changed.get(name) is not None for name in _OURS):
         require_level(image, TIERED_STORAGE, "the settings of tiered storage")
+    for name in (UPLOAD_AGE, SCRUB_RATE):
+        if changed.get(name) is not None:
+            require_level(image, TIERING_UPKEEP, f"changes of {name}")
 
 
 def tier_topic(

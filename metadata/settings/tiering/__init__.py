@@ -31,6 +31,8 @@ RESTORE_FROM = "remote.log.restore.from"
 RESTORE_OFFSETS = "remote.log.restore.offsets"
 URL = "remote.log.storage.url"
 MOVED_FROM = "remote.log.storage.moved.from"
+UPLOAD_AGE = "remote.log.storage.upload.max.age.ms"
+SCRUB_RATE = "remote.log.storage.scrub.bytes.per.second"
 REMOTE_STATE = "remote.log.state"
 """No setting: DescribeConfigs answers this name with the state of tiered storage."""
 TOPIC_FOLDER = r"[A-Za-z0-9_=+-][A-Za-z0-9._+-]{0,99}/[0-9a-f]{32}"
@@ -220,6 +222,28 @@ _OF_THE_STORE = (
 )
 
 _OF_BROKERS = (
+    ConfigDef(
+        UPLOAD_AGE,
+        ConfigType.LONG,
+        "3600000",
+        Scope.BROKER,
+        Whole(-1, INT64),
+        "The open segment of a tiered topic is closed and uploaded when its first record was "
+        "written so long ago; -1: no limit. Changing it while brokers run needs feature level 8.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        SCRUB_RATE,
+        ConfigType.LONG,
+        str(1024 * 1024),
+        Scope.BROKER,
+        Whole(0, INT64),
+        "The rate at which a broker reads the objects of the partitions that it leads, to find "
+        "damage; 0: it only lists them. Changing it while brokers run needs feature level 8.",
+        dynamic=True,
+        kafka=False,
+    ),
     ConfigDef(
         "remote.log.manager.copier.thread.pool.size",
         ConfigType.INT,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
@@ -46,6 +47,40 @@ class _Later:
             self.begun.cancel()
 
 
+class _Counted:
+    """An `ObjectStore` that counts the requests to another."""
+
+    def __init__(self, store: ObjectStore, requests: Counter[str]) -> None:
+        self._store = store
+        self._requests = requests
+
+    def put(self, key: str, content: Content, done: Done) -> Upload:
+        self._requests["put"] += 1
+        return self._store.put(key, content, done)
+
+    def get(
+        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+    ) -> None:
+        self._requests["get"] += 1
+        self._store.get(key, position, length, done, background=background)
+
+    def copy(self, source: str, key: str, done: Done) -> None:
+        self._requests["copy"] += 1
+        self._store.copy(source, key, done)
+
+    def list(self, folder: str, after: str, done: OnListing) -> None:
+        self._requests["list"] += 1
+        self._store.list(folder, after, done)
+
+    def folders(self, folder: str, done: OnFolders) -> None:
+        self._requests["list"] += 1
+        self._store.folders(folder, done)
+
+    def delete(self, keys: Sequence[str], done: Done) -> None:
+        self._requests["delete"] += 1
+        self._store.delete(keys, done)
+
+
 class ClusterObjects:
     """An `ObjectStore` for the life of a broker.
 
@@ -58,6 +93,8 @@ class ClusterObjects:
     def __init__(
         self, reactor: Reactor, live: LiveSettings, cluster_id: str, open_store: OpenStore
     ) -> None:
+        self.requests = Counter(dict.fromkeys(("copy", "delete", "get", "list", "put"), 0))
+        """Since the start, by kind."""
         self._reactor = reactor
         self._live = live
         self._open_store = open_store
@@ -76,7 +113,7 @@ class ClusterObjects:
         """The store at this URL, without the check of the mark. Raises ValueError."""
         if url == self._url and self._store is not None:
             return self._store
-        store = self._open_store(parse_url(url), self._live, self._reactor)
+        store = _Counted(self._open_store(parse_url(url), self._live, self._reactor), self.requests)
         if url == self.url:
             self._url, self._store = url, store
         return store

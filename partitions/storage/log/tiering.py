@@ -9,7 +9,7 @@ from partitions.storage.log.contents import AbortedScan
 from partitions.storage.log.trimming import ABORTED_PER_TURN, TrimmedLog
 from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.segment import BatchFile
+from partitions.storage.segment import BatchFile, Segment
 
 ABORTED_MAX = 50_000
 """A remote segment ends with the marker of so many aborted transactions: its index is one read."""
@@ -88,6 +88,26 @@ class TieredLog(TrimmedLog):
         sizes = [file.size for file in self.batch_files()[:-1] if file.end_offset > start]
         return len(sizes), sum(sizes)
 
+    def pending(self, now_ms: int) -> tuple[int, int]:
+        """The bytes of all files that are not wholly in the store, also of the open one, and the
+        milliseconds since the first of them got its first batch."""
+        start = max(self.tier.end, self.log_start_offset)
+        files = [file for file in self.batch_files() if file.size and file.end_offset > start]
+        if not files:
+            return 0, 0
+        return sum([file.size for file in files]), max(0, now_ms - _arrived_ms(files[0], now_ms))
+
+    def open_for_ms(self, now_ms: int) -> int:
+        """The time since the open segment got its first batch, whatever that batch's timestamp is;
+        -1 if it has none. It counts from the first call, so this is called periodically."""
+        active = self._segments[-1]
+        return max(0, now_ms - _arrived_ms(active, now_ms)) if active.size else -1
+
+    @property
+    def open_start(self) -> int:
+        """The first offset of the open segment."""
+        return self._segments[-1].base
+
     def local_retention_target(
         self, now_ms: int, retention_ms: int, retention_bytes: int, end: int = 1 << 62
     ) -> int | None:
@@ -96,4 +116,14 @@ class TieredLog(TrimmedLog):
         config = replace(self.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
         start = max(self.local_start_offset, self.tier.local_start)
         end = min(end, self.tier.end)
-        return retention.retention_target(self.batch_files(), config, start, now_ms, end)
+        files = self.batch_files()
+        return retention.retention_target(files, config, start, now_ms, end, by_last_write=True)
+
+
+def _arrived_ms(file: BatchFile, now_ms: int) -> int:
+    """By this broker's clock. After a start, only the file's last write is known."""
+    if not isinstance(file, Segment):
+        return min(now_ms, file.written_ms())
+    if file.seen_ms < 0:
+        file.seen_ms = min(now_ms, file.written_ms())
+    return file.seen_ms

@@ -1,6 +1,6 @@
 """Runs the requests to object stores on threads that do nothing else.
 
-There are three lanes, so that neither uploads nor housekeeping can take the threads of consumers.
+Each kind of work has a lane, so that none can take the threads of another, or those of consumers.
 A request that exceeds its time limit fails at once. Its thread counts as busy until it returns, so
 a store that hangs takes a bounded number. Nobody waits for these threads when the process ends.
 """
@@ -44,7 +44,7 @@ Result = TypeVar("Result")
 Job = Callable[[], None]
 
 WRITERS = UPLOADS_MAX
-OTHERS = 8
+COPIERS, REMOVERS, OTHERS = 12, 4, 8
 QUEUED_MAX = 20_000
 """Requests that wait in one lane."""
 COPY_TIMEOUTS = 20
@@ -167,6 +167,9 @@ class StoreThreads:
         """Without `sync`, a folder's files are not made durable."""
         self.readers = _Lane("objects-read", READS_MAX)
         self.writers = _Lane("objects-write", WRITERS)
+        self.small_writers = _Lane("objects-put", WRITERS)
+        self.copiers = _Lane("objects-copy", COPIERS)
+        self.removers = _Lane("objects-delete", REMOVERS)
         self.others = _Lane("objects", OTHERS)
         self._sync = sync
 
@@ -223,7 +226,8 @@ class ThreadedStore:
 
     def put(self, key: str, content: Content, done: Done) -> Upload:
         """See `ObjectStore`. What fits into a part does not wait behind whole segments."""
-        lane = self._threads.writers if content.size > PART_BYTES else self._threads.others
+        threads = self._threads
+        lane = threads.writers if content.size > PART_BYTES else threads.small_writers
         request = _Request[None](self._reactor, lane, self._limit_us, done)
         request.start(lambda: self._for(key).put(key, content.size, request.parts(content)))
         return request
@@ -240,7 +244,7 @@ class ThreadedStore:
     def copy(self, source: str, key: str, done: Done) -> None:
         """See `ObjectStore`."""
         limit_us = self._limit_us * COPY_TIMEOUTS
-        request = _Request[None](self._reactor, self._threads.writers, limit_us, done)
+        request = _Request[None](self._reactor, self._threads.copiers, limit_us, done)
         request.start(lambda: self._for(source, key).copy(source, key))
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
@@ -254,7 +258,8 @@ class ThreadedStore:
     def delete(self, keys: Sequence[str], done: Done) -> None:
         """See `ObjectStore`."""
         kept = tuple(keys)
-        self._other(lambda: self._for(*kept).delete(kept), done)
+        request = _Request[None](self._reactor, self._threads.removers, self._limit_us, done)
+        request.start(lambda: self._for(*kept).delete(kept))
 
     def _other(
         self, work: Callable[[], Result], done: Callable[[Result | StoreError], None]

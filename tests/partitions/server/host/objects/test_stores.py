@@ -277,7 +277,7 @@ async def test_tls_needs_a_trusted_authority_and_spares_the_signature_of_bodies(
         assert secure.signed_bytes == 10
 
 
-async def test_requests_that_hang_end_in_time_and_do_not_delay_consumers(
+async def test_requests_that_hang_end_in_time_and_delay_no_other_kind(
     open_store: Open, tmp_path: Path
 ) -> None:
     store, released = open_store(f"file://{tmp_path}"), threading.Event()
@@ -291,10 +291,13 @@ async def test_requests_that_hang_end_in_time_and_do_not_delay_consumers(
     impatient = open_store(f"file://{tmp_path}", request_timeout_ms="100")
     errors: list[Any] = []
     try:
-        for data in [LARGE] * threads.WRITERS + [b""] * threads.OTHERS:
+        for data in [LARGE] * threads.WRITERS + [b""] * threads.WRITERS:
             store.put("c/hangs", Hanging(data), errors.append)
         assert await ask(store.get, "c/a", 0, 1) == b"0"
-        assert "did not respond within 0.1 s" in str(await ask(impatient.list, "c", ""))
+        assert await keys_of(store, "c") == ["c/a"]
+        assert await ask(store.copy, "c/a", "c/b") is await ask(store.delete, ["c/b"]) is None
+        error = await ask(impatient.put, "c/b", BytesContent(b""))
+        assert "did not respond within 0.1 s" in str(error)
         assert not errors
     finally:
         released.set()

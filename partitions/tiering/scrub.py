@@ -1,0 +1,187 @@
+"""Finds missing and damaged objects before a consumer does, and while a local copy may be left.
+
+The *audit* compares listings with the log's list, which costs a request for 500 segments. It also
+looks whether bad objects are back. The *scrub* reads every byte, slowly, and compares checksums. It
+begins at a random segment in each term, so that all are read in time although leaders change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage.remote.calls import Call
+from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
+from partitions.storage.remote.segments import RemoteSegment
+from partitions.storage.remote.store import Listing, ObjectMissing, ObjectStore
+from partitions.tiering.surroundings import Surroundings
+from partitions.tiering.turns import Job
+
+FIRST_INTERVALS: Final = 20
+"""From the beginning of a term to the first audit and the first scrub."""
+AUDIT_INTERVALS: Final = 128
+SCRUB_INTERVALS: Final = 20_000
+"""Between the end of a pass and the next one: by default about an hour, and a week."""
+RECHECK_INTERVALS: Final = 2
+"""Until bad objects are looked at again. It doubles, up to AUDIT_INTERVALS."""
+REQUEST_BYTES: Final = 64 * 1024
+"""A request counts as at least this, for the rate."""
+
+
+async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
+    """A sentence if one of its objects is missing, or has another size. Raises StoreError."""
+    for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
+        try:
+            last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))
+        except ObjectMissing as error:
+            return str(error)
+        if len(last) != min(1, size):
+            return f"the object {key} is damaged: it does not have {size} bytes"
+    return ""
+
+
+class Scrub:
+    """The two jobs of one leader."""
+
+    def __init__(
+        self,
+        replica: PartitionReplica,
+        around: Surroundings,
+        leads: Callable[[], bool],
+        bad: dict[RemoteSegment, str],
+        found_bad: Callable[[RemoteSegment, str], None],
+    ) -> None:
+        """`found_bad` adds to `bad`, from which those that are sound again are removed."""
+        name, queues = f"{replica.topic}-{replica.partition}", around.queues
+        self._audits = Job(queues.audits, name, self._audit)
+        self._scrubs = Job(queues.scrubs, name, self._scrub)
+        self.jobs = self._audits, self._scrubs
+        self._replica = replica
+        self._around = around
+        self._leads = leads
+        self._bad = bad
+        self._found_bad = found_bad
+        self._audit_us = self._scrub_us = self._after(FIRST_INTERVALS)
+        self._recheck_us, self._recheck_intervals = 0, RECHECK_INTERVALS
+        self._listed = 0
+        """The offset up to which this pass of the audit has come."""
+        self._ranges: list[tuple[int, int]] = []
+        """The offsets that this pass of the scrub has still to read."""
+        self._chunks: dict[RemoteSegment, range] = {}
+        """Where the scrub has found damage: one chunk, or none for the index."""
+
+    def _after(self, intervals: int) -> int:
+        return self._around.reactor.now_us() + intervals * self._around.queues.limits().interval_us
+
+    def look(self) -> None:
+        """To be called periodically."""
+        now_us = self._around.reactor.now_us()
+        self._chunks = {each: at for each, at in self._chunks.items() if each in self._bad}
+        if not self._bad:
+            self._recheck_intervals = RECHECK_INTERVALS
+            self._recheck_us = self._after(RECHECK_INTERVALS)
+        if self._replica.log.tier.segments:
+            if now_us >= min(self._audit_us, self._recheck_us):
+                self._audits.want()
+            if now_us >= self._scrub_us and self._reads():
+                self._scrubs.want()
+
+    def _reads(self) -> bool:
+        return self._leads() and self._around.queues.limits().scrub_bytes_per_second > 0
+
+    async def _audit(self) -> bool:
+        """Compare a page of the listing with the log's list."""
+        now_us, store = self._around.reactor.now_us(), self._around.store
+        if self._leads() and now_us >= self._recheck_us:
+            await self._recheck()
+        if not self._leads() or now_us < self._audit_us:
+            return False
+        named = self._replica.log.tier.segments
+        first = next(named.since(self._listed), None)
+        if first is None:
+            self._listed, self._audit_us = 0, self._after(AUDIT_INTERVALS)
+            return False
+        after = f"{first.prefix}/{first.base:020d}"
+        page = await Call[Listing](partial(store.list, first.prefix, after))
+        sizes = {each.key: each.size for each in page.objects}
+        for segment in named.since(first.base):
+            is_listed = not page.more or segment.data_key <= page.objects[-1].key
+            if not self._leads() or not (is_listed or segment == first):
+                break
+            found = sizes.get(segment.data_key), sizes.get(segment.index_key)
+            if found != (segment.size, segment.index_size):
+                if fault := await fault_of(store, segment):
+                    self._found_bad(segment, fault)
+            self._listed = segment.end
+        return True
+
+    async def _recheck(self) -> None:
+        for segment in sorted(self._bad):
+            if not self._leads() or await fault_of(self._around.store, segment):
+                continue
+            chunks = self._chunks.get(segment)
+            if chunks is None or not await self._damage_in(segment, chunks, self._leads):
+                self._bad.pop(segment, None)
+        self._recheck_intervals = min(2 * self._recheck_intervals, AUDIT_INTERVALS)
+        self._recheck_us = self._after(self._recheck_intervals)
+
+    async def _scrub(self) -> bool:
+        """Read one segment."""
+        named, reactor = self._replica.log.tier.segments, self._around.reactor
+        if not (named and self._reads()) or reactor.now_us() < self._scrub_us:
+            return False
+        if not self._ranges:
+            middle = named[reactor.random.randrange(len(named))].base
+            self._ranges = [(middle, named.end), (0, middle)]
+        start, end = self._ranges[0]
+        segment = next(named.since(start), None)
+        if segment is not None and segment.base < end:
+            self._ranges[0] = segment.end, end  # one that cannot be read must not hold up the rest
+            chunks = range(chunks_of(segment.size))
+            if fault := await self._damage_in(segment, chunks, self._reads, is_paced=True):
+                self._found_bad(segment, fault)
+            return True
+        del self._ranges[0]
+        if not self._ranges:
+            self._scrub_us = self._after(SCRUB_INTERVALS)
+        return bool(self._ranges)
+
+    async def _damage_in(
+        self,
+        segment: RemoteSegment,
+        chunks: range,
+        goes_on: Callable[[], bool],
+        *,
+        is_paced: bool = False,
+    ) -> str:
+        """A sentence if the index or one of these chunks is bad."""
+        queues, store = self._around.queues, self._around.store
+
+        async def read(key: str, position: int, length: int) -> bytes:
+            if is_paced:
+                await queues.scrubs.pace(max(length, REQUEST_BYTES))
+            data = await Call[bytes](partial(store.get, key, position, length, background=True))
+            queues.counters.scrubbed_bytes += len(data)
+            return data
+
+        try:
+            data = await read(segment.index_key, 0, segment.index_size)
+            try:
+                index = RemoteIndex(segment, data)
+            except ValueError as error:
+                self._chunks[segment] = range(0)
+                return f"the object {segment.index_key} is damaged: {error}"
+            for number in chunks:
+                if not goes_on():
+                    break
+                at = number * CHUNK_BYTES
+                data = await read(segment.data_key, at, min(CHUNK_BYTES, segment.size - at))
+                if not index.has_chunk(number, data):
+                    self._chunks[segment] = range(number, number + 1)
+                    text = f"the checksum of the bytes from {at} on is wrong"
+                    return f"the object {segment.data_key} is damaged: {text}"
+        except ObjectMissing as error:
+            return str(error)
+        return ""
