@@ -1,10 +1,11 @@
-"""Kafka Connect, distributed, with its file connectors: from a file to a topic to a file."""
+"""Kafka Connect, distributed, and its file connectors."""
 
 from __future__ import annotations
 
 import json
 import urllib.error
 import urllib.request
+from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -20,27 +21,14 @@ TEXT = "org.apache.kafka.connect.storage.StringConverter"
 REST_S = 60.0
 
 
-class Connect(JavaProgram):
+class ConnectWorker(JavaProgram):
     """Connectors, their offsets and their states are in compacted topics."""
 
-    name = "Kafka Connect, file connectors"
     main = "org.apache.kafka.connect.cli.ConnectDistributed"
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
-        super().__init__(directory, clusters)
-        self._source, sink = directory / "source.txt", directory / "sink.txt"
-        # The source has no keys: only a single partition keeps the order.
-        create_topics(self.bootstraps[0], TOPIC, partitions=1)
-        self.outputs = [Topic(self.bootstraps[0], TOPIC, 1, in_line), File(sink)]
-        self._connectors = {
-            "source": {
-                "connector.class": "FileStreamSource",
-                "file": str(self._source),
-                "topic": TOPIC,
-                "exactly.once.support": "required",
-            },
-            "sink": {"connector.class": "FileStreamSink", "file": str(sink), "topics": TOPIC},
-        }
+    @abstractmethod
+    def connectors(self) -> Mapping[str, Mapping[str, str]]:
+        """Their settings, by name."""
 
     def settings(self, node: int) -> Mapping[str, object]:
         topics = {
@@ -64,7 +52,7 @@ class Connect(JavaProgram):
     def begin(self) -> None:
         """Create the connectors, too; after it was killed, the program knows them."""
         self.heal()
-        for name, settings in self._connectors.items():
+        for name, settings in self.connectors().items():
             wait_for(partial(self._put, name, settings), REST_S, f"Connect to accept the {name}")
 
     def _put(self, name: str, settings: Mapping[str, str]) -> bool:
@@ -79,6 +67,31 @@ class Connect(JavaProgram):
         except urllib.error.URLError:
             return False
         return True
+
+
+class Connect(ConnectWorker):
+    """From a file to a topic to a file."""
+
+    name = "Kafka Connect, file connectors"
+
+    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+        super().__init__(directory, clusters)
+        self._source, sink = directory / "source.txt", directory / "sink.txt"
+        # The source has no keys: only a single partition keeps the order.
+        create_topics(self.bootstraps[0], TOPIC, partitions=1)
+        self.outputs = [Topic(self.bootstraps[0], TOPIC, 1, in_line), File(sink)]
+        self._connectors = {
+            "source": {
+                "connector.class": "FileStreamSource",
+                "file": str(self._source),
+                "topic": TOPIC,
+                "exactly.once.support": "required",
+            },
+            "sink": {"connector.class": "FileStreamSink", "file": str(sink), "topics": TOPIC},
+        }
+
+    def connectors(self) -> Mapping[str, Mapping[str, str]]:
+        return self._connectors
 
     def feed(self) -> None:
         with self._source.open("a") as file:

@@ -1,4 +1,4 @@
-"""Java programs, from the jars of `jars.xml`."""
+"""Java programs, by default from the jars of `jars.xml`."""
 
 from __future__ import annotations
 
@@ -20,10 +20,12 @@ class JavaProgram(Program):
     """A class with a `main` that takes the name of a file with its settings."""
 
     main: ClassVar[str]
+    pom: ClassVar[Path] = POM
+    jars: ClassVar[Path] = JARS
 
     @classmethod
     def install(cls) -> None:
-        kafka_jars.install(POM, JARS)
+        kafka_jars.install(cls.pom, cls.jars)
 
     @abstractmethod
     def settings(self, node: int) -> Mapping[str, object]:
@@ -34,5 +36,5 @@ class JavaProgram(Program):
         file.write_text("".join(f"{name}={value}\n" for name, value in self.settings(node).items()))
         logging = self.directory / "log4j2.properties"
         logging.write_text(LOGGING)
-        options = (*OPTIONS, f"-Dlog4j2.configurationFile={logging}", "-cp", f"{JARS}/*")
+        options = (*OPTIONS, f"-Dlog4j2.configurationFile={logging}", "-cp", f"{self.jars}/*")
         return ["java", *options, self.main, str(file)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
@@ -68,7 +68,9 @@ class Topic(Output):
         name: str,
         partitions: int,
         decode: Callable[[bytes, bytes], tuple[str, int]] = as_text,
+        further: Sequence[str] = (),
     ) -> None:
+        """`further` topics continue this one. None has to exist yet."""
         super().__init__(name)
         self._decode = decode
         settings = {
@@ -76,10 +78,15 @@ class Topic(Output):
             "group.id": "unused",
             "enable.auto.commit": False,
             "isolation.level": "read_committed",
+            "topic.metadata.refresh.interval.ms": 1000,
         }
         self._consumer = Consumer(settings, logger=silent)
         self._consumer.assign(
-            [TopicPartition(name, each, OFFSET_BEGINNING) for each in range(partitions)]
+            [
+                TopicPartition(topic, each, OFFSET_BEGINNING)
+                for topic in (name, *further)
+                for each in range(partitions)
+            ]
         )
 
     def read(self) -> bool:

@@ -35,6 +35,8 @@ class Program(Processes, ABC):
     clusters_needed: ClassVar[int] = 1
     instances: ClassVar[int] = 1
     """If there are several, the others take over from one that is killed."""
+    lacks_a_broker: ClassVar[bool] = False
+    """Its whole life is spent with one broker down, instead of surviving the kill of each."""
 
     @classmethod
     @abstractmethod

@@ -1,9 +1,10 @@
-"""Kills every broker in turn, and then the program, while the program works."""
+"""Kills every broker in turn, and then the program, while the program works; or runs a program
+with one broker down."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -54,6 +55,8 @@ def run(kind: type[Program], system: type[Brokers], directory: Path) -> None:
             clusters.append(system(own))
             stack.callback(clusters[-1].stop)
             clusters[-1].start()
+            if kind.lacks_a_broker:
+                lose_last(clusters[-1])
         program = kind(directory, clusters)
         stack.callback(program.stop)
         for output in program.outputs:
@@ -62,11 +65,29 @@ def run(kind: type[Program], system: type[Brokers], directory: Path) -> None:
         program.feed()
         catch_up(program, "at the start")
         program.inspect()
+        if kind.lacks_a_broker:
+            program.feed()
+            catch_up(program, "later")
+            return
         for cluster in clusters:
             compact_often(cluster)
         for node in clusters[0].nodes:
             kill_brokers(program, clusters, node)
         kill_program(program)
+
+
+def lose_last(cluster: Brokers) -> None:
+    """Kill a broker, and wait until it is fenced."""
+    wait_for(partial(is_in_sync, cluster), IN_SYNC_S, "all brokers to be live")
+    cluster.kill(cluster.nodes[-1])
+    admin = AdminClient({"bootstrap.servers": cluster.for_clients(1)}, logger=silent)
+
+    def is_fenced() -> bool:
+        with suppress(KafkaException):
+            return cluster.nodes[-1] not in admin.list_topics(timeout=ASK_S).brokers
+        return False
+
+    wait_for(is_fenced, IN_SYNC_S, "the broker to be fenced")
 
 
 def compact_often(cluster: Brokers) -> None:
