@@ -188,11 +188,11 @@ def test_offsets_out_of_range(connection: Connection, offset: int) -> None:
     assert fetch(connection, offset=offset).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_epochs_of_the_past_and_of_the_future(connection: Connection) -> None:
+def test_epoch_0_and_epochs_of_the_future(connection: Connection) -> None:
     epoch = list_offset(connection, -1).leader_epoch
     assert fetch(connection, epoch=epoch).error_code == ErrorCode.NONE
     assert fetch(connection, epoch=epoch + 1).error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
-    assert fetch(connection, epoch=0).error_code == ErrorCode.FENCED_LEADER_EPOCH
+    assert fetch(connection, epoch=0).error_code == ErrorCode.NONE
     asked = list_offset(connection, -1, epoch=epoch + 1)
     assert asked.error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
 

@@ -11,7 +11,6 @@ from metadata.quorum.description import QuorumMember, QuorumView
 from partitions import wire
 from partitions.api import QuorumReply
 from partitions.api.data import describe_producers
-from partitions.api.discovery import describe_topic_partitions
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.replicas.interface import ActiveProducer, DiskUsage, ReplicaOnDisk
@@ -202,10 +201,10 @@ def test_pages_follow_each_other_without_gap(services: FakeServices) -> None:
 
 
 def test_a_page_is_bounded_whatever_is_asked(services: FakeServices) -> None:
-    services.add_topic("t", describe_topic_partitions.PARTITIONS_MAX + 1)
+    services.add_topic("t", 2001)
     body = pages(Client(services), "t", limit=2**31 - 1)
-    assert len(body.topics[0].partitions) == describe_topic_partitions.PARTITIONS_MAX
-    assert body.next_cursor.partition_index == describe_topic_partitions.PARTITIONS_MAX
+    assert len(body.topics[0].partitions) == 2000
+    assert body.next_cursor.partition_index == 2000
 
 
 def test_a_cursor_into_a_topic_that_is_gone_goes_on_with_the_next(services: FakeServices) -> None:
