@@ -156,6 +156,7 @@ class TopicVisibility:
             self._looks.after(0)
 
     def _look(self) -> None:
+        self.electing()  # a topic that has had its leaders is not new, even if it loses them
         for wait in list(self._waits):
             if wait.missing is not None and self._are_led(wait.missing):
                 self._answer(wait, known=True)
