@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 import socket
@@ -18,7 +19,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input import destination
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
-from cli.shared_options import DEFAULT_BOOTSTRAP, output_option
+from cli.shared_options import DEFAULT_BOOTSTRAP, Address, output_option
 from cli.terminal.output import echo, emit_json, note
 from cli.web import extras
 from metadata.input.text import is_utf8, shell_word
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from cli.dev.supervisor import Supervisor
 
 NODES_MAX = 9
+PORT = click.IntRange(0, 65535)
 
 
 @click.command(
@@ -46,7 +48,7 @@ NODES_MAX = 9
 @click.option(
     "--port",
     "-p",
-    type=click.IntRange(0, 65535),
+    type=PORT,
     help="Kafka port of the first broker; the others follow. Peer ports are 100 "
     "higher, admin ports (HTTP: /metrics, /readyz) 200. 0: any free ports. [default: 9092]",
 )
@@ -62,9 +64,28 @@ NODES_MAX = 9
     "There are two users, whose settings are printed.",
 )
 @click.option(
-    "--registry",
+    "--console-port",
+    type=PORT,
+    help="Port of the console. 0: any free one. [default: 8080; a free one if that is taken, or "
+    "with another --port]",
+)
+@click.option("--registry", is_flag=True, help="Also serve a schema registry.")
+@click.option(
+    "--registry-port",
+    type=PORT,
+    help="Port of the schema registry; implies --registry. 0: any free one. [default: 8081; a free "
+    "one if that is taken, or with another --port]",
+)
+@click.option(
+    "--store",
     is_flag=True,
-    help="Also serve a schema registry. Its port is 8081, or a free one like the console's.",
+    help="The brokers also serve their key-value store, for `quorate meta` and `metadata.connect`.",
+)
+@click.option(
+    "--store-port",
+    type=PORT,
+    help="The store's port on the first broker; the others follow. Implies --store. 0: any free "
+    "ports. [default: 7001; free ones with another --port]",
 )
 @click.option(
     "--tiered",
@@ -76,10 +97,10 @@ NODES_MAX = 9
     "--ready-file",
     type=UserPath(dir_okay=False),
     help="A JSON file that is written (atomically) once the cluster is ready and whenever a pid "
-    "changes, and removed at the end: bootstrap, cluster_id, console, schema_registry, brokers "
-    "with id, pid, kafka, peer, admin, config, log, down, and client_configs, the files of the "
-    "users of --secure. pid is null while a broker is not running; down is the reason why it is "
-    "not started (again), or null.",
+    "changes, and removed at the end: bootstrap, cluster_id, console, schema_registry, store, "
+    "brokers with id, pid, kafka, peer, admin, config, log, down, and client_configs, the files of "
+    "the users of --secure. pid is null while a broker is not running; down is the reason why it "
+    "is not started (again), or null.",
 )
 @click.option(
     "--restart/--no-restart",
@@ -108,7 +129,11 @@ def dev(
     port: int | None,
     data: Path | None,
     secure: bool,
+    console_port: int | None,
     registry: bool,
+    registry_port: int | None,
+    store: bool,
+    store_port: int | None,
     tiered: bool,
     ready_file: Path | None,
     restart: bool,
@@ -119,34 +144,62 @@ def dev(
 ) -> None:
     """Run a cluster on loopback until Ctrl-C. Every broker is a separate process.
 
-    The console is on port 8080; on a free one if that is taken, or with another --port. Its process
-    starts when it is first opened.
+    The processes of the console and the schema registry start when they are first used.
 
     With --output json, the content of the ready file is printed when the cluster is ready.
     """
     from cli.dev import plan as plans
-    from cli.dev import ports, temporary
+    from cli.dev import temporary
     from cli.dev.directories import about_lost, prepare
     from cli.dev.options import Options
 
+    registry = registry or registry_port is not None
     if registry:
         from cli.registry.extra import require
 
         require()
+    if console_port is not None:
+        extras.require("The console", "console", extras.CONSOLE)
     options = Options(
-        restart, ready_file, ready_timeout_s, stop_with_stdin=stop_with_stdin, registry=registry
+        restart,
+        ready_file,
+        ready_timeout_s,
+        stop_with_stdin=stop_with_stdin,
+        registry=registry,
+        console_port=console_port,
+        registry_port=registry_port,
     )
     for left in temporary.remove_abandoned():
         note(f"removed {left}, which a `quorate dev` that was killed left behind")
     with data_directory(data) as root:
         plan = plans.obtain(root, nodes, port, secure=secure)
-        ports.check(plan.addresses())
+        if store or store_port is not None:
+            plan = plans.with_store(plan, store_port)
+        _check_ports(plan, options)
         refused = prepare(plan, root / plans.PLAN_FILE, fsync=not unsafe_no_fsync, tiered=tiered)
         started = len(plan.brokers) - len(refused)
         note(f"starting {count_of(started, len(plan.brokers))} in {root}")
         for line in about_lost(plan, refused):
             note(line)
         run(plan, options, output, refused)
+
+
+def _check_ports(plan: Plan, options: Options) -> None:
+    """Refuse ports that cannot be had, before any directory is formatted for them."""
+    from cli.dev import ports, services
+    from cli.dev.plan import HOST
+
+    wanted = [services.wanted_port(plan, options.console_port, services.CONSOLE_PORT)]
+    if options.registry:
+        wanted.append(services.wanted_port(plan, options.registry_port, services.REGISTRY_PORT))
+    of_store = [broker.store for broker in plan.brokers if broker.store]
+    ports.check([address for address in plan.addresses() if address not in of_store])
+    ports.check(of_store, "--store-port 0 picks free ones")
+    chosen = {"--console-port": options.console_port, "--registry-port": options.registry_port}
+    for option, port in chosen.items():
+        if port:
+            ports.check([Address(HOST, port)], f"{option} 0 picks a free one")
+    ports.check_distinct([*wanted, *(address.port for address in plan.addresses())])
 
 
 @contextmanager
@@ -225,11 +278,37 @@ def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], soc
     with ours, theirs, ExitStack() as stack:
         found = []
         if options.registry:
-            found.append(stack.enter_context(closing(services.registry(plan))))
+            found.append(
+                stack.enter_context(closing(services.registry(plan, options.registry_port)))
+            )
+            _lead_commands_to(plan, found[0].url, stack)
         if _why_no_console() is None:
-            console = services.console(plan, theirs.fileno(), found[0].url if found else None)
+            url = found[0].url if found else None
+            console = services.console(plan, theirs.fileno(), url, options.console_port)
             found.append(stack.enter_context(closing(console)))
+        for each in found:
+            if each.taken_port is not None:
+                title = each.name.replace("_", " ")
+                note(
+                    f"port {each.taken_port} is taken, so the {title} is at {each.url} instead; "
+                    f"--{title.split()[-1]}-port chooses a port"
+                )
         yield found, ours
+
+
+def _lead_commands_to(plan: Plan, url: str, stack: ExitStack) -> None:
+    """Commands for the default cluster must not take another registry for this one."""
+    from cli.input import dev_registry
+    from cli.input.registries import DEFAULT_URL
+
+    if plan.is_default and url != DEFAULT_URL:
+        try:
+            stack.enter_context(dev_registry.published(url))
+        except OSError as error:
+            note(
+                f"commands without --schema-registry go to {DEFAULT_URL}, which is not this "
+                f"cluster's registry: cannot write {error.filename}: {error.strerror}"
+            )
 
 
 def _why_no_console() -> str | None:
@@ -247,14 +326,36 @@ def _console_line(plan: Plan, supervisor: Supervisor) -> str:
 
 
 def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
-    from cli.input.registries import DEFAULT_URL, VARIABLE
+    from cli.input.registries import VARIABLE
 
     url = supervisor.document()["schema_registry"]
     if url is None:
         return []
-    is_found = url == DEFAULT_URL and plan.bootstrap.startswith(DEFAULT_BOOTSTRAP)
-    advice = "" if is_found else f"    (for commands: export {VARIABLE}={url})"
+    advice = f"    (for commands: export {VARIABLE}={url})" if _registry_option(plan, url) else ""
     return [f"Schema registry: {url}{advice}"]
+
+
+def _registry_option(plan: Plan, url: str | None) -> str:
+    """What leads a command to the registry at `url`, unless it goes there anyway."""
+    from cli.input.registries import DEFAULT_URL, VARIABLE
+
+    is_preset = os.environ.get(VARIABLE) or destination.is_preset() or destination.has_profile()
+    is_found = url == DEFAULT_URL and plan.is_default and not is_preset
+    return "" if url is None or is_found else f" --schema-registry {url}"
+
+
+def _store_lines(plan: Plan) -> list[str]:
+    if plan.store is None:
+        return []
+    return [f"Key-value store: {plan.store}{'    (TLS, without a login)' if plan.secure else ''}"]
+
+
+def _store_options(plan: Plan) -> str:
+    """What leads `quorate meta` to the brokers' store."""
+    from cli.dev.security import directory
+
+    tls = f" --cacert {shell_word(directory(plan) / 'ca.pem')}" if plan.secure else ""
+    return f" -a {plan.store}{tls}"
 
 
 async def _until_signal(
@@ -299,10 +400,13 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
     up = [broker for broker in plan.brokers if broker.id not in supervisor.down]
     is_default = str(up[0].kafka) == DEFAULT_BOOTSTRAP and not destination.is_preset()
     at = "" if is_default else f" -b {up[0].kafka}"
-    at += " --profile none" if destination.has_profile() else ""
+    no_profile = " --profile none" if destination.has_profile() else ""
+    at += no_profile
     quorate = own_name()
     bootstrap = ",".join(str(broker.kafka) for broker in up)
     login = f"  export QUORATE_CLIENT_CONFIG={shell_word(client_config(plan, ADMIN))}"
+    registry = supervisor.document()["schema_registry"]
+    schemas, store = _registry_option(plan, registry), _store_options(plan) + no_profile
     return "\n".join(
         [
             f"{count_of(len(up), len(plan.brokers))} {'serves' if len(up) == 1 else 'serve'}. "
@@ -310,12 +414,19 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
             *(f"Broker {each} is down: {why}" for each, why in sorted(supervisor.down.items())),
             _console_line(plan, supervisor),
             *_registry_lines(plan, supervisor),
+            *_store_lines(plan),
             *(examples(plan, bootstrap) if plan.secure else ()),
             "Try, in another terminal:",
             *([login] if plan.secure else ()),
             f"  {quorate} topic create greetings --partitions 6{copies(plan, len(up))}{at}",
             f"  seq 10 | {quorate} produce greetings{at}; "
             f"{quorate} consume greetings{at} --until-end",
+            *([f"  {quorate} schema list{no_profile}{schemas}"] if registry else ()),
+            *(
+                [f"  {quorate} meta put greeting hello{store}; {quorate} meta get greeting{store}"]
+                if plan.store
+                else ()
+            ),
             *(
                 f"  kill -9 {supervisor.pids.get(victim.id)}; {quorate} cluster status{at}    "
                 f"(that is broker {victim.id})"

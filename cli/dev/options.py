@@ -19,6 +19,9 @@ class Options:
     grace_s: float = GRACE_S
     stop_with_stdin: bool = False
     registry: bool = False
+    console_port: int | None = None
+    """None: the usual one if that is free. 0: any free one."""
+    registry_port: int | None = None
 
 
 def broker_command(broker: BrokerPlan) -> list[str]:

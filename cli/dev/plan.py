@@ -22,6 +22,7 @@ PEER_PORT_DISTANCE = 100
 """A broker's peer port is its Kafka port plus this."""
 ADMIN_PORT_DISTANCE = 200
 """A broker's admin port is its Kafka port plus this."""
+DEFAULT_STORE_PORT = 7001
 PORT_MAX = 65535
 REPLICATION_FACTOR_MAX = 3
 VOTERS_MAX = 3
@@ -46,6 +47,8 @@ class BrokerPlan:
     root: Path
     formatted: bool = False
     """The data directory was created. If it is gone now, its data is lost."""
+    store: Address | None = None
+    """Where it serves the key-value store. Each start chooses that anew, so it is not stored."""
 
     @property
     def data(self) -> Path:
@@ -78,6 +81,16 @@ class Plan:
         return ",".join(str(broker.kafka) for broker in self.brokers)
 
     @property
+    def is_default(self) -> bool:
+        """Whether this is the cluster that commands without options go to."""
+        return self.brokers[0].kafka.port == DEFAULT_PORT
+
+    @property
+    def store(self) -> str | None:
+        """The addresses of the key-value store, for `--address`; None if it is not served."""
+        return ",".join(str(broker.store) for broker in self.brokers if broker.store) or None
+
+    @property
     def voters(self) -> tuple[BrokerPlan, ...]:
         """The initial voters of the metadata quorum."""
         return self.brokers[:VOTERS_MAX]
@@ -101,7 +114,8 @@ class Plan:
         return [
             address
             for broker in self.brokers
-            for address in (broker.kafka, broker.peer, broker.admin)
+            for address in (broker.kafka, broker.peer, broker.admin, broker.store)
+            if address is not None
         ]
 
 
@@ -122,6 +136,22 @@ def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = Fa
     plan = replace(plan, secure=secure)
     save(plan, path)
     return plan
+
+
+def with_store(plan: Plan, port: int | None) -> Plan:
+    """A copy in which the brokers serve the store at `port` and those that follow; 0 picks free
+    ones. Without `port`, only the default cluster gets the default ports."""
+    count = len(plan.brokers)
+    if port is None:
+        port = DEFAULT_STORE_PORT if plan.is_default else 0
+    if port + count - 1 > PORT_MAX:
+        raise CommandFailed(
+            f"--store-port {port} is too high for {count} brokers: at most {PORT_MAX - count + 1}",
+            ExitCode.USAGE,
+        )
+    ports = range(port, port + count) if port else _pick(count)
+    pairs = zip(plan.brokers, ports, strict=True)
+    return replace(plan, brokers=tuple(replace(b, store=Address(HOST, p)) for b, p in pairs))
 
 
 def _pick(count: int) -> list[int]:
@@ -186,6 +216,8 @@ def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | 
         "group.consumer.heartbeat.interval.ms": CONSUMER_HEARTBEAT_MS,
         "group.consumer.min.heartbeat.interval.ms": CONSUMER_HEARTBEAT_MS,
     }
+    if broker.store is not None:
+        wanted["store.listener"] = str(broker.store)
     if nodes == 1:
         # Small parts start faster: two are preallocated before the first write.
         wanted["wal.part.bytes"] = ONE_NODE_WAL_PART_BYTES

@@ -4,29 +4,47 @@ from __future__ import annotations
 
 import errno
 import socket
+from collections import Counter
 from collections.abc import Iterable
 
 from cli.exits import CommandFailed, ExitCode
 from cli.shared_options import Address
 from raftlog import system
 
+_FOR_BROKERS = (
+    '--port 0 picks free ones (`make quorum ARGS="--port 0"`; a directory kept with --data stays '
+    "with its ports)"
+)
 
-def check(addresses: Iterable[Address]) -> None:
-    """CommandFailed (PRECONDITION) with the first address that cannot be bound."""
+
+def check(addresses: Iterable[Address], advice: str = _FOR_BROKERS) -> None:
+    """CommandFailed (PRECONDITION) with the first address that cannot be bound. `advice` says how
+    to choose other ports."""
     for address in addresses:
-        problem = try_to_listen(address)
-        if problem is None:
-            continue
-        if problem.errno == errno.EADDRINUSE:
+        if (problem := try_to_listen(address)) is not None:
+            raise refusal(address, problem, advice)
+
+
+def check_distinct(ports: Iterable[int]) -> None:
+    """CommandFailed (USAGE) if the options give one port two uses. 0 stands for any free one."""
+    for port, uses in Counter(ports).items():
+        if port and uses > 1:
             raise CommandFailed(
-                f"port {address.port} is in use{_by_whom(address.port)}, or use other ports: "
-                '--port 0 picks free ones (`make quorum ARGS="--port 0"`; a directory kept with '
-                "--data stays with its ports)",
-                ExitCode.PRECONDITION,
+                f"port {port} would be used twice: change --console-port, --registry-port or "
+                "--store-port",
+                ExitCode.USAGE,
             )
-        raise CommandFailed(
-            f"cannot listen on {address}: {problem.strerror}", ExitCode.PRECONDITION
+
+
+def refusal(address: Address, problem: OSError, advice: str) -> CommandFailed:
+    """The error for an address that cannot be bound."""
+    if problem.errno == errno.EADDRINUSE:
+        text = (
+            f"port {address.port} is in use{_by_whom(address.port)}, or use other ports: {advice}"
         )
+    else:
+        text = f"cannot listen on {address}: {problem.strerror}"
+    return CommandFailed(text, ExitCode.PRECONDITION)
 
 
 def try_to_listen(address: Address) -> OSError | None:

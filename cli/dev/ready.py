@@ -23,13 +23,15 @@ def document(
     `pid` is null for a broker that is not running; `down` is the reason why one is not started
     (again), null for the others. `bootstrap` has all brokers: a client tries one after another.
     `client_configs` has the files of a secure cluster's users. `urls` are those of the services;
-    `console` is null without its extra, `schema_registry` without `--registry`.
+    `console` is null without its extra, `schema_registry` without `--registry`, and `store`
+    without `--store`.
     """
     return {
         "bootstrap": plan.bootstrap,
         "cluster_id": plan.cluster_id,
         "console": None,
         "schema_registry": None,
+        "store": plan.store,
         **(urls or {}),
         "client_configs": {
             user: str(client_config(plan, user)) for user in (USERS if plan.secure else ())

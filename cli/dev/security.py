@@ -106,7 +106,9 @@ def _make(plan: Plan, place: Path) -> None:
 def broker_settings(broker: BrokerPlan) -> dict[str, str]:
     """The settings of a broker that differ from those of an open cluster."""
     place = broker.root / "security"
+    of_store = {"listener.security.protocol.map": "SASL_SSL:SASL_SSL,STORE:SSL"}
     return {
+        **(of_store if broker.store else {}),
         "listeners": f"SASL_SSL://{broker.kafka}",
         "advertised.listeners": f"SASL_SSL://{broker.kafka}",
         "security.inter.broker.protocol": "SSL",

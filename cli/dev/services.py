@@ -13,9 +13,10 @@ from dataclasses import dataclass, field
 from subprocess import Popen
 from typing import Final
 
-from cli.dev import security
-from cli.dev.plan import DEFAULT_PORT, HOST, Plan
+from cli.dev import ports, security
+from cli.dev.plan import HOST, Plan
 from cli.input import destination, registries
+from cli.shared_options import Address
 from cli.supervision import processes
 from raftlog import launcher
 
@@ -39,18 +40,26 @@ class Service:
     name: str
     """The field of its address in the ready file, and the name of its log."""
     port: int
-    """If that is taken, or 0, it gets any free one."""
+    """If that is 0, it gets any free one. So it does if that is taken, unless `option` is set."""
     words: Sequence[str]
     """The command, after `quorate`."""
     descriptors: Sequence[int] = ()
     """Further ones that it inherits."""
     scheme: str = "http"
+    option: str = ""
+    """The option with which the user has asked for this very port."""
     listener: socket.socket = field(init=False)
+    taken_port: int | None = field(init=False, default=None)
+    """The port that it should have had, and did not get."""
 
     def __post_init__(self) -> None:
         try:
             self.listener = socket.create_server((HOST, self.port), backlog=BACKLOG)
-        except OSError:
+        except OSError as error:
+            if self.option:
+                advice = f"{self.option} 0 picks a free one"
+                raise ports.refusal(Address(HOST, self.port), error, advice) from None
+            self.taken_port = self.port
             self.listener = socket.create_server((HOST, 0), backlog=BACKLOG)
         self.port = self.listener.getsockname()[1]
 
@@ -88,9 +97,11 @@ class Service:
         self.listener.close()
 
 
-def usual_port(plan: Plan, port: int) -> int:
-    """`port` for a cluster on Kafka's usual port. Other clusters leave it to that one."""
-    return port if plan.brokers[0].kafka.port == DEFAULT_PORT else 0
+def wanted_port(plan: Plan, chosen: int | None, usual: int) -> int:
+    """The user's choice, or else `usual` for the default cluster. Others leave it to that one."""
+    if chosen is not None:
+        return chosen
+    return usual if plan.is_default else 0
 
 
 def target_words(plan: Plan) -> list[str]:
@@ -98,7 +109,7 @@ def target_words(plan: Plan) -> list[str]:
     return ["--bootstrap", plan.bootstrap, "--profile", "none"]
 
 
-def console(plan: Plan, controls: int, registry_url: str | None) -> Service:
+def console(plan: Plan, controls: int, registry_url: str | None, port: int | None) -> Service:
     """`controls` is its end of the sockets of `cli.dev.controls`. It gets no user's password."""
     settings: Mapping[str, str] = {}
     if plan.secure:
@@ -106,13 +117,14 @@ def console(plan: Plan, controls: int, registry_url: str | None) -> Service:
     public = [
         f"-X{k}={v}" for k, v in settings.items() if k not in ("sasl.username", "sasl.password")
     ]
-    ports = [f"--metrics={broker.admin}" for broker in plan.brokers]
-    words = [CONSOLE, *target_words(plan), *public, *ports, "--dev-fd", str(controls)]
+    metrics = [f"--metrics={broker.admin}" for broker in plan.brokers]
+    words = [CONSOLE, *target_words(plan), *public, *metrics, "--dev-fd", str(controls)]
     words += ["--schema-registry", registry_url] if registry_url else []
-    return Service(CONSOLE, usual_port(plan, CONSOLE_PORT), words, [controls])
+    option = "--console-port" if port else ""
+    return Service(CONSOLE, wanted_port(plan, port, CONSOLE_PORT), words, [controls], option=option)
 
 
-def registry(plan: Plan) -> Service:
+def registry(plan: Plan, port: int | None) -> Service:
     """In a secure cluster it logs in as the admin, and has the certificate of the first broker."""
     words = ["registry", "serve", *target_words(plan), "--timeout", "60"]
     words += ["--replication-factor", str(min(3, len(plan.brokers)))]
@@ -121,4 +133,6 @@ def registry(plan: Plan) -> Service:
         words += ["--tls-cert", str(certificate)]
         words += ["--client-config", str(security.client_config(plan, security.ADMIN))]
     scheme = "https" if plan.secure else "http"
-    return Service(REGISTRY, usual_port(plan, REGISTRY_PORT), words, scheme=scheme)
+    option = "--registry-port" if port else ""
+    wanted = wanted_port(plan, port, REGISTRY_PORT)
+    return Service(REGISTRY, wanted, words, scheme=scheme, option=option)

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
 from cli.exits import CommandFailed, ExitCode
-from cli.input import registries
+from cli.input import dev_registry, registries
 from cli.input.registries import PREFIX, SOURCE, TOKEN, USER_INFO
 from cli.shared_options import Target
 from partitions.client.security import Login
@@ -143,6 +143,8 @@ def _agreed(given: registries.RegistrySettings) -> tuple[tuple[Server, ...], str
     if not given.named:
         if not given.is_default:
             raise _usage(f"no schema registry is known for this cluster: {NAME_IT}")
+        if url := dev_registry.url():
+            return (_server(url, ""),), "of `quorate dev`"
         return (_server(registries.DEFAULT_URL, ""),), "the default"
     lists = [
         [_server(url.strip(), origin) for url in text.split(",")] for origin, text in given.named
