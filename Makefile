@@ -4,15 +4,15 @@
 PYTHON ?= python3
 VENV   ?= .venv
 BIN    := $(VENV)/bin
-# mypy is the compiler. Without it, build.py says so.
-COMPILE = $(BIN)/python packaging/compiler/build.py
+COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
+# An editable installation compiles nothing. Without the variable, pip would fetch the compiler for it.
+INSTALL = QUORATE_COMPILED=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 
 .PHONY: quorum compiled compiled-test test guards verify fix unit sim mutants brokers-sim live soak fuzz rolling matrix groups-soak interop jepsen bench clean
 .DELETE_ON_ERROR:
 
-quorum: $(VENV)/.installed          ## install what is missing, compile if possible, and run a cluster on loopback; QUORATE_COMPILED=0: plain Python
-	@$(COMPILE) --if-possible
-	@exec $(BIN)/quorate dev $(ARGS)
+quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
+	@exec $(BIN)/python packaging/compiler/meanwhile.py $(BIN)/quorate dev $(ARGS)
 
 compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 	@$(COMPILE)
@@ -104,12 +104,16 @@ $(BIN)/python:
 	@$(PYTHON) -m venv $(VENV) || { echo "could not make $(VENV): is the venv module installed (Debian: python3-venv)?"; exit 1; }
 
 $(VENV)/.installed: pyproject.toml | $(BIN)/python
-	@echo "installing quorate and what it needs into $(VENV) (the first time only; it may take a few minutes)"
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[console]'
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --only-binary :all: 'mypy>=2.5,<2.6' 2>/dev/null || true
+	@echo "installing quorate and what it needs into $(VENV) (the first time only)"
+	@$(INSTALL) '.[console]'
 	@touch $@
+
+$(VENV)/.installed-registry: pyproject.toml | $(BIN)/python
+	@echo "installing quorate and what its schema registry needs into $(VENV) (the first time only)"
+	@$(INSTALL) '.[console,registry]'
+	@touch $@ $(VENV)/.installed
 
 $(VENV)/.installed-dev: pyproject.toml | $(BIN)/python
 	@echo "installing quorate and the tools of its checks into $(VENV) (the first time only)"
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
-	@touch $@ $(VENV)/.installed
+	@$(INSTALL) '.[dev]'
+	@touch $@ $(VENV)/.installed $(VENV)/.installed-registry

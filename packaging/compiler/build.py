@@ -3,11 +3,13 @@
 The sources are copied first, so an edit during the build only makes its result stale.
 `translate` turns them into C, and the system's compiler runs on all cores. The variables CC and
 CFLAGS choose it and add options. `raftlog.launcher.compiled` loads the result.
+`meanwhile` builds in the background, for `make quorum`.
 """
 
 from __future__ import annotations
 
 import argparse
+import importlib.metadata
 import importlib.util
 import os
 import shlex
@@ -19,6 +21,8 @@ import tempfile
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 from typing import Final
 
@@ -38,6 +42,9 @@ FLAGS: Final = (
 UNIT_BYTES: Final = 3_000_000
 """C for one run of the compiler. Each run reads all declarations."""
 JOBS_MAX: Final = 16
+MYPY_RELEASE: Final = "2.5"
+OWN_MYPY: Final = ROOT / "build" / f"mypy-{MYPY_RELEASE}{EXTENSION_SUFFIXES[0].removesuffix('.so')}"
+"""Where `install_mypy` puts it."""
 FAILURE: Final = f"failed-{compiled.INDEX}"
 """Has the digest of the last sources that did not compile, so that they are not tried again."""
 
@@ -79,9 +86,14 @@ def obstacle() -> str:
     return ""
 
 
-def _run(command: Sequence[str], folder: Path, reason: str) -> None:
+def _run(command: Sequence[str], folder: Path, reason: str, **variables: str) -> None:
     done = subprocess.run(
-        command, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, check=False
+        command,
+        cwd=folder,
+        env=os.environ | variables,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        check=False,
     )
     if done.returncode:
         raise Failed(reason, (done.stdout + done.stderr).decode(errors="replace"))
@@ -92,16 +104,37 @@ def _sources() -> list[str]:
     return sorted(str(path.relative_to(ROOT)) for path in found if path.suffix in (".py", ".pyi"))
 
 
+def _has_mypy() -> bool:
+    try:
+        return importlib.metadata.version("mypy").startswith(f"{MYPY_RELEASE}.")
+    except importlib.metadata.PackageNotFoundError:
+        return False
+
+
+def install_mypy(scratch: Path) -> None:
+    """Install it to `OWN_MYPY` if the environment lacks it. That folder appears whole or not at
+    all, and the environment, from which brokers may be running, stays as it is."""
+    if _has_mypy() or OWN_MYPY.exists():
+        return
+    scratch.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="work-", dir=scratch) as name:
+        command = [sys.executable, "-m", "pip", "install", "--only-binary=:all:", "--target=mypy"]
+        _run([*command, f"mypy=={MYPY_RELEASE}.*"], Path(name), "pip cannot install mypy")
+        if not OWN_MYPY.exists():  # another build may have been faster
+            Path(name, "mypy").rename(OWN_MYPY)
+
+
 def translate(work: Path) -> compiled.Index:
     """Write the C files to `work/tree/c`."""
-    if importlib.util.find_spec("mypyc") is None:
-        raise Failed("mypy is not installed", "")
+    if not _has_mypy() and not OWN_MYPY.exists():
+        raise Failed(f"mypy {MYPY_RELEASE} is not installed", "")
     for path in _sources():
         (work / "original" / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(ROOT / path, work / "original" / path)
     tree = Path(shutil.copytree(work / "original", work / "tree"))
     command = [sys.executable, "-P", str(HERE / "translate.py"), compiled.GROUP, *modules()]
-    _run(command, tree, "mypyc refuses the sources")
+    variables = {} if _has_mypy() else {"PYTHONPATH": str(OWN_MYPY)}
+    _run(command, tree, "mypyc refuses the sources", **variables)
     sources = (tree / "sources.txt").read_text().split()
     key = compiled.digest(str(work / "original"), sources)
     return compiled.Index(key, _recipe(), modules(), sources)
@@ -153,9 +186,10 @@ def link(folder: Path, library: Path) -> None:
     _run([*c_compiler(), *kind, *objects, "-lm", "-o", str(library)], folder, "the linker fails")
 
 
-def build(folder: Path) -> None:
-    """Compile to `folder`, and remove this Python's former build. Running processes keep theirs."""
-    if folder != CHECKOUT and (made := _current(CHECKOUT)):
+def build(folder: Path, scratch: Path | None = None) -> None:
+    """Compile to `folder`, and remove this Python's former build. Running processes keep theirs.
+    The work is done in `scratch`, if that is given, which must be on the same file system."""
+    if folder != CHECKOUT and (made := current(CHECKOUT)):
         folder.mkdir(parents=True, exist_ok=True)
         for each in (made.library, compiled.INDEX):
             shutil.copy(CHECKOUT / each, folder)
@@ -166,7 +200,7 @@ def build(folder: Path) -> None:
         f"{VARIABLE}=0 skips this, and runs plain Python"
     )
     folder.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="work-", dir=folder) as name:
+    with tempfile.TemporaryDirectory(prefix="work-", dir=scratch or folder) as name:
         work = Path(name)
         index = translate(work)
         say(f"  translated to C in {time.monotonic() - began:.0f} s")
@@ -182,39 +216,61 @@ def build(folder: Path) -> None:
     say(f"compiled in {time.monotonic() - began:.0f} s")
 
 
-def _current(folder: Path) -> compiled.Index | None:
+def current(folder: Path) -> compiled.Index | None:
     """The index in `folder`, if it has the build that `build` would make."""
     index = compiled.current(str(folder))
     return index if index is not None and index.recipe == _recipe() else None
 
 
-def build_or_notice(folder: Path) -> None:
-    """Build if that is possible; otherwise say in one line why not."""
-    reason, failure = obstacle(), folder / FAILURE
+def _attempt() -> str:
+    return compiled.digest(str(ROOT), _sources()) + _recipe()
+
+
+def why_not(folder: Path) -> str:
+    """Why a build to `folder` is not worth trying; empty if it is."""
+    if reason := obstacle():
+        return reason
+    with suppress(OSError):
+        if (folder / FAILURE).read_text() == _attempt():
+            return "compiling has failed before; `make compiled` tries again, and shows why"
+    return ""
+
+
+def try_to_build(folder: Path, scratch: Path | None = None) -> str:
+    """Like `build`, but returns the reason of a failure, which it records for `why_not`."""
     try:
-        attempt = compiled.digest(str(ROOT), _sources()) + _recipe()
-        if not reason and failure.exists() and failure.read_text() == attempt:
-            reason = "compiling has failed before; `make compiled` tries again, and shows why"
-        if not reason:
-            try:
-                build(folder)
-                return
-            except Failed as error:
-                reason = f"{error.args[0]}; `make compiled` shows why"
-                failure.write_text(attempt)
+        attempt = _attempt()
+        try:
+            build(folder, scratch)
+        except Failed as error:
+            (folder / FAILURE).write_text(attempt)
+            return f"{error.args[0]}; `make compiled` shows why"
     except OSError as error:
-        reason = f"compiling has failed: {error}"
+        return f"compiling has failed: {error}"
+    return ""
+
+
+def say_plain(reason: str) -> None:
     say(f"quorate runs as plain Python, which is slower: {reason}")
 
 
-def main() -> int:
+def _build_or_fail(folder: Path, *, may_install: bool) -> None:
+    if reason := obstacle():
+        raise Failed(reason, "")
+    if may_install:
+        install_mypy(OWN_MYPY.parent)
+    build(folder)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--into", type=Path, default=CHECKOUT, metavar="FOLDER")
+    parser.add_argument("--install-mypy", action="store_true", help="into build/, if it is missing")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--if-possible", action="store_true", help="a notice instead of a failure")
     mode.add_argument("--check", action="store_true", help="only translate, and keep nothing")
     mode.add_argument("--probe", action="store_true", help="only fail if a tool is missing")
-    options = parser.parse_args()
+    options = parser.parse_args(arguments)
     folder = options.into.resolve()
     try:
         if options.check:
@@ -222,14 +278,13 @@ def main() -> int:
                 translate(Path(work))
         elif options.probe:
             return bool(obstacle())
-        elif _current(folder) and choice() != "0":
+        elif current(folder) and choice() != "0":
             pass
         elif options.if_possible and choice() != "1":
-            build_or_notice(folder)
-        elif obstacle():
-            raise Failed(obstacle(), "")
+            if reason := why_not(folder) or try_to_build(folder):
+                say_plain(reason)
         else:
-            build(folder)
+            _build_or_fail(folder, may_install=options.install_mypy)
     except Failed as error:
         say(f"{error.args[1]}the hot path is not compiled: {error.args[0]}")
         return 1

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import os
+import re
 import runpy
 import shutil
 import subprocess
@@ -208,7 +209,10 @@ def test_every_way_installs_the_same_compiler():
     wanted = runpy.run_path(str(ROOT / "packaging/compiler/hook.py"))["MYPY"]
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     assert wanted in project["optional-dependencies"]["dev"]
-    assert wanted in (ROOT / "Makefile").read_text()
+    release = re.fullmatch(r"mypy>=([\d.]+),.*", wanted)[1]
+    assert (
+        f'MYPY_RELEASE: Final = "{release}"' in (ROOT / "packaging/compiler/build.py").read_text()
+    )
 
 
 @pytest.mark.guard
