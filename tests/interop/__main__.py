@@ -27,6 +27,7 @@ from tests.interop import (
     administration,
     broker_batches,
     franz,
+    image,
     installation,
     moving,
     pythons,
@@ -185,11 +186,14 @@ def main() -> int:
         for called, results in table([Quorate], registry.run(schemas)):
             show(called, results, given.verbose)
         return 0
-    if given.only.startswith(tiered.PREFIX[:-1]):
-        rows = tiered.run() if is_installed(tiered.PREFIX, tiered.install) else ()
-        for called, results in table([Quorate], rows):
-            show(called, results, given.verbose)
-        return 0
+    for part in (tiered, image):
+        if given.only.startswith(part.PREFIX.rstrip(":/ ")):
+            rows = part.run() if is_installed(part.PREFIX.rstrip(": "), part.install) else ()
+            states = set()
+            for called, results in table([Quorate], rows):
+                show(called, results, given.verbose)
+                states.add(results[0].state)
+            return int(FAILED in states)
     return compare(given, schemas)
 
 
@@ -203,6 +207,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     for_etcd = installed(etcd_parts.PARTS, given.only)
     kube = given.only in apiserver.NAME and is_installed(apiserver.NAME, apiserver.install)
     tiers = not given.only and is_installed(tiered.PREFIX, tiered.install)
+    builds = not given.only and is_installed("the image", image.install)
     clients = installed_clients(given.only)
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
@@ -220,6 +225,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         registry.run(schemas),
         tiered.run() if tiers else (),
         installation.run(installs),
+        image.run() if builds else (),
         pythons.run(versions),
         table(stores, etcd_parts.run(for_etcd, stores)),
         apiserver.run() if kube else (),
@@ -241,6 +247,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     left_out = [f"{each.name}:" for each in etcd_parts.PARTS if each not in for_etcd]
     left_out += [] if kube else [f"{apiserver.NAME}:"]
     left_out += [] if tiers else [tiered.PREFIX]
+    left_out += [] if builds else [image.PREFIX]
     if not go:
         left_out.append("Test")  # only Go's tests have names that begin so
     before = [each for each in listed if not each.startswith(tuple(left_out))]
