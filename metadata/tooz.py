@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress
+from math import ceil
 from typing import Any, Final, Generic, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
@@ -25,6 +26,7 @@ from tooz import coordination, locking, utils
 from tooz.coordination import Capabilities, CoordinatorResult, GroupNotCreated, MemberNotJoined
 
 from metadata import blocking
+from metadata.store.arguments import SECONDS_MAX, checked_timeout
 from metadata.store.errors import Closed, Locked, OutcomeUnknown, StoreError, Unavailable
 from metadata.store.operations import EQUAL, Compare, prefix_end
 from metadata.store.state.rows import VERSION
@@ -140,7 +142,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         super().__init__(utils.to_binary(member_id), parsed_url, options)
         self._addresses = parsed_url.netloc.split(",")
         chosen = utils.collapse(options)
-        self._timeout = float(chosen.get("timeout", TIMEOUT_S))
+        self._timeout = _seconds(chosen, "timeout", TIMEOUT_S)
         self._secret = str(chosen.get("secret", ""))
         ca, cert, key = (str(chosen.get(each, "")) for each in ("ca_cert", "cert_cert", "cert_key"))
         self._tls = (
@@ -148,8 +150,8 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         )
         self._login = {name: str(chosen.get(name, "")) for name in ("user", "password")}
         ttl = max(1, int(self._timeout))
-        self._membership_ttl = int(chosen.get("membership_timeout", ttl))
-        self._lock_ttl = int(chosen.get("lock_timeout", ttl))
+        self._membership_ttl = ceil(_seconds(chosen, "membership_timeout", ttl))
+        self._lock_ttl = ceil(_seconds(chosen, "lock_timeout", ttl))
         self._store: blocking.Store
         self._worker: ThreadPoolExecutor
         """Runs operations in order in the background, so that calls return immediately."""
@@ -355,6 +357,16 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     def get_lock(self, name: bytes) -> Lock:
         """Create a lock object, without acquiring it."""
         return Lock(name, self._store, self._lock_ttl)
+
+
+def _seconds(options: dict[str, Any], name: str, default: float) -> float:
+    """An option of the URL. Raises ToozError."""
+    try:
+        return checked_timeout(float(options.get(name, default)))
+    except (TypeError, ValueError):
+        raise tooz.ToozError(
+            f"{name} is a number of seconds above 0, at most {SECONDS_MAX:.0f}"
+        ) from None
 
 
 def _quoted(name: bytes | str) -> str:

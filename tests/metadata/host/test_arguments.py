@@ -9,13 +9,16 @@ from contextlib import AbstractContextManager
 from dataclasses import fields
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
+import tooz
 
 import metadata
 import metadata.aio
 import metadata.blocking
 from metadata.syncobj import SyncObj, SyncObjConf
+from metadata.tooz import Driver
 from raftlog import free_ports
 
 MISTAKES = (TypeError, ValueError, metadata.Refused, metadata.Misconfigured)
@@ -227,3 +230,10 @@ def test_limits_may_be_any_numbers(tmp_path: Path) -> None:
     ):
         client.put("a", "1")
         assert client.status().quota_bytes == 10**9
+
+
+@pytest.mark.parametrize("name", ["timeout", "membership_timeout", "lock_timeout"])
+def test_a_wrong_option_of_tooz_is_refused_before_the_start(name: str) -> None:
+    for wrong in ("0", "-1", "nan", "inf", "soon"):
+        with pytest.raises(tooz.ToozError, match=f"^{name} is a number"):
+            Driver(b"me", urlsplit(f"quorate://{address()}"), {name: [wrong]})
