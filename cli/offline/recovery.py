@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from random import SystemRandom
@@ -11,11 +11,12 @@ from typing import NamedTuple
 
 from cli.exits import CommandFailed, ExitCode
 from cli.offline import recovery_text as text
+from cli.offline.recovery_bucket import object_reader
 from cli.terminal.output import emit_json
 from metadata.input import files
 from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
-from partitions.recover import Comparison, Copy, Directory, Forced, Report
+from partitions.recover import Bucket, Comparison, Copy, Directory, Forced, Report
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
 from raftlog.errors import Misconfigured
@@ -31,6 +32,7 @@ class GroupSelection:
     topics: tuple[str, ...]
     accept_worse: bool
     forced: bool
+    accept_missing_objects: bool = False
 
     @property
     def named(self) -> bool:
@@ -86,14 +88,19 @@ class Session(NamedTuple):
     part_bytes: int
     wall_ms: int
     output: str
+    settings: Mapping[str, str] = {}
+    """Those of the broker's file."""
 
     def recover(self, choice: GroupSelection, reports: Sequence[Path], digits: bytes) -> None:
         """List the copies, show the plan, or carry it out."""
         fs = OsFileSystem(self.data)
         here = recover.examine(fs, self.part_bytes)
+        picked, me = choice.pick(here.copies), here.properties.replica
+        if unread := [copy.group for copy in picked if copy.topic and not copy.offline]:
+            here = recover.examine(fs, self.part_bytes, unread)
+            picked = choice.pick(here.copies)
         mine = Report(here.properties, here.copies)
-        picked = choice.pick(here.copies)
-        alone = [copy for copy in picked if copy.alone(here.properties.replica)]
+        alone = [copy for copy in picked if copy.alone(me) and not (copy.topic and copy.offline)]
         todo = [copy for copy in picked if copy not in alone]
         others = [(str(path), read_report(path)) for path in reports]
         groups = [copy.group for copy in (todo if choice.named else here.copies)]
@@ -104,14 +111,18 @@ class Session(NamedTuple):
             compared = [each for each in compared if each.copy not in spared]
             refuse_comparison(compared, others, accept_worse=choice.accept_worse)
         survivors = [other.properties.replica for _, other in others]
-        plan = self._plan(here, todo, survivors, choice, digits)
+        objects = object_reader(fs, self.part_bytes, me.node, self.settings)
+        bucket = Bucket(objects, choice.accept_missing_objects)
+        plan = self._plan(here, todo, survivors, choice, digits, bucket)
         done = None
         if choice.forced and plan is not None:
             mine = Report(plan.properties, here.copies, tuple([copy.group for copy in todo]))
             document = recover.encode_report(mine, plan)
             done = recover.keep_report(fs, self.wall_ms, json.dumps(document))
             random = SystemRandom()
-            recover.force(fs, plan, self.wall_ms, part_bytes=self.part_bytes, random=random)
+            recover.force(
+                fs, plan, self.wall_ms, part_bytes=self.part_bytes, random=random, bucket=bucket
+            )
         if self.output == "json":
             document = recover.encode_report(mine, plan)
             emit_json({**document, "compared": [text.compared_row(each) for each in compared]})
@@ -125,11 +136,12 @@ class Session(NamedTuple):
         survivors: Sequence[ReplicaId],
         choice: GroupSelection,
         digits: bytes,
+        bucket: Bucket,
     ) -> Forced | None:
         if not todo:
             return None
-        worse = choice.accept_worse
-        address = read_addresses(OsFileSystem(self.data)).get(here.properties.node_id, "")
+        worse, fs = choice.accept_worse, OsFileSystem(self.data)
+        address = read_addresses(fs).get(here.properties.node_id, "")
         return recover.plan(
             here.properties,
             todo,
@@ -137,6 +149,7 @@ class Session(NamedTuple):
             accept_worse=worse,
             digits=digits,
             address=address,
+            salvages=recover.plan_salvages(fs, todo, bucket, self.part_bytes),
         )
 
     def follow(self, path: Path, *, forced: bool) -> None:

@@ -8,7 +8,16 @@ from typing import Any
 
 from cli.terminal.output import echo, emit_record, emit_rows
 from metadata.input.text import shell_word
-from partitions.recover import LOG_NAME, Comparison, Copy, Directory, Following, Forced, Report
+from partitions.recover import (
+    LOG_NAME,
+    Comparison,
+    Copy,
+    Directory,
+    Following,
+    Forced,
+    Report,
+    Salvage,
+)
 from raftlog.core.membership import voters_of
 from raftlog.disk.properties import Properties
 from raftlog.types import METADATA_GROUP, ReplicaId
@@ -43,7 +52,11 @@ def show(
         if not alone:
             echo(*_WHAT_TO_DO.split("\n"))
         return
-    _show_copies(plan, here.properties.replica, done=report is not None)
+    me, done = here.properties.replica, report is not None
+    for salvage in plan.salvages:
+        _show_salvage(data, salvage, me, done=done)
+    if not all(copy.alone(me) for copy in plan.copies):
+        _show_copies(plan, me, done=done)
     _show_left_out(here, plan)
     _show_split(here.properties.replica, plan)
     if report is None:
@@ -126,7 +139,8 @@ def _show_copies(plan: Forced, me: ReplicaId, *, done: bool) -> None:
     """One paragraph per group, then the warnings that apply to all of them."""
     echo()
     for copy, term in zip(plan.copies, plan.terms, strict=True):
-        _show_copy(copy, term, me, done=done)
+        if not copy.alone(me):
+            _show_copy(copy, term, me, done=done)
     became = "became" if done else "would become"
     echo("", "MAY BE LOST: whatever the other voters acknowledged beyond what is kept. This copy")
     echo("  cannot tell how much; producers and operators were told that it was safe.")
@@ -146,6 +160,33 @@ def _show_copy(copy: Copy, term: int, me: ReplicaId, *, done: bool) -> None:
     echo(f"  All up to term {last.term}, index {last.index}{offsets} {kept}; then {then}.")
     if not copy.votes(me):
         echo("  THIS COPY IS NO VOTER: no commit waited for it, so it may be far behind.")
+
+
+def _show_salvage(data: Path, salvage: Salvage, me: ReplicaId, *, done: bool) -> None:
+    copy, were = salvage.copy, "were" if done else "would be"
+    echo(
+        "", f"{copy.name}: this copy is damaged. Its intact records {were} saved at their offsets."
+    )
+    for each in salvage.fetched:
+        echo(f"  FROM THE OBJECT STORE: offsets {each.base} to {each.end - 1} ({each.key})")
+    for gap in salvage.lost:
+        what = f"offsets {gap.base} to {gap.end - 1}"
+        if gap.base == gap.end:
+            what = f"unknown offsets from {gap.base} on, which new records get again"
+        places = [f"{x.size} bytes at byte {x.position} of {x.path}" for x in gap.damages]
+        echo(f"  LOST: {what} ({'; '.join(places) or 'missing from the files'})")
+    if not salvage.lost:
+        echo("  No record is lost.")
+    for abort in salvage.aborts:
+        which = f"the transaction of producer {abort.producer_id} from offset {abort.first_offset}"
+        if abort.marker_offset is None:
+            echo(f"  UNDECIDED: {which} may have lost its marker, and ends with the next one")
+        else:
+            echo(f"  ABORTED: {which}, by a new marker at offset {abort.marker_offset}")
+    kept = "are" if done else "would be"
+    echo(f"  The damaged files {kept} kept in {data / salvage.originals}, until you remove it.")
+    if others := copy.others(me):
+        echo(f"  USE A HEALTHY COPY INSTEAD, IF THERE IS ONE: see {_nodes(others)}.")
 
 
 def _show_left_out(here: Directory, plan: Forced) -> None:
@@ -183,6 +224,9 @@ def _show_next(data: Path, plan: Forced, report: str) -> None:
     properties = plan.properties
     echo("", f"Done, durably. {data / LOG_NAME} tells what was forced;")
     echo(f"the report is {data / report}.")
+    if all(copy.alone(properties.replica) for copy in plan.copies):
+        echo("Next: start this broker.")
+        return
     echo("Next:")
     echo("  1. On every other survivor, before it starts:")
     echo(f"       quorate cluster recover --config BROKER.toml --follow {shell_word(report)} \\")

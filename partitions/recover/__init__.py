@@ -8,8 +8,8 @@ never reached this one are lost. Therefore the operator decides on every step, a
 Rules:
 
 - An inspection changes nothing: it runs the real recovery over `raftlog.disk.overlay`.
-- Only the named groups are forced, and only if this replica is intact and not the only voter
-  already.
+- Only the named groups are forced, and not if this replica is intact and the only voter already.
+  A damaged partition gets a new log of its intact records (`salvage`).
 - The properties are written first: with them the broker refuses the abandoned replicas. After a
   crash at this point the broker waits, and the command can be repeated. Then all groups are forced
   in one synced round of the write-ahead log.
@@ -17,7 +17,8 @@ Rules:
 - The operator copies a report (`report`, JSON) between brokers: before, to compare replicas, and
   afterwards to let the other survivors follow (`following`).
 
-Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`. `store`
+Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`. A salvage
+reads `batches`, `remains` and the `bucket`, and decides on transactions in `markers`. `store`
 has what differs for the embedded store, which `quorate meta recover` also finds in the directory of
 a member.
 """
@@ -25,20 +26,24 @@ a member.
 from __future__ import annotations
 
 from partitions.recover.audit import LOG_NAME, keep_report
+from partitions.recover.bucket import Bucket
 from partitions.recover.comparing import Comparison, compare
 from partitions.recover.copies import Copy, Directory, examine, opened
 from partitions.recover.following import Following, follow, plan_follow
-from partitions.recover.forcing import Forced, force, plan
+from partitions.recover.forcing import Forced, force, plan, plan_salvages
 from partitions.recover.report import Report, decode_report, encode_report
+from partitions.recover.salvage import Salvage
 
 __all__ = [
     "LOG_NAME",
+    "Bucket",
     "Comparison",
     "Copy",
     "Directory",
     "Following",
     "Forced",
     "Report",
+    "Salvage",
     "compare",
     "decode_report",
     "encode_report",
@@ -49,4 +54,5 @@ __all__ = [
     "opened",
     "plan",
     "plan_follow",
+    "plan_salvages",
 ]

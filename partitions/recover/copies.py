@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from random import Random
 from typing import NamedTuple
 
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.machine import MetadataMachine
 from metadata.quorum.groups import STATE_DIRECTORIES, directory_of, first_members
 from partitions.replicas.creation import Creation
 from partitions.replicas.reopening import PartitionReopener
 from partitions.storage import FileCache, LogConfig, PartitionLog
+from partitions.storage.scrub import verify
 from raftlog.core import members_of
 from raftlog.core.membership import Membership, voters_of
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import Properties, read_properties
+from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine.opening import MachineReopener, open_log
 from raftlog.engine.returning import Reopener, bring_back
 from raftlog.errors import CorruptLog
@@ -24,6 +28,7 @@ from raftlog.types import (
     ZERO_POSITION,
     Configuration,
     Entry,
+    EntryKind,
     HardState,
     LogPosition,
     ReplicaId,
@@ -102,6 +107,8 @@ class Opened(NamedTuple):
     logs: dict[int, GroupLog]
     """Logs of the intact replicas."""
     copies: dict[int, Copy]
+    known: Mapping[int, RecoveredGroup] = {}
+    """All groups, as the write-ahead log had them."""
 
     def write(self) -> None:
         """Write and sync the staged records."""
@@ -114,8 +121,10 @@ class Opened(NamedTuple):
             log.close()
 
 
-def examine(fs: FileSystem, part_bytes: int = PART_BYTES) -> Directory:
-    """Inspect everything, without changing the disk.
+def examine(
+    fs: FileSystem, part_bytes: int = PART_BYTES, verified: Iterable[int] = ()
+) -> Directory:
+    """Inspect everything, without changing the disk. The partitions in `verified` are read whole.
 
     Raises Misconfigured for a directory that is not formatted, CorruptLog if its write-ahead log is
     corrupt, DiskFailed.
@@ -125,8 +134,34 @@ def examine(fs: FileSystem, part_bytes: int = PART_BYTES) -> Directory:
     if not overlay.exists(WAL_DIRECTORY):
         return Directory(properties, ())
     found = opened(overlay, properties, part_bytes, None, Random(0))
+    for group in verified:
+        try:
+            if isinstance(log := found.logs.get(group), PartitionLog):
+                verify(log)
+        except CorruptLog as error:
+            found.copies[group] = found.copies[group]._replace(
+                settled=ZERO_POSITION, last=ZERO_POSITION, offline=str(error)
+            )
     found.close(clean=False)
     return Directory(properties, tuple(found.copies.values()))
+
+
+def last_image(fs: FileSystem, part_bytes: int) -> MetadataImage:
+    """The metadata after all entries that the directory has, committed or not; empty if its copy is
+    damaged. The disk is not changed."""
+    wanted, machine = (METADATA_GROUP,), MetadataMachine()
+    found = opened(OverlayFileSystem(fs), read_properties(fs), part_bytes, wanted, Random(0))
+    try:
+        if isinstance(log := found.logs.get(METADATA_GROUP), SegmentLog):
+            if snapshot := log.snapshot_bytes():
+                machine.restore(snapshot)
+            for index in range(log.snapshot().position.index + 1, log.last().index + 1):
+                (entry,) = log.read(index, index + 1, 0)
+                if entry.kind is EntryKind.DATA:
+                    machine.apply(entry.payload, log.position(index))
+    finally:
+        found.close(clean=False)
+    return machine.image
 
 
 def opened(
@@ -158,7 +193,9 @@ def opened(
     for group in replaced:
         if group in copies.logs:
             wal.stage_reset(group, copies.logs[group].snapshot())
-    return Opened(wal, copies.logs, {group: copies.copy(group) for group in known})
+    return Opened(
+        wal, copies.logs, {group: copies.copy(group) for group in known}, recovered.groups
+    )
 
 
 def _is_partition(group: int, known: RecoveredGroup) -> bool:

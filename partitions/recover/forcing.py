@@ -8,12 +8,16 @@ from typing import NamedTuple
 
 from metadata.quorum.groups import STORE_GROUP
 from partitions.recover import audit
+from partitions.recover.bucket import NO_BUCKET, Bucket
 from partitions.recover.copies import Copy, Opened, opened
+from partitions.recover.salvage import Rebuild, Salvage, remains_of, set_aside, survey
 from partitions.recover.store import NO_COPY, recovered_state, replace_log
+from partitions.replicas.creation import Creation
 from raftlog.addresses import split
 from raftlog.core.membership import members_of, voters_of
 from raftlog.disk.forced_recovery import forced_term, stage_sole_voter
 from raftlog.disk.fs import replace_file
+from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.peer_addresses import write_addresses
 from raftlog.disk.properties import (
     ABANDONED_MAX,
@@ -24,8 +28,10 @@ from raftlog.disk.properties import (
     next_recovery,
     read_properties,
 )
+from raftlog.engine.returning import HALF_RECOVERED
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
+from raftlog.storage import Checkpoint
 from raftlog.types import METADATA_GROUP, HardState, ReplicaId
 
 
@@ -38,6 +44,46 @@ class Forced(NamedTuple):
     """The forced groups, before the change."""
     terms: tuple[int, ...]
     """Terms of their forced entries."""
+    salvages: tuple[Salvage, ...] = ()
+    """For the damaged ones among them."""
+
+
+def plan_salvages(
+    fs: FileSystem, copies: Sequence[Copy], bucket: Bucket, part_bytes: int
+) -> list[Salvage]:
+    """Find what can be saved of the damaged partitions among `copies`, without changing the disk.
+
+    Raises Misconfigured if one must not be salvaged, or if the disk has no room for the new logs.
+    """
+    damaged = [copy for copy in copies if copy.offline and copy.topic is not None]
+    if not damaged:
+        return []
+    overlay, salvages = OverlayFileSystem(fs), []
+    found = opened(overlay, read_properties(fs), part_bytes, (), Random(0))
+    try:
+        _mark(found, damaged)
+        for copy in damaged:
+            known = found.known[copy.group]
+            try:
+                remains = remains_of(overlay, found.wal, copy, known)
+                salvages.append(survey(remains, copy, known, bucket))
+            except Misconfigured as error:
+                raise Misconfigured(f"{copy.name}: {error}") from error
+    finally:
+        found.close(clean=False)
+    needed = sum(each.size_bytes for each in salvages)
+    if needed > fs.free_bytes():
+        raise Misconfigured(
+            f"the new logs need {needed} bytes beside the damaged ones, and the disk has "
+            f"{fs.free_bytes()} free: make room, or recover fewer partitions at once"
+        )
+    return salvages
+
+
+def _mark(found: Opened, damaged: Iterable[Copy]) -> None:
+    for copy in damaged:
+        found.wal.stage_offline(copy.group, HALF_RECOVERED, replace=True)
+    found.write()
 
 
 def plan(
@@ -48,15 +94,19 @@ def plan(
     accept_worse: bool,
     digits: bytes,
     address: str = "",
+    salvages: Sequence[Salvage] = (),
 ) -> Forced:
     """Plan to force `copies`; raises Misconfigured if one of them cannot or must not be forced.
 
     `survivors` are replicas on brokers that will follow, so they are not abandoned.
     `digits`: 8 random bytes for the recovery id. `address`: of this broker's peer listener, if the
-    directory was not formatted as a voter.
+    directory was not formatted as a voter. `salvages`: the result of `plan_salvages`.
     """
-    me = properties.replica
+    me, salvaged = properties.replica, {each.copy.group: each.copy for each in salvages}
+    copies = [salvaged.get(copy.group, copy) for copy in copies]
     for copy in copies:
+        if copy.group not in salvaged:
+            _check_intact(copy, me)
         _check(copy, me, accept_worse=accept_worse)
     terms = tuple([forced_term(copy.hard_state.term, copy.last.term) for copy in copies])
     if any(copy.is_store and copy.group != STORE_GROUP for copy in copies):
@@ -78,7 +128,7 @@ def plan(
     if any(copy.group == METADATA_GROUP for copy in copies):
         recovery = next_recovery(properties.recovery, digits)
         after = after._replace(voters=(_own_voter(properties, address),), recovery=recovery)
-    return Forced(after, tuple(copies), terms)
+    return Forced(after, tuple(copies), terms, tuple(salvages))
 
 
 def _at_stake(copy: Copy) -> tuple[ReplicaId, ...]:
@@ -87,7 +137,7 @@ def _at_stake(copy: Copy) -> tuple[ReplicaId, ...]:
     return (voters_of if copy.is_store else members_of)(copy.configuration)
 
 
-def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
+def _check_intact(copy: Copy, me: ReplicaId) -> None:
     if copy.offline:
         raise Misconfigured(
             f"{copy.name}: this replica is offline and must not lead: {copy.offline}"
@@ -96,6 +146,9 @@ def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
         raise Misconfigured(
             f"{copy.name}: this replica is the only voter already; just start the broker"
         )
+
+
+def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
     if copy.group == METADATA_GROUP and not copy.last.index:
         raise Misconfigured(f"{copy.name}: this replica is empty, there is nothing to recover")
     if not copy.votes(me) and not accept_worse:
@@ -114,14 +167,23 @@ def _own_voter(properties: Properties, address: str) -> Voter:
     return Voter(properties.node_id, properties.directory_id, *split(address))
 
 
-def force(fs: FileSystem, wanted: Forced, wall_ms: int, *, part_bytes: int, random: Random) -> None:
+def force(
+    fs: FileSystem,
+    wanted: Forced,
+    wall_ms: int,
+    *,
+    part_bytes: int,
+    random: Random,
+    bucket: Bucket = NO_BUCKET,
+) -> None:
     """Carry out a plan, durably. The caller must hold the directory's lock.
 
     The properties are written first, see the package. Raises Misconfigured if the directory has
     changed since the plan was made, CorruptLog, DiskFailed and OSError.
     """
     before = read_properties(fs)
-    groups = [copy.group for copy in wanted.copies]
+    salvaged = {each.copy.group for each in wanted.salvages}
+    groups = [copy.group for copy in wanted.copies if copy.group not in salvaged]
     found = opened(fs, before, part_bytes, groups, random)
     _check_unchanged(found, wanted)
     me, facts = wanted.properties.replica, _facts(wanted)
@@ -138,11 +200,18 @@ def force(fs: FileSystem, wanted: Forced, wall_ms: int, *, part_bytes: int, rand
     if before.cluster_id != wanted.properties.cluster_id:
         write_addresses(fs, {me.node: wanted.properties.voters[0].address})
     forced = list(zip(wanted.copies, wanted.terms, strict=True))
+    try:
+        checkpoints = _rebuild(fs, found, wanted, bucket)
+    except Misconfigured:
+        found.close(clean=False)
+        raise
     for copy, term in forced:
         if copy.is_store:
             replace_log(fs, found, copy.group, me, term, states[copy.group])
     for copy, term in forced:
-        if not copy.is_store:
+        if copy.group in checkpoints:
+            found.wal.stage_return(copy.group, checkpoints[copy.group], HardState(term, me))
+        elif not copy.is_store:
             staged = stage_sole_voter(found.wal, copy.group, me, copy.hard_state, copy.last)
             assert staged == HardState(term, me), f"{copy.name}: {staged} instead of term {term}"
     found.write()
@@ -150,9 +219,33 @@ def force(fs: FileSystem, wanted: Forced, wall_ms: int, *, part_bytes: int, rand
     audit.record(fs, wall_ms, "forced recovery is durable", facts)
 
 
+def _rebuild(
+    fs: FileSystem, found: Opened, wanted: Forced, bucket: Bucket
+) -> dict[int, Checkpoint]:
+    """The new logs of the damaged partitions, which stay offline meanwhile."""
+    _mark(found, [each.copy for each in wanted.salvages])
+    terms = {copy.group: term for copy, term in zip(wanted.copies, wanted.terms, strict=True)}
+    me, checkpoints = wanted.properties.replica, {}
+    for salvage in wanted.salvages:
+        group = salvage.copy.group
+        known = found.known[group]
+        path = Creation.decode(known.creation).path(group)
+        found.wal.tail(group, known)  # while its references still find their files
+        set_aside(fs, salvage, path)
+        remains = remains_of(fs, found.wal, salvage.copy, known)
+        checkpoints[group] = Rebuild(fs, path, remains, salvage, bucket).run(me, terms[group])
+    return checkpoints
+
+
 def _check_unchanged(found: Opened, wanted: Forced) -> None:
+    damaged = {each.copy.group for each in wanted.salvages}
     for copy in wanted.copies:
-        if found.copies.get(copy.group, NO_COPY) != copy:
+        if copy.group in damaged:
+            known = found.known.get(copy.group)
+            is_same = known is not None and known.hard_state == copy.hard_state
+        else:
+            is_same = found.copies.get(copy.group, NO_COPY) == copy
+        if not is_same:
             found.close(clean=False)
             raise Misconfigured(
                 f"{copy.name}: it has changed since the inspection; has the broker run in "
@@ -183,6 +276,7 @@ def _facts(wanted: Forced) -> dict[str, object]:
         "directory_id": properties.directory_id.hex(),
         "recovery": properties.recovery,
         "abandoned": [f"{node}:{directory.hex()}" for node, directory in properties.abandoned],
+        "salvaged": [each.facts() for each in wanted.salvages],
         "groups": [
             {
                 "group": copy.group,

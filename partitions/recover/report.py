@@ -29,7 +29,9 @@ class Report(NamedTuple):
 def encode_report(report: Report, plan: Forced | None = None) -> dict[str, Any]:
     """Encode the report for `json`. `plan`: the forced groups, or the plan for them."""
     properties = report.properties
-    terms = {} if plan is None else {c.group: t for c, t in zip(*plan[1:], strict=True)}
+    terms = (
+        {} if plan is None else {c.group: t for c, t in zip(plan.copies, plan.terms, strict=True)}
+    )
     return {
         "report": VERSION,
         "cluster_id": properties.cluster_id,
@@ -47,6 +49,7 @@ def encode_report(report: Report, plan: Forced | None = None) -> dict[str, Any]:
             }
             for copy in report.copies
         ],
+        "salvaged": [] if plan is None else [each.facts() for each in plan.salvages],
         "properties": encode_properties(properties).decode(),
     }
 

@@ -121,6 +121,7 @@ class ReplicaManager:
         """Called when a leadership was confirmed here, and when it was lost."""
         self._opened: dict[int, PartitionReplica] = {}
         """Recovered replicas whose group is not running yet."""
+        self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
         self.offline: dict[int, OfflineReplica] = {}
@@ -241,6 +242,7 @@ class ReplicaManager:
         return group not in STATE_DIRECTORIES
 
     def reopener(self, known: Known) -> PartitionReopener:
+        self._were_offline.update([group for group, each in known.items() if each.offline])
         return PartitionReopener(
             self._fs, known, lambda topic: self._log_config(self._config(self._image(), topic))
         )
@@ -310,6 +312,10 @@ class ReplicaManager:
             if group in self.offline:
                 continue
             self._run(group, replica, known[group].hard_state)
+            if group in self._were_offline:
+                log.info(
+                    "offline replica is back", topic=replica.topic, partition=replica.partition
+                )
 
     def remove_orphans(self, known: Iterable[int]) -> None:
         """Remove directories of groups whose creation or removal was interrupted by a crash."""

@@ -33,6 +33,16 @@ def _call(function: Callable[..., Any], path: str, *args: object) -> Any:
         raise
 
 
+def _make_directory(path: str) -> None:
+    try:
+        _call(os.makedirs, path, 0o700, True)
+    except FileExistsError:
+        if os.path.exists(path):
+            raise
+        text = "It is a link to nothing. Is its disk mounted?"
+        raise FileExistsError(errno.EEXIST, text, path) from None
+
+
 class OsFile:
     """An open file; implements `raftlog.seams.File`."""
 
@@ -128,7 +138,7 @@ class OsFileSystem:
     def __init__(self, root: str | os.PathLike[str], *, sync: bool = True) -> None:
         self.root = Path(root)
         self._syncs = sync
-        _call(os.makedirs, str(self.root), 0o700, True)
+        _make_directory(str(self.root))
         self._prefix = f"{self.root}/"  # joining Paths takes 50 times as long
 
     def _resolve(self, path: str) -> str:
@@ -168,7 +178,7 @@ class OsFileSystem:
         made = self.root
         for name in filter(None, path.split("/")):
             made /= name
-            _call(os.makedirs, str(made), 0o700, True)
+            _make_directory(str(made))
 
     def rename(self, old: str, new: str) -> None:
         """Replace `new` by `old` atomically."""

@@ -101,7 +101,9 @@ def bring_back(
                 raise
             after[group] = each._replace(offline=describe(error))
         else:
-            wal.bring_back(group, checkpoint, each.hard_state)
+            wal.sync_now()  # so that the next records are not spread over two rounds
+            wal.stage_return(group, checkpoint, each.hard_state)
+            wal.sync_now()
             index = checkpoint.position.index
             after[group] = RecoveredGroup(
                 each.hard_state, checkpoint, each.creation, 0, index, index, ""

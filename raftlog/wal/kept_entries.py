@@ -71,8 +71,12 @@ class KeptEntries:
 
     @property
     def is_listed(self) -> bool:
-        """Was a `tail` read? Later jobs add nothing to the next ones."""
+        """Was a `tail` read since the last group went offline? Then all jobs have run."""
         return self._listed is not None
+
+    def forget_listing(self) -> None:
+        """Another group has gone offline."""
+        self._listed = None
 
     def job(self, part: Part, states: Iterable[GroupState]) -> Callable[[], None]:
         """A job that durably copies these groups' entries from a complete part. OSError."""

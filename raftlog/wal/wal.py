@@ -277,7 +277,7 @@ class Wal:
         self._cut(state, DROPPED)
 
     def stage_offline(self, group: int, reason: str, *, replace: bool = False) -> None:
-        """Take the replica out of service, until `bring_back`. The first reason is kept, unless
+        """Take the replica out of service, until `stage_return`. The first reason is kept, unless
         this one is to `replace` it.
 
         After this only a drop may be staged for it. Its records, such as its vote and checkpoint,
@@ -286,12 +286,13 @@ class Wal:
         state = self._open[group]
         if replace or not state.offline:
             state.offline = reason[:OFFLINE_REASON_MAX] or "unknown"
+            self.kept.forget_listing()
             self._stage_offline(state)
         elif state.has_end and not state.is_marked_with_end:
             self._stage_offline(state)
 
     def tail(self, group: int, known: RecoveredGroup) -> Tail:
-        """Before the loop: the entries of a group that was found offline. Blocks; OSError."""
+        """Before the loop: the entries of a durably offline group. Blocks; OSError."""
         if not self.kept.is_listed:
             for part in list(self._contents.parts):
                 job = self.keep_job(part.sequence)
@@ -299,13 +300,12 @@ class Wal:
                     job()
         return self.kept.tail(group, known)
 
-    def bring_back(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
-        """Before the loop: durably put an offline group in service, whose whole log is durable in
-        its own files. Blocks.
+    def stage_return(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
+        """Put a durably offline group in service, whose whole log is durable in its own files.
 
-        One round drops the group and creates it again, which every release understands.
+        The records drop the group and create it again, which every release understands. They must
+        be in one round.
         """
-        self.sync_now()  # so that these records are not spread over two rounds
         state = self._open[group]
         state.offline, state.has_end, state.is_marked_with_end = "", True, False
         state.held[Fact.OFFLINE] = NOT_RECORDED
@@ -315,7 +315,6 @@ class Wal:
         self._stage_creation(state)
         self._stage_hard_state(state)
         self._stage_checkpoint(state)
-        self.sync_now()
         for part in self._contents.parts:
             part.entries.pop(group, None)
             part.kept.discard(group)

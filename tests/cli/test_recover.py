@@ -19,6 +19,7 @@ from raftlog.disk.properties import LOCK_NAME, DirectoryLock, read_properties
 from raftlog.types import METADATA_GROUP, NO_HARD_STATE, ZERO_POSITION, Configuration
 from tests.cli.conftest import Result, Runner
 from tests.partitions.recover import kit
+from tests.partitions.recover.damaged import Damaged
 
 FORCE = "--force-unclean-recovery"
 
@@ -238,3 +239,26 @@ def test_a_store_that_is_lost_does_not_keep_the_metadata_from_being_recovered(da
     store = metadata._replace(group=STORE_GROUP, offline=damage)
     picked = GroupSelection(True, (), (), False, False).pick([metadata, store])
     assert picked == ([metadata] if damage else [metadata, store])
+
+
+def test_a_damaged_partition_is_salvaged_after_a_preview(quorate: Runner, tmp_path: Path) -> None:
+    damaged = Damaged("pay")
+    producer = damaged.place(5)[2].producer_id
+    path, position, _ = damaged.place(5)
+    damaged.flip(5)
+    data = kit.write_to(damaged.disk, tmp_path / "data")
+    before = files(data)
+    preview = recover(quorate, data, "--partition", "pay:0")
+    assert f"LOST: offsets 5 to 5 (78 bytes at byte {position} of {path})" in preview.out
+    assert f"ABORTED: the transaction of producer {producer} from offset 1" in preview.out
+    assert "Nothing was changed" in preview.out
+    assert files(data) == before
+    done = document(recover(quorate, data, "--partition", "pay:0", FORCE, "-o", "json"))
+    (salvaged,) = done["salvaged"]
+    places = [{"file": path, "position": position, "bytes": 78}]
+    assert salvaged["lost"] == [{"first_offset": 5, "last_offset": 5, "places": places}]
+    assert salvaged["aborted_transactions"] == [
+        {"producer_id": producer, "first_offset": 1, "marker_offset": 5}
+    ]
+    assert (data / salvaged["originals"] / Path(path).name).read_bytes() == before[path]
+    assert "nothing to do" in recover(quorate, data, "--partition", "pay:0", FORCE).out

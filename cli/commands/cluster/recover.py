@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -31,13 +31,15 @@ class DataDirectory:
 
     data: Path
     part_bytes: int
+    settings: Mapping[str, str] = field(default_factory=dict)
 
 
 @click.command(epilog=EPILOG)
 @click.option(
     "--config",
     type=InputFile(),
-    help="The settings file of the stopped broker; log.dirs and wal.part.bytes are read.",
+    help="The settings file of the stopped broker; log.dirs, wal.part.bytes and the object "
+    "store's settings are read.",
 )
 @click.option(
     "--data-dir",
@@ -77,6 +79,12 @@ class DataDirectory:
     "a voter.",
 )
 @click.option(
+    "--accept-missing-objects",
+    is_flag=True,
+    help="Give up damaged records of a tiered partition whose copy in the object store cannot be "
+    "read.",
+)
+@click.option(
     "--follow",
     "leader",
     type=InputFile(),
@@ -103,6 +111,7 @@ def recover(
     leader: Path | None,
     forced: bool,
     output: str,
+    accept_missing_objects: bool = False,
 ) -> None:
     """Recover groups from one copy after a majority of the copies is permanently lost.
 
@@ -110,15 +119,23 @@ def recover(
     becomes their only voter. Without --force-unclean-recovery it shows what would change and what
     may be lost; without selected groups it lists the copies here.
 
+    A damaged partition without a healthy copy keeps all its intact records at their offsets.
+    Damaged batches are taken from the object store, or given up and named; a transaction that
+    has lost its marker is aborted. The damaged files are kept until you remove them.
+
     If a majority of a group still exists, don't use this command: start those brokers.
     """
     from cli.offline import recovery
 
     place = place_of(config, data_dir)
-    choice = recovery.GroupSelection(metadata, partitions, topics, accept_worse_copy, forced)
+    choice = recovery.GroupSelection(
+        metadata, partitions, topics, accept_worse_copy, forced, accept_missing_objects
+    )
     _check_usage(choice, reports, leader)
     with machine_errors(place.data), locked(place.data):
-        session = recovery.Session(place.data, place.part_bytes, int(time.time() * 1000), output)
+        session = recovery.Session(
+            place.data, place.part_bytes, int(time.time() * 1000), output, place.settings
+        )
         digits = secrets.token_bytes(8)
         if leader is not None:
             session.follow(leader, forced=forced)
@@ -154,7 +171,7 @@ def place_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
     data = Path(settings.text("log.dirs"))
     if not data.is_dir():
         raise CommandFailed(f"log.dirs: there is no directory {data}", ExitCode.PRECONDITION)
-    return DataDirectory(data, settings.integer("wal.part.bytes"))
+    return DataDirectory(data, settings.integer("wal.part.bytes"), settings.static)
 
 
 @contextmanager
@@ -171,11 +188,11 @@ def locked(data: Path) -> Iterator[None]:
 @contextmanager
 def machine_errors(data: Path) -> Iterator[None]:
     """Turn errors of the directory into CommandFailed."""
-    from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
+    from raftlog.errors import CorruptLog, DiskFailed, Inaccessible, Misconfigured
 
     try:
         yield
-    except Misconfigured as error:
+    except (Misconfigured, Inaccessible) as error:
         raise CommandFailed(f"{data}: {error}", ExitCode.PRECONDITION) from error
     except CorruptLog as error:
         raise CommandFailed(

@@ -401,9 +401,9 @@ def nothing(*args):
 
 
 def forget_the_vote(patch):
-    right = Wal.bring_back
+    right = Wal.stage_return
     patch.setattr(
-        Wal, "bring_back", lambda s, g, c, state: right(s, g, c, state._replace(vote=None))
+        Wal, "stage_return", lambda s, g, c, state: right(s, g, c, state._replace(vote=None))
     )
 
 

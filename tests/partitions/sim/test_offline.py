@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
 
 import pytest
 import structlog
 
-from partitions import wire
+from partitions import recover, wire
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from partitions.testing.consumer import Consumer
+from partitions.testing.copies import check_copies, settle
 from partitions.testing.network import address_of
 from raftlog.disk.segments import Segment as MetadataSegment
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP
 from tests.partitions.kit import batch_of
+from tests.partitions.recover import kit
 from tests.soak import first
 
 TOPIC = "words"
@@ -280,7 +283,7 @@ def test_with_all_copies_offline_there_is_no_leader_to_name() -> None:
         replica.group_handle.take_offline("test")
 
     async def story() -> None:
-        await cluster.sleep(SECOND_US)
+        await cluster.sleep(6 * SECOND_US)  # a new topic without leaders is shown after five
         shown = await described(cluster, 1)
         assert shown.error_code == ErrorCode.LEADER_NOT_AVAILABLE
         assert shown.leader_id == -1
@@ -357,3 +360,44 @@ def test_an_offline_replica_is_removed_and_added_again_while_clients_write(
 def is_voter(cluster: SimCluster, node: int) -> bool:
     """Does the replica on `node` know that it may vote?"""
     return not cluster.replicas(TOPIC, 0)[node].group_handle.node.is_learner
+
+
+def test_with_all_copies_damaged_one_is_salvaged_and_the_others_never_return() -> None:
+    cluster, client = started(12)
+    for node, replica in cluster.replicas(TOPIC, 0).items():
+        cluster.brokers[node].broker.engine.checkpoint(replica.group_handle)
+    cluster.reactor.run_until(cluster.reactor.now_us() + SECOND_US)
+    forced, *others = cluster.running()
+    for broker in (forced, *others):
+        cluster.replicas(TOPIC, 0)[broker.node].group_handle.take_offline("test")
+    cluster.reactor.run_until(cluster.reactor.now_us() + SECOND_US)
+    for broker in (forced, *others):
+        broker.crash()
+        flip(broker)
+    here = kit.look(forced.disk)
+    copies = kit.named(here, f"{TOPIC}:0")
+    salvages = recover.plan_salvages(forced.disk, copies, recover.Bucket(), kit.PART_BYTES)
+    survivors = [kit.look(broker.disk).properties.replica for broker in others]
+    plan = recover.plan(
+        here.properties, copies, survivors, accept_worse=False, digits=kit.DIGITS, salvages=salvages
+    )
+    kit.force(forced.disk, plan)
+    report = recover.Report(plan.properties, here.copies, (copies[0].group,))
+    for broker in others:
+        wanted = recover.plan_follow(kit.look(broker.disk), report)
+        recover.follow(broker.disk, wanted, report, 0, part_bytes=kit.PART_BYTES, random=Random(1))
+        flip(broker)  # whole again, and a majority of the former voters
+    for broker in (forced, *others):
+        broker.start()
+    assert cluster.offline(TOPIC, 0) == {broker.node for broker in others}
+
+    async def story() -> None:
+        for nodes in [forced.node], sorted(cluster.brokers):
+            await client.reassign(TOPIC, 0, nodes)
+            await cluster.sleep(3 * SECOND_US)
+        assert await client.produce(TOPIC, 0, numbered(BATCHES)) == BATCHES
+        await settle(cluster, TOPIC, 2)
+        check_copies(cluster, TOPIC, 2)
+        assert len(cluster.replicas(TOPIC, 0)) == 3
+
+    cluster.run(story())

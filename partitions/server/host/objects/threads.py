@@ -176,17 +176,20 @@ class StoreThreads:
     def open(self, url: StoreUrl, live: LiveSettings, reactor: Reactor) -> ObjectStore:
         """The store at `url`, reached as the broker's settings say."""
         timeout_ms = live.integer("remote.log.storage.request.timeout.ms")
-        given = {
-            name: live.optional_text(f"remote.log.storage.{name}") or ""
-            for name in ("endpoint", "region", "access.key", "secret.key", "truststore.location")
-        }
-        if url.scheme == "file":
-            data = live.optional_text("log.dirs")
-            connect: Callable[[], Backend] = partial(_folder, url.path, data, self._sync)
-        else:
-            connect = partial(_cloud, url, given, timeout_ms)
+        connect = connector(url, live, sync=self._sync)
         readers = partial(live.integer, "remote.log.reader.threads")
         return ThreadedStore(reactor, self, connect, timeout_ms * 1000, readers)
+
+
+def connector(url: StoreUrl, live: LiveSettings, *, sync: bool = True) -> Callable[[], Backend]:
+    """A function that makes the backend for `url`. It blocks, and raises StoreError."""
+    if url.scheme == "file":
+        return partial(_folder, url.path, live.optional_text("log.dirs"), sync)
+    given = {
+        name: live.optional_text(f"remote.log.storage.{name}") or ""
+        for name in ("endpoint", "region", "access.key", "secret.key", "truststore.location")
+    }
+    return partial(_cloud, url, given, live.integer("remote.log.storage.request.timeout.ms"))
 
 
 def _folder(path: str, data: str | None, sync: bool) -> Backend:

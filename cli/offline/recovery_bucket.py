@@ -1,0 +1,33 @@
+"""The object store of a stopped broker, for `quorate cluster recover`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import cache
+
+from metadata.cluster.live_settings import LiveSettings
+from metadata.settings.tiering import URL
+from metadata.settings.tiering.url import parse_url
+from partitions.recover.copies import last_image
+from partitions.server.host.objects.backend import Backend
+from partitions.server.host.objects.threads import connector
+from partitions.storage.remote.store import StoreDenied
+from raftlog.seams import FileSystem
+
+
+def object_reader(
+    fs: FileSystem, part_bytes: int, node: int, static: Mapping[str, str]
+) -> Callable[[str, int, int], bytes]:
+    """Reads ranges of objects, with the settings of the metadata and of the broker's file. Nothing
+    is read or reached before the first call."""
+
+    @cache
+    def backend() -> Backend:
+        image = last_image(fs, part_bytes)
+        live = LiveSettings(static, node, lambda: image)
+        url = live.optional_text(URL)
+        if url is None:
+            raise StoreDenied(f"{URL} is not set")
+        return connector(parse_url(url), live)()
+
+    return lambda key, position, length: backend().get(key, position, length)

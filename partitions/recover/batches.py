@@ -1,0 +1,200 @@
+"""Finds the intact batches of a damaged file.
+
+A batch's CRC does not cover its offset, length, leader epoch and magic byte. Where one of these is
+wrong and its surroundings tell the right value, the batch is repaired, since its records are whole.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterator
+from struct import Struct
+from typing import NamedTuple
+
+from crc32c import crc32c
+
+from partitions.records.header import (
+    ATTRIBUTES_AT,
+    HEADER_BYTES,
+    LENGTH_PREFIX_BYTES,
+    MAGIC,
+    MAGIC_AT,
+    BatchHeader,
+    parse_header,
+    plausible,
+)
+from partitions.storage.compaction.index import CHECKED_BYTES, FileIndex
+from raftlog.seams import File
+
+BATCH_BYTES_MAX = 256 * 1024 * 1024
+"""More than a request can hold: a damaged length does not decide how much is read."""
+KEPT_BYTES = 128
+"""Of a damaged batch: enough for a transaction's marker."""
+_SEARCH_BYTES = 1024 * 1024
+_SECTOR_BYTES = 512
+_UNCOVERED = Struct(">qiib")
+
+
+class Batch(NamedTuple):
+    """An intact batch."""
+
+    header: BatchHeader
+    data: bytes
+
+
+class Damage(NamedTuple):
+    """Bytes that are no intact batch."""
+
+    path: str
+    position: int
+    size: int
+    head: bytes
+    """The first bytes, if the length in them shows that this is one batch; otherwise empty."""
+
+
+def stamped(data: bytes, offset: int, epoch: int) -> Batch:
+    """The batch with the right values in the fields that its CRC does not cover."""
+    head = _UNCOVERED.pack(offset, len(data) - LENGTH_PREFIX_BYTES, epoch, MAGIC)
+    if not data.startswith(head):
+        data = head + data[len(head) :]
+    return Batch(parse_header(data), data)
+
+
+def read(file: File, length: int, position: int) -> bytes:
+    """Like `pread`, with zeros for the sectors that the disk has lost."""
+    try:
+        return file.pread(length, position)
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+    length = max(0, min(length, file.size() - position))
+    middle = (position + length // 2) // _SECTOR_BYTES * _SECTOR_BYTES
+    middle = max(middle, (position // _SECTOR_BYTES + 1) * _SECTOR_BYTES)
+    if middle >= position + length:
+        return bytes(length)
+    return read(file, middle - position, position) + read(file, position + length - middle, middle)
+
+
+class FileScan:
+    """A segment's batches of the offsets `base` to `end` - 1."""
+
+    def __init__(self, file: File, path: str, base: int, end: int) -> None:
+        self._file = file
+        self._path = path
+        self._size = file.size()
+        self._due = base
+        self._end = end
+
+    def __iter__(self) -> Iterator[Batch | Damage]:
+        at = 0
+        while at < self._size and self._due < self._end:
+            header = self._header(at)
+            size = header.size if header else 0
+            batch = self._batch(at, size)
+            if batch is None:
+                size = self._next_start(at, header) - at
+                batch = self._batch(at, size)
+            if batch is not None:
+                self._due = batch.header.next_offset
+                yield batch
+            else:
+                is_one = header is not None and header.size == size
+                head = read(self._file, min(size, KEPT_BYTES), at) if is_one else b""
+                yield Damage(self._path, at, size, head)
+                if header is not None and self._is_followed(at, header):
+                    self._due += header.span
+            at += size
+
+    def _header(self, at: int) -> BatchHeader | None:
+        data = read(self._file, HEADER_BYTES, at)
+        return parse_header(data) if len(data) == HEADER_BYTES else None
+
+    def _covered(self, at: int, size: int) -> bytes | None:
+        """So many bytes, if they have the CRC of a batch."""
+        if not HEADER_BYTES <= size <= min(self._size - at, BATCH_BYTES_MAX):
+            return None
+        data = read(self._file, size, at)
+        is_intact = crc32c(memoryview(data)[ATTRIBUTES_AT:]) == parse_header(data).crc
+        return data if is_intact else None
+
+    def _batch(self, at: int, size: int) -> Batch | None:
+        data = self._covered(at, size)
+        if data is None:
+            return None
+        header = parse_header(data)
+        offset = self._offset(at, header._replace(length=size - LENGTH_PREFIX_BYTES))
+        if not self._due <= offset < offset + header.span <= self._end:
+            return None
+        return stamped(data, offset, header.leader_epoch)
+
+    def _offset(self, at: int, header: BatchHeader) -> int:
+        """The offset of the batch. Its neighbours outvote its header."""
+        if header.base_offset == self._due or self._is_followed(at, header):
+            return self._due
+        return header.base_offset
+
+    def _is_followed(self, at: int, header: BatchHeader) -> bool:
+        """Does the next header agree with the length and the span in this one?"""
+        if not HEADER_BYTES <= header.size <= self._size - at or header.span < 1:
+            return False
+        if at + header.size == self._size:
+            return self._due + header.span == self._end
+        following = self._header(at + header.size)
+        return following is not None and following.base_offset == self._due + header.span
+
+    def _next_start(self, at: int, header: BatchHeader | None) -> int:
+        """Records may hold anything, also batches, so searching comes last."""
+        if header is not None and self._is_followed(at, header):
+            return at + header.size
+        for begin in range(at + 1 + MAGIC_AT, self._size, _SEARCH_BYTES):
+            data = read(self._file, _SEARCH_BYTES, begin)
+            found = data.find(MAGIC)
+            while found >= 0:
+                if self._is_start(begin + found - MAGIC_AT):
+                    return begin + found - MAGIC_AT
+                found = data.find(MAGIC, found + 1)
+        return self._size
+
+    def _is_start(self, at: int) -> bool:
+        header = self._header(at)
+        if header is None or not plausible(header) or header.base_offset <= self._due:
+            return False
+        return header.base_offset <= self._end and self._covered(at, header.size) is not None
+
+
+class CompactedScan(FileScan):
+    """The same for a compacted file. Its offsets have gaps, so only its index vouches for them."""
+
+    def __init__(self, file: File, path: str, base: int, end: int, index: FileIndex | None) -> None:
+        super().__init__(file, path, base, end)
+        self._offsets: dict[int, int] = {}
+        """The right ones by position, where the header has another; -1 if it is unknown."""
+        if index is not None:
+            starts = [
+                index.points.point(number).position for number in range(-1, len(index.points))
+            ]
+            for number, stop in enumerate([*starts[1:], self._size]):
+                self._check(starts[number], stop, index.checksum(number))
+
+    def _check(self, at: int, stop: int, checksum: int) -> None:
+        """Compare the headers between two points with their checksum."""
+        sizes, heads = {}, bytearray()
+        while at < stop and (header := self._header(at)) and header.size >= HEADER_BYTES:
+            sizes[at] = header.size
+            heads += read(self._file, CHECKED_BYTES, at)
+            at += header.size
+        if at != stop or crc32c(heads) == checksum:
+            return
+        for bit in range(len(heads) * 8):
+            heads[bit // 8] ^= 1 << bit % 8
+            if crc32c(heads) == checksum:
+                number = bit // 8 // CHECKED_BYTES
+                offset = _UNCOVERED.unpack_from(heads, number * CHECKED_BYTES)[0]
+                self._offsets[list(sizes)[number]] = offset
+                return
+            heads[bit // 8] ^= 1 << bit % 8
+        if all(self._covered(*each) for each in sizes.items()):
+            self._offsets.update(dict.fromkeys(sizes, -1))
+
+    def _offset(self, at: int, header: BatchHeader) -> int:
+        return self._offsets.get(at, header.base_offset)

@@ -1,0 +1,99 @@
+"""Takes the batches that a damaged partition lacks from object storage."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from partitions.records.header import HEADER_BYTES, parse_header
+from partitions.recover.batches import Batch
+from partitions.recover.remains import Gap, Remains
+from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
+from partitions.storage.remote.segments import RemoteSegment
+from partitions.storage.remote.store import StoreDenied, StoreError
+from raftlog.errors import Misconfigured
+
+
+def _no_store(key: str, position: int, length: int) -> bytes:
+    raise StoreDenied("there is no object store")
+
+
+class Bucket(NamedTuple):
+    """The cluster's object store."""
+
+    get: Callable[[str, int, int], bytes] = _no_store
+    """Reads a range of an object. It blocks, and raises StoreError."""
+    may_fail: bool = False
+    """Give up the records that it does not deliver, instead of refusing the recovery."""
+
+
+NO_BUCKET = Bucket()
+
+
+class Fetched(NamedTuple):
+    """The batches of the offsets `base` to `end` - 1, were taken from this object."""
+
+    base: int
+    end: int
+    key: str
+
+
+def filled(
+    items: Iterator[Batch | Gap], remains: Remains, bucket: Bucket
+) -> Iterator[Batch | Gap | Fetched]:
+    """The same items, with the store's batches in place of gaps; each run of these is followed by
+    its `Fetched`. Raises Misconfigured if the store fails."""
+    for item in items:
+        if isinstance(item, Gap) and item.base < item.end:
+            yield from _fill(item, remains, bucket)
+        else:
+            yield item
+
+
+def _fill(gap: Gap, remains: Remains, bucket: Bucket) -> Iterator[Batch | Gap | Fetched]:
+    offset = gap.base
+    for segment in remains.remote(gap.base, gap.end):
+        if segment.end <= offset:
+            continue
+        if offset < segment.base:
+            yield Gap(offset, segment.base, ())
+        begin = offset = max(offset, segment.base)
+        try:
+            for batch in _batches(segment, offset, gap.end, bucket):
+                offset = batch.header.next_offset
+                yield batch
+            offset = min(segment.end, gap.end)
+        except (StoreError, ValueError) as error:
+            if not bucket.may_fail:
+                raise Misconfigured(
+                    f"offsets {offset} to {min(segment.end, gap.end) - 1} are damaged here, and "
+                    f"their copy {segment.data_key} cannot be read: {error}. Give the broker's "
+                    "file with --config, for the store's settings. If the copy is lost too, add "
+                    "--accept-missing-objects"
+                ) from error
+        if begin < offset:
+            yield Fetched(begin, offset, segment.data_key)
+    if offset < gap.end:
+        yield gap if offset == gap.base else Gap(offset, gap.end, ())
+
+
+def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Iterator[Batch]:
+    """The log vouches for the index, and the index for each chunk."""
+    index = RemoteIndex(segment, bucket.get(segment.index_key, 0, segment.index_size))
+    first, skipped = divmod(index.points.floor_offset(base - segment.base).position, CHUNK_BYTES)
+    data = b""
+    for number in range(first, chunks_of(segment.size)):
+        chunk = bucket.get(segment.data_key, number * CHUNK_BYTES, CHUNK_BYTES)
+        if not index.has_chunk(number, chunk):
+            raise ValueError(f"its checksum is wrong after byte {number * CHUNK_BYTES}")
+        data, at, skipped = data + chunk[skipped:], 0, 0
+        while at + HEADER_BYTES <= len(data):
+            header = parse_header(data, at)
+            if header.base_offset >= end:
+                return
+            if at + header.size > len(data):
+                break
+            if header.base_offset >= base:
+                yield Batch(header, data[at : at + header.size])
+            at += header.size
+        data = data[at:]

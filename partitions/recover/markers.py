@@ -1,0 +1,136 @@
+"""Finds the transactions whose markers were among the lost batches, so that they are aborted.
+
+Without its marker, a transaction would hold back `read_committed` for ever, or share the outcome of
+its producer's next one. So one that is open before a gap counts as having lost its marker there,
+unless something shows otherwise: the damaged bytes, a sidecar, a later table of producers, or the
+producer's next batch.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from partitions.records import (
+    ControlType,
+    EndTxnMarker,
+    build_end_txn_marker,
+    crc_matches,
+    parse_header,
+)
+from partitions.recover.batches import Batch
+from partitions.recover.remains import Gap, Remains
+from partitions.storage.states.transactions import is_abort, marker_of
+
+_MARKER_BYTES = len(
+    build_end_txn_marker(
+        EndTxnMarker(ControlType.ABORT, 0), producer_id=0, producer_epoch=0, timestamp=0
+    )
+)
+_PRODUCER_AT = 43
+
+
+class Abort(NamedTuple):
+    """A transaction that has lost its marker."""
+
+    producer_id: int
+    first_offset: int
+    marker_offset: int | None
+    """Of the new marker. None if the gap has too few offsets for all transactions that may have
+    ended in it: then this one ends with the producer's next marker."""
+
+
+class _Doubt(NamedTuple):
+    gap: Gap
+    producer_id: int
+    first_offset: int
+    is_certain: bool
+
+
+class LostMarkers:
+    """Gets the batches and gaps of a log in order."""
+
+    def __init__(self, remains: Remains) -> None:
+        self._remains = remains
+        self._open = dict(remains.manifest.states.transactions)
+        self._aborted_at = {each[:2]: each.last_offset for each in remains.aborted}
+        self._doubts: dict[int, _Doubt] = {}
+        self._followed: list[_Doubt] = []
+        """Lost markers whose producers have written again."""
+
+    def batch(self, batch: Batch) -> None:
+        """An intact batch."""
+        header = batch.header
+        if not header.transactional:
+            return
+        marker, doubt = marker_of(*batch), self._doubts.pop(header.producer_id, None)
+        if doubt is not None and (doubt.is_certain or not self._is_its_marker(doubt.gap, marker)):
+            self._followed.append(doubt)
+            del self._open[header.producer_id]
+        if marker is not None:
+            self._open.pop(header.producer_id, None)
+        elif not header.control:
+            self._open.setdefault(header.producer_id, header.base_offset)
+
+    def _is_its_marker(self, gap: Gap, marker: EndTxnMarker | None) -> bool:
+        """The gap may also have had an abort, and all records of the transaction that this marker
+        ends. That takes two offsets, and a sidecar would tell."""
+        if marker is None:
+            return False
+        is_told = (
+            bool(gap.damages) and self._remains.segment_of(gap.base) not in self._remains.unsure
+        )
+        is_one_file = self._remains.segment_of(gap.base) == self._remains.segment_of(gap.end - 1)
+        return is_abort(marker) or gap.end - gap.base == 1 or (is_told and is_one_file)
+
+    def gap(self, gap: Gap) -> None:
+        """Lost offsets."""
+        owners = self._owners(gap)
+        later = next((base for base in self._remains.bases if base >= gap.end), None)
+        table = None if later is None or not self._open else self._remains.table_at(later)
+        for producer, first in self._open.items():
+            aborted_at = self._aborted_at.get((producer, first))
+            if aborted_at is not None:
+                is_certain = is_possible = gap.base <= aborted_at < gap.end
+            else:
+                goes_on = table is not None and table.transactions.get(producer) == first
+                is_certain = not goes_on and owners is not None and producer in owners
+                is_possible = is_certain or (not goes_on and owners is None)
+            if is_certain or (is_possible and producer not in self._doubts):
+                self._doubts[producer] = _Doubt(gap, producer, first, is_certain)
+
+    def _owners(self, gap: Gap) -> set[int] | None:
+        """The producers whose markers the gap had; None if its bytes do not tell."""
+        if not gap.damages or not all(each.head for each in gap.damages):
+            return None
+        headers = [parse_header(each.head) for each in gap.damages]
+        spans = sum(each.span for each in headers), sum(each.records_count for each in headers)
+        if gap.end - gap.base not in spans:
+            return None
+        owners = set()
+        for damage, header in zip(gap.damages, headers, strict=True):
+            is_control = header.control or (header.transactional and header.base_sequence == -1)
+            if damage.size == _MARKER_BYTES and is_control:
+                fitting = (each for each in self._open if _fits(damage.head, each))
+                owners.add(next(fitting, header.producer_id))
+        return owners if owners <= self._open.keys() else None
+
+    def aborts(self, end: int) -> list[Abort]:
+        """After the last batch, at offset `end`. A new marker takes an offset of the gap."""
+        doubts = [*self._followed, *self._doubts.values()]
+        used: dict[int, int] = {}
+        aborts = []
+        for doubt in sorted(doubts, key=lambda each: not each.is_certain):
+            gap, offset = doubt.gap, None
+            if used.setdefault(gap.base, gap.base) < gap.end:
+                offset = used[gap.base]
+                used[gap.base] += 1
+            elif self._doubts.get(doubt.producer_id) is doubt:
+                offset, end = end, end + 1
+            aborts.append(Abort(doubt.producer_id, doubt.first_offset, offset))
+        return sorted(aborts, key=lambda each: each.first_offset)
+
+
+def _fits(marker: bytes, producer: int) -> bool:
+    """Was it this producer's, and the damage is in the id?"""
+    data = marker[:_PRODUCER_AT] + producer.to_bytes(8) + marker[_PRODUCER_AT + 8 :]
+    return crc_matches(data, parse_header(data))

@@ -1,0 +1,287 @@
+"""Makes a new log from the intact records of a damaged partition, each at its offset.
+
+Lost offsets get batches without records, which consumers pass as they do after a compaction. The
+new log has its own Raft indexes, and this replica as its only voter, so it must never meet the old
+one: the write-ahead log keeps the replica offline until one round has its checkpoint and new term.
+
+The damaged directory is renamed, never changed and never removed. Its new name has the former
+term, so a repeated run finds it and begins again.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from contextlib import closing
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from partitions.records import ControlType, EndTxnMarker, build_batch, build_end_txn_marker
+from partitions.records.header import NO_TIMESTAMP
+from partitions.recover.batches import Batch, stamped
+from partitions.recover.bucket import Bucket, Fetched, filled
+from partitions.recover.copies import AHEAD_OF_ITS_LOG, Copy
+from partitions.recover.markers import Abort, LostMarkers
+from partitions.recover.remains import Gap, Remains
+from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
+from partitions.storage import LogConfig, PartitionLog
+from partitions.storage.compaction.index import IndexBuilder, index_name
+from partitions.storage.compaction.job import CompactedSegment
+from partitions.storage.config import SPAN_MAX
+from partitions.storage.reading import epoch_at
+from partitions.storage.snapshot_manifest import MANIFEST_NAME, encode_manifest
+from raftlog.core import encode_configuration
+from raftlog.disk.access import DENIED, describe
+from raftlog.engine.returning import check_access, is_final
+from raftlog.errors import Misconfigured
+from raftlog.seams import FileSystem
+from raftlog.storage import Checkpoint
+from raftlog.types import Configuration, Entry, EntryKind, LogPosition, ReplicaId, SnapshotMeta
+from raftlog.wal.wal import RecoveredGroup, Wal
+
+_CONFIG = LogConfig(segment_ms=-1)
+
+
+class Salvage(NamedTuple):
+    """What becomes of one damaged replica."""
+
+    copy: Copy
+    """With the positions and the voters that its remains tell."""
+    originals: str
+    """The directory that keeps the damaged files."""
+    lost: tuple[Gap, ...]
+    fetched: tuple[Fetched, ...]
+    aborts: tuple[Abort, ...]
+    size_bytes: int
+    """The disk space that it still needs."""
+
+    def facts(self) -> dict[str, Any]:
+        """For JSON. Ranges include their last offset."""
+        return {
+            "name": self.copy.name,
+            "damage": self.copy.offline,
+            "originals": self.originals,
+            "lost": [
+                {
+                    "first_offset": gap.base,
+                    "last_offset": gap.end - 1 if gap.base < gap.end else None,
+                    "places": [
+                        {"file": each.path, "position": each.position, "bytes": each.size}
+                        for each in gap.damages
+                    ],
+                }
+                for gap in self.lost
+            ],
+            "from_object_store": [
+                {"first_offset": each.base, "last_offset": each.end - 1, "key": each.key}
+                for each in self.fetched
+            ],
+            "aborted_transactions": [each._asdict() for each in self.aborts],
+        }
+
+
+def remains_of(fs: FileSystem, wal: Wal, copy: Copy, known: RecoveredGroup) -> Remains:
+    """`wal` has the group as offline. Raises Misconfigured if it must not be salvaged."""
+    if is_final(copy.offline) or copy.offline == AHEAD_OF_ITS_LOG:
+        raise Misconfigured(f"this replica is offline and must not lead: {copy.offline}")
+    group = copy.group
+    creation, originals = Creation.decode(known.creation), _originals(group, known)
+    try:
+        path = originals if fs.exists(originals) else creation.path(group)
+        if not fs.exists(path):
+            raise Misconfigured(
+                f"{path} is missing. Is its disk mounted? To give up all that it had, create it as "
+                "an empty directory"
+            )
+        if path != originals:
+            check_access(fs, path)
+        return Remains(fs, path, creation, known, wal.tail(group, known))
+    except OSError as error:
+        if error.errno not in DENIED:
+            raise
+        raise Misconfigured(f"its files are not damaged. {describe(error)}") from error
+
+
+def _originals(group: int, known: RecoveredGroup) -> str:
+    name = Creation.decode(known.creation).path(group).rpartition("/")[2]
+    return f"{PARTITIONS_DIRECTORY}/damaged-{name}-term{known.hard_state.term}"
+
+
+def survey(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) -> Salvage:
+    """Read everything, and change nothing. Raises Misconfigured if it must not be salvaged."""
+    start, markers = remains.manifest.meta.position, LostMarkers(remains)
+    term, end = start.term, start.offset
+    notes: list[Gap | Fetched] = []
+    for segment in remains.manifest.segments:
+        items = filled(remains.compacted(segment), remains, bucket)
+        notes += [item for item in items if not isinstance(item, Batch)]
+    for item in filled(remains.batches(), remains, bucket):
+        if isinstance(item, Batch):
+            markers.batch(item)
+            term, end = max(term, item.header.leader_epoch), item.header.next_offset
+            continue
+        if isinstance(item, Gap):
+            markers.gap(item)
+        notes.append(item)
+        end = item.end
+    if remains.manifest.tier.end > end:
+        raise Misconfigured(AHEAD_OF_ITS_LOG)
+    last = LogPosition(remains.last_index, term, end)
+    originals = _originals(copy.group, known)
+    return Salvage(
+        copy._replace(settled=start, last=last, configuration=remains.configuration),
+        originals,
+        tuple([each for each in notes if isinstance(each, Gap)]),
+        tuple([each for each in notes if isinstance(each, Fetched)]),
+        tuple(markers.aborts(end)),
+        0 if remains.path == originals else remains.size_bytes,
+    )
+
+
+def set_aside(fs: FileSystem, salvage: Salvage, path: str) -> None:
+    """Durably move the damaged files out of `path`, or remove what an interrupted run made."""
+    if not fs.exists(salvage.originals):
+        fs.rename(path, salvage.originals)
+    elif fs.exists(path):
+        fs.rmtree(path)
+    fs.sync_directory(PARTITIONS_DIRECTORY)
+
+
+class Rebuild:
+    """Writes the new log of one salvage at `path`."""
+
+    def __init__(
+        self, fs: FileSystem, path: str, remains: Remains, salvage: Salvage, bucket: Bucket
+    ) -> None:
+        self._fs = fs
+        self._path = path
+        self._remains = remains
+        self._bucket = bucket
+        self._salvage = salvage
+        self._controls = deque(remains.controls)
+        self._bases = set(remains.bases)
+        self._markers = {
+            each.marker_offset: each.producer_id
+            for each in salvage.aborts
+            if each.marker_offset is not None
+        }
+        self._epochs = list(remains.manifest.epochs)
+        self._timestamp = NO_TIMESTAMP
+        self._log: PartitionLog
+
+    def run(self, me: ReplicaId, term: int) -> Checkpoint:
+        """The log is durable then, and ends with an entry of `term`. Raises Misconfigured if more
+        is lost than the survey has named."""
+        fs, manifest, alone = self._fs, self._remains.manifest, Configuration((me,))
+        fs.mkdir(self._path)
+        segments = tuple([self._compacted(each) for each in manifest.segments])
+        position = manifest.meta.position._replace(index=self._salvage.copy.last.index + 1)
+        manifest = manifest._replace(
+            birth=position[:2],
+            meta=SnapshotMeta(position, alone),
+            segments=segments,
+            epochs=tuple(self._epochs),
+        )
+        self._write(MANIFEST_NAME, iter([encode_manifest(manifest)]))
+        self._log = PartitionLog.open(fs, self._path, _CONFIG, None, position.index)
+        with closing(self._log) as log:
+            for item in self._checked(self._remains.batches()):
+                self._add(item)
+            self._add_controls(log.end)
+            while log.end in self._markers:
+                self._add(Gap(log.end, log.end + 1, ()))
+            self._append(EntryKind.CONFIG, 0, encode_configuration(alone), term)
+            checkpoint = log.checkpoint()
+            log.sync_job()()
+        return checkpoint
+
+    def _checked(self, items: Iterator[Batch | Gap]) -> Iterator[Batch | Gap]:
+        named = {gap[:2] for gap in self._salvage.lost}
+        for item in filled(items, self._remains, self._bucket):
+            if isinstance(item, Gap) and item[:2] not in named:
+                raise Misconfigured(
+                    f"{self._salvage.copy.name}: offsets {item.base} to {item.end - 1} were read a "
+                    "moment ago, and now cannot be. Repeat the command"
+                )
+            if not isinstance(item, Fetched):
+                yield item
+
+    def _write(self, name: str, parts: Iterator[bytes]) -> None:
+        with closing(self._fs.open(f"{self._path}/{name}", create=True)) as file:
+            position = 0
+            for part in parts:
+                file.pwrite([part], position)
+                position += len(part)
+            file.sync()
+
+    def _compacted(self, segment: CompactedSegment) -> CompactedSegment:
+        index = IndexBuilder(segment.base)
+
+        def parts() -> Iterator[bytes]:
+            for item in self._checked(self._remains.compacted(segment)):
+                batch = item if isinstance(item, Batch) else _empty(item.end - 1, item.end)
+                offset = batch.header.base_offset
+                batch = stamped(batch.data, offset, self._epoch_of(batch))
+                index.add(batch.header)
+                yield batch.data
+
+        self._write(segment.name, parts())
+        self._write(index_name(segment.name), iter([index.encode()]))
+        return segment._replace(size=index.size, max_timestamp=index.max_timestamp)
+
+    def _epoch_of(self, batch: Batch) -> int:
+        """The leader epoch of a compacted batch. Without a manifest, the batches tell them."""
+        offset, epochs = batch.header.base_offset, self._epochs
+        own = max(0, min(batch.header.leader_epoch, self._remains.manifest.meta.position.term))
+        if not self._remains.has_manifest and (not epochs or own > epochs[-1][0]):
+            epochs.append((own, offset))
+        return epoch_at(epochs, offset)[0]
+
+    def _add(self, item: Batch | Gap) -> None:
+        if isinstance(item, Batch):
+            if self._log.end < item.header.base_offset:  # the object is from a compacted file
+                self._add(Gap(self._log.end, item.header.base_offset, ()))
+            self._timestamp = item.header.max_timestamp
+            self._add_batch(item.data, item.header.leader_epoch)
+            return
+        while self._log.end < item.end and self._log.end in self._markers:
+            self._add_batch(self._marker(self._markers[self._log.end]), 0)
+        # The last offset has a batch of its own: Sarama goes on after an empty one's first offset.
+        cuts = [*range(self._log.end, item.end - 1, SPAN_MAX // 2), item.end - 1, item.end]
+        for base, end in pairwise(cuts) if self._log.end < item.end else ():
+            self._add_batch(_empty(base, end).data, 0)
+
+    def _marker(self, producer: int) -> bytes:
+        state = self._log.producers.state(producer)
+        marker = EndTxnMarker(ControlType.ABORT, state.coordinator_epoch if state else 0)
+        epoch = state.epoch if state else 0
+        return bytes(
+            build_end_txn_marker(
+                marker, producer_id=producer, producer_epoch=epoch, timestamp=self._timestamp
+            )
+        )
+
+    def _add_batch(self, data: bytes, epoch: int) -> None:
+        log = self._log
+        self._add_controls(log.end)
+        if log.end in self._bases:
+            log.roll()
+            log.sync_job()()
+        header, data = stamped(data, log.end, max(epoch, log.last().term))
+        self._append(EntryKind.DATA, header.span, data, header.leader_epoch)
+        log.transactions.committed(log.end)
+        log.producers.settled(log.end)
+
+    def _add_controls(self, offset: int) -> None:
+        while self._controls and self._controls[0].base <= offset:
+            payload = self._controls.popleft().payload
+            self._append(EntryKind.CONTROL, 0, payload, self._log.last().term)
+
+    def _append(self, kind: EntryKind, span: int, payload: bytes, term: int) -> None:
+        last = self._log.last()
+        self._log.append([Entry(last.index + 1, term, kind, last.offset, span, payload)])
+
+
+def _empty(base: int, end: int) -> Batch:
+    data = build_batch([], base_timestamp=NO_TIMESTAMP, last_offset_delta=end - base - 1)
+    return stamped(bytes(data), base, 0)
