@@ -55,6 +55,8 @@ FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
 """A consumer that lacks no more does not wait for its turn."""
 PATIENCE_US = 50_000
 """A response that has enough waits so long for its other partitions. Their reads go on."""
+OVERDUE_US = 500_000
+"""The same for the object store, if the last response was without that partition too, long ago."""
 
 
 _NO_BYTES = b""
@@ -458,7 +460,7 @@ class Reading:
     may have moved, or be deleted. Records that are there already are committed, and stay valid.
 
     A response that has enough does not wait for the object store. Its pieces are requested all the
-    same, and the next Fetch finds them.
+    same, and the next Fetch finds them. If that comes so late that it does not, it waits a little.
     """
 
     def __init__(
@@ -480,6 +482,7 @@ class Reading:
         """Targets that are on the disk too, while enough others wait."""
         self._remote: dict[int, RemoteWouldBlock] = {}
         """Targets that wait for the object store."""
+        self._overdue: set[int] = set()
         self._held = 0
         self._min_bytes = 1
         self._address = ""
@@ -532,6 +535,8 @@ class Reading:
         """`end` stays as it is, or the read might never catch up with a partition that grows."""
         if isinstance(blocked, RemoteWouldBlock):
             self._remote[at] = blocked
+            if blocked.is_overdue:
+                self._overdue.add(at)
         else:
             self._waiting[at] = self._plan.targets[at].max_bytes
         blocked.wait(partial(self._step, self._read_again, at, end))
@@ -578,16 +583,18 @@ class Reading:
         if not (has_enough or self._waiting):
             self._left += self._skipped
             self._skipped.clear()
+        lingers = not self._overdue.isdisjoint(self._remote)
         if self._left:
             if not self._has_turn:
                 self._has_turn = True
                 services.readers.turns.later(partial(self._step, self._take_turn))
-        elif not self._waiting and (has_enough or not self._remote):
+        elif not self._waiting and ((has_enough and not lingers) or not self._remote):
             self._end()
             return
         if has_enough and self._timer is None:
             self._timer = services.reactor.call_at(
-                services.reactor.now_us() + PATIENCE_US, guarded(self._context, self._end)
+                services.reactor.now_us() + (OVERDUE_US if lingers else PATIENCE_US),
+                guarded(self._context, self._end),
             )
 
     def _end(self) -> None:

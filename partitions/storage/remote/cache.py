@@ -7,6 +7,7 @@ becomes wrong.
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
 from itertools import takewhile
 
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
@@ -108,6 +109,19 @@ class PieceCache:
         self._unread.pop(piece, None)
         self._spent.pop(piece, None)
         (self._spent if to_end else self._unread)[piece] = None
+
+    def give_up(self, folder: str) -> None:
+        """The pieces of this partition are not read soon: they may be evicted."""
+        for piece in [each for each in self._unread if each.segment.prefix == folder]:
+            del self._unread[piece]
+            self._spent[piece] = None
+
+    def give_up_unused(self, before_us: int, is_read: Callable[[str], bool]) -> None:
+        """The same for those that were not used since, unless their partitions are being read."""
+        for piece in list(takewhile(lambda each: each.asked_us < before_us, self._unread)):
+            if not is_read(piece.segment.prefix):
+                del self._unread[piece]
+                self._spent[piece] = None
 
     def shrink(self, size: int, *, unread_too: bool) -> bool:
         """Evict pieces that nobody holds, down to `size` bytes; False if that is not enough."""

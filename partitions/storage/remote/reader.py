@@ -20,6 +20,7 @@ from partitions.storage.remote.cache import INDEX, Piece, PieceCache, Wait
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError
+from partitions.storage.remote.streams import IDLE_US, UNUSED_US, Streams
 from raftlog.errors import ReadDone, ReadFailed, WouldBlock
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
@@ -35,8 +36,6 @@ FAILURE_US = 100_000
 """A failure is reported after this time, so that nobody repeats a read in a tight loop."""
 RETRY_US = 1_000_000
 """A piece that has failed is not requested again for this time."""
-IDLE_US = 30_000_000
-"""A piece that is not used for this time is freed."""
 SWEEP_US = 250_000
 WARNING_US = 60_000_000
 ERROR_US = 300_000_000
@@ -70,6 +69,19 @@ class Damage(NamedTuple):
     text: str
 
 
+class Read(NamedTuple):
+    """What a consumer has got from one segment."""
+
+    size: int
+    position: int
+    """Up to there its pieces were used."""
+    next_position: int
+    """From there on its next read needs them."""
+    is_last: bool
+    """It has no further remote records."""
+    used: list[Piece]
+
+
 class RemoteWouldBlock(WouldBlock):
     """The data is in the store, which may take seconds."""
 
@@ -77,18 +89,28 @@ class RemoteWouldBlock(WouldBlock):
         self, reader: RemoteReader, wanted: Sequence[tuple[RemoteSegment, int]], held: list[Piece]
     ) -> None:
         super().__init__(self._begin)
+        self.is_overdue = False
+        """A response should wait for it: its consumer asks too seldom to find it cached."""
+        self.awaits_turn = False
+        self.held = held
+        self.wanted = wanted
+        self._callback: ReadDone | None = None
         self._reader = reader
-        self._wanted = wanted
-        self._held = held
         self._wait: Wait | None = None
 
     def _begin(self, callback: ReadDone, urgent: bool) -> None:
-        self._wait = self._reader.wait(self._wanted, self._held, callback)
+        if self.awaits_turn:
+            self._callback = callback
+            self._reader.streams.wait(self.wanted[0][0].prefix, callback)
+        else:
+            self._wait = self._reader.wait(self.wanted, self.held, callback)
 
     def cancel(self) -> None:
         """The callback is not needed any more. The pieces are still requested."""
         if self._wait is not None:
             self._reader.cancel(self._wait)
+        elif self._callback is not None:
+            self._reader.streams.cancel(self.wanted[0][0].prefix, self._callback)
 
 
 class RemoteReader:
@@ -105,6 +127,7 @@ class RemoteReader:
         self._reactor = reactor
         self._turns = turns
         self._cache = PieceCache()
+        self.streams = Streams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
         self._queue: OrderedDict[Piece, None] = OrderedDict()
         self._failed: dict[Piece, None] = {}
         self._waits: OrderedDict[Wait, None] = OrderedDict()
@@ -167,19 +190,41 @@ class RemoteReader:
         if piece not in used:
             used.append(piece)
 
-    def reads_on(self, segments: Iterable[RemoteSegment], position: int, used: list[Piece]) -> None:
-        """A consumer has read the first of `segments` up to about `position`, from these pieces.
-        The longer it has read in sequence, the more of what follows is requested."""
-        now_us, limits = self._reactor.now_us(), self.limits
-        for piece in used:
-            if piece.number != INDEX and piece.position + piece.length <= position:
-                self._cache.use(piece, now_us, to_end=True)
+    def take_turns(self, segment: RemoteSegment, blocked: RemoteWouldBlock) -> None:
+        """A consumer's read is blocked. It only makes requests in its partition's turn."""
+        is_overdue = self.streams.missed(segment)
+        self._sweep_later()
+        if self.streams.is_inside(segment.prefix):
+            blocked.is_overdue = is_overdue and blocked.wanted[0] not in self._cache.pieces
+        else:
+            blocked.awaits_turn = True
+            self._spend(blocked.held)
+
+    def _spend(self, pieces: Iterable[Piece]) -> None:
+        for piece in pieces:
+            if piece.is_there:
+                self._cache.use(piece, self._reactor.now_us(), to_end=True)
+
+    def reads_on(self, segments: Iterable[RemoteSegment], read: Read) -> None:
+        """A consumer has read in the first of `segments`. The longer it has read in sequence, the
+        more of what follows is requested."""
+        now_us, limits, used = self._reactor.now_us(), self.limits, read.used
+        first = used[0].segment
+        share = self.streams.served(first, read.size, is_last=read.is_last)
+        if read.next_position >= first.size or not self.streams.is_inside(first.prefix):
+            self._spend(used)
+        else:
+            chunks = [piece for piece in used if piece.number != INDEX]
+            self._spend([x for x in chunks if x.position + x.length <= read.next_position])
         run = max([piece.run for piece in used])
-        ahead = islice(_pieces_after(segments, position), min(2 * run + 2, AHEAD_PIECES_MAX))
+        ahead = islice(_pieces_after(segments, read.position), min(2 * run + 2, AHEAD_PIECES_MAX))
         for distance, (segment, number) in enumerate(ahead, 1):
             known = self._cache.pieces.get((segment, number))
             piece = known or Piece(segment, number, now_us)
             piece.run = max(piece.run, run + distance)
+            share -= piece.length
+            if share < 0:
+                return
             if known is None:
                 room = limits.cache_bytes * 3 // 4 - piece.memory_bytes
                 if self._queue or 4 * self.running >= 3 * limits.requests:
@@ -285,9 +330,11 @@ class RemoteReader:
             for piece in [each for each in pieces if each.asked_us <= now_us - age_us]:
                 del pieces[piece]
                 self._cache.remove(piece)
+        self.streams.sweep()
+        self._cache.give_up_unused(now_us - UNUSED_US, self.streams.is_inside)
         self._cache.expire(now_us - IDLE_US)
         self._start()
-        if self._cache.pieces:
+        if self._cache.pieces or self.streams:
             self._sweep_later()
 
     # --- the requests

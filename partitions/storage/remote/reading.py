@@ -12,7 +12,7 @@ from partitions.storage.files import FileCache
 from partitions.storage.offset_index import SparseIndex
 from partitions.storage.remote.cache import Piece
 from partitions.storage.remote.index import RemoteIndex
-from partitions.storage.remote.reader import RemoteReader
+from partitions.storage.remote.reader import Read, RemoteReader, RemoteWouldBlock
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import Tier
 from partitions.storage.segment import BatchFile, Place
@@ -99,11 +99,17 @@ class RemotePart:
     ) -> tuple[Buffer | None, int]:
         """(batches of the segment that has `offset`, its end). None if it has no more batches."""
         file = self._file(self._check_named(offset))
-        found = reading.read_file(
-            file, file.index.epochs, offset, max_bytes, end_offset, at_least_one
-        )
+        try:
+            epochs = file.index.epochs
+            found = reading.read_file(file, epochs, offset, max_bytes, end_offset, at_least_one)
+        except RemoteWouldBlock as blocked:
+            self._reader.take_turns(file.segment, blocked)
+            raise
         if found:
-            self._reader.reads_on(self._segments(offset), file.read_to, file.used)
+            end = end_of(found)
+            rest = file.size if end >= file.end_offset else file.place_before(end).position
+            read = Read(len(found), file.read_to, rest, end >= self._high, file.used)
+            self._reader.reads_on(self._segments(offset), read)
             if offset < self._tier.restored_end:
                 found = _restamped(found)
         return found, file.end_offset

@@ -132,3 +132,20 @@ def test_health_names_the_offsets_of_a_lost_object_until_they_are_given_up() -> 
         assert not await rig.reasons()
 
     rig.run(story())
+
+
+@pytest.mark.parametrize("pause_s", [31, 400])
+def test_a_slow_consumer_with_a_local_backlog_gets_remote_records_too(pause_s: int) -> None:
+    rig = Rig(remote_log_manager_task_interval_ms="5000")
+
+    async def story() -> None:
+        await rig.create(partitions=2)
+        await rig.write(2)
+        await rig.write(1, 1)
+        await rig.until(lambda: rig.leader.local_start_offset == 1)
+        request = fetch((TOPIC, 0, 0), (TOPIC, 1, 0))
+        assert not (await ask(rig, request, 12)).responses[0].partitions[0].records
+        await rig.cluster.sleep(pause_s * 1_000_000)
+        assert all(each.records for each in (await ask(rig, request, 12)).responses[0].partitions)
+
+    rig.run(story(), limit_us=500_000_000)

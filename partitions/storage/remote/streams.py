@@ -1,0 +1,191 @@
+"""Which partitions may read from the object store now.
+
+A consumer's read ends inside a chunk, whose rest it needs next. If more partitions are read than
+the cache has room for, each chunk is evicted before that, and requested again. So only as many as
+fit are *inside*, each for a turn of many chunks, and the others wait in a line. What is cached is
+read without a turn.
+
+This saves requests, and the cache bounds the memory. So a partition that has waited too long is let
+in although there is no room.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from partitions.storage.remote.index import CHUNK_BYTES
+from partitions.storage.remote.segments import RemoteSegment
+from raftlog.errors import ReadDone
+from raftlog.seams import Reactor
+
+STREAM_BYTES: Final = 4 * CHUNK_BYTES
+"""The room of one partition, unless its segments are smaller."""
+TURN_BYTES: Final = 16 * CHUNK_BYTES
+PATIENCE_US: Final = 500_000
+"""After this time without a newcomer, one that keeps asking is let in."""
+WAIT_US_MAX: Final = 2_000_000
+"""All are let in for which a Fetch without other records has waited so long."""
+ABSENT_US: Final = 1_000_000
+"""A consumer that has not asked for this time is busy, or gone."""
+UNUSED_US: Final = 30_000_000
+"""A partition that is not read for this time loses its room to one that keeps asking."""
+IDLE_US: Final = 330_000_000
+"""Longer than consumers may take between two polls by default. Then a partition's turn ends."""
+STARVED_MAX: Final = 20_000
+"""Partitions of which it is remembered that their last attempt has got no records."""
+
+
+class Stream:
+    """The reads of one partition."""
+
+    __slots__ = ("asked_us", "cost", "may_return", "read_bytes", "since_us", "waits")
+
+    def __init__(self, now_us: int) -> None:
+        self.cost = 0
+        self.asked_us = self.since_us = now_us
+        """Its last read or attempt, and the first one since it was absent."""
+        self.may_return = False
+        """It has lost its room while it was absent."""
+        self.read_bytes = 0
+        """In this turn."""
+        self.waits: dict[ReadDone, int] = {}
+        """With the times at which they began."""
+
+
+class Streams:
+    """One per broker. Partitions are known by their folders."""
+
+    def __init__(
+        self, reactor: Reactor, room: Callable[[], int], left: Callable[[str], None]
+    ) -> None:
+        """`room` is the size of the cache. `left` is called when a turn has ended."""
+        self._reactor = reactor
+        self._room = room
+        self._left = left
+        self._known: OrderedDict[str, Stream] = OrderedDict()
+        """The one that was asked for longest ago is first."""
+        self._inside: dict[str, Stream] = {}
+        self._line: dict[str, Stream] = {}
+        self._starved: OrderedDict[str, None] = OrderedDict()
+        self._cost = 0
+        """Of those inside."""
+        self._entered_us = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._known)
+
+    def is_inside(self, folder: str) -> bool:
+        """May its pieces be requested?"""
+        return folder in self._inside
+
+    def missed(self, segment: RemoteSegment) -> bool:
+        """A read needs a piece that is not cached. True if its consumer has come back after a long
+        time, and got nothing the last time either."""
+        folder, now_us = segment.prefix, self._reactor.now_us()
+        known = self._known.get(folder)
+        is_overdue = folder in self._starved and (known is None or self._is_absent(known, now_us))
+        stream = self._asked(segment)
+        self._starved[folder] = None
+        if len(self._starved) > STARVED_MAX:
+            self._starved.popitem(last=False)
+        if folder in self._inside and stream.read_bytes >= TURN_BYTES and self._line:
+            self._leave(folder)
+        if folder not in self._inside:
+            self._line[folder] = stream
+            self._fill()
+        return is_overdue
+
+    def served(self, segment: RemoteSegment, size: int, *, is_last: bool) -> int:
+        """A read has got `size` bytes. Returns how many may be requested ahead."""
+        folder, stream = segment.prefix, self._asked(segment)
+        self._starved.pop(folder, None)
+        stream.read_bytes += size
+        if is_last and folder in self._inside:
+            self._cost -= self._inside.pop(folder).cost
+            self._fill()
+        elif not (is_last or self._line or folder in self._inside) and self._fits(stream):
+            self._enter(folder)
+        if folder not in self._inside:
+            return 0
+        share = self._room() * 3 // 4 * stream.cost // self._cost - min(CHUNK_BYTES, segment.size)
+        return min(share, TURN_BYTES - stream.read_bytes) if self._line else share
+
+    def wait(self, folder: str, callback: ReadDone) -> None:
+        """Call back when the partition is inside."""
+        if folder in self._line:
+            self._line[folder].waits[callback] = self._reactor.now_us()
+        else:
+            self._reactor.call_soon(partial(callback, None))
+
+    def cancel(self, folder: str, callback: ReadDone) -> None:
+        """The partition keeps its place in the line."""
+        if folder in self._line:
+            self._line[folder].waits.pop(callback, None)
+
+    def sweep(self) -> None:
+        """To be called several times a second, while there are streams."""
+        now_us = self._reactor.now_us()
+        while self._known and next(iter(self._known.values())).asked_us < now_us - IDLE_US:
+            folder = next(iter(self._known))
+            if folder in self._inside:
+                self._leave(folder)
+            self._line.pop(folder, None)
+            del self._known[folder]
+        unused = [name for name, each in self._inside.items() if self._is_unused(each, now_us)]
+        for folder, stream in list(self._line.items()):
+            if self._is_absent(stream, now_us) or now_us < stream.since_us + PATIENCE_US:
+                continue
+            if not stream.waits and stream.asked_us < stream.since_us + PATIENCE_US:
+                continue
+            waited_us = now_us - min(stream.waits.values(), default=now_us)
+            may_squeeze = waited_us >= PATIENCE_US or 2 * self._cost < 3 * self._room()
+            if unused:
+                self._leave(unused[-1])
+                self._known[unused.pop()].may_return = True
+            elif waited_us < WAIT_US_MAX:
+                if not may_squeeze or now_us < self._entered_us + PATIENCE_US:
+                    continue
+            self._enter(folder)
+
+    def _is_absent(self, stream: Stream, now_us: int) -> bool:
+        return not stream.waits and stream.asked_us <= now_us - ABSENT_US
+
+    def _is_unused(self, stream: Stream, now_us: int) -> bool:
+        return stream.asked_us <= now_us - (UNUSED_US if stream.read_bytes else 2 * WAIT_US_MAX)
+
+    def _asked(self, segment: RemoteSegment) -> Stream:
+        folder, now_us = segment.prefix, self._reactor.now_us()
+        stream = self._known.setdefault(folder, Stream(now_us))
+        self._known.move_to_end(folder)
+        if self._is_absent(stream, now_us):
+            stream.since_us = now_us
+        cost = min(STREAM_BYTES, 2 * (segment.size + segment.index_size))
+        self._cost += cost - stream.cost if folder in self._inside else 0
+        stream.asked_us, stream.cost = now_us, cost
+        if stream.may_return:
+            self._enter(folder)
+        return stream
+
+    def _fits(self, stream: Stream) -> bool:
+        return not self._inside or self._cost + stream.cost <= self._room()
+
+    def _fill(self) -> None:
+        while self._line and self._fits(next(iter(self._line.values()))):
+            self._enter(next(iter(self._line)))
+
+    def _enter(self, folder: str) -> None:
+        stream = self._inside[folder] = self._known[folder]
+        self._line.pop(folder, None)
+        self._cost += stream.cost
+        self._entered_us = self._reactor.now_us()
+        stream.read_bytes, stream.may_return = 0, False
+        waits, stream.waits = stream.waits, {}
+        for callback in waits:
+            self._reactor.call_soon(partial(callback, None))
+
+    def _leave(self, folder: str) -> None:
+        self._cost -= self._inside.pop(folder).cost
+        self._left(folder)
