@@ -14,6 +14,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from hashlib import sha256
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -61,6 +62,9 @@ class S3Server(ThreadingHTTPServer):
         self.operations: list[str] = []
         self.signed_bytes = 0
         """Of the bodies that came with their SHA-256."""
+        self.flips_bits = False
+        """In the bodies of uploads, on their way. Only then is their SHA-256 checked."""
+        self.last_headers: Any = {}
         self.page_keys: Callable[[], int] = lambda: 1000
         self.delay_s = 0.0
         self.sent_bytes = 0
@@ -123,8 +127,15 @@ class _Handler(BaseHTTPRequestHandler):
         self.body = self.rfile.read(length)
         if len(self.body) < length:
             raise ConnectionResetError
-        if self.headers.get("x-amz-content-sha256", "UNSIGNED-PAYLOAD") != "UNSIGNED-PAYLOAD":
+        self.server.last_headers = self.headers
+        digest = self.headers.get("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
+        if digest != "UNSIGNED-PAYLOAD":
             self.server.signed_bytes += length
+        if self.server.flips_bits and self.command == "PUT" and length:
+            self.body = bytes([self.body[0] ^ 1]) + self.body[1:]
+            if digest not in ("UNSIGNED-PAYLOAD", sha256(self.body).hexdigest()):
+                self._error(400, "XAmzContentSHA256Mismatch")
+                return
         self.source = self.headers.get("x-amz-copy-source") or self.headers["x-goog-copy-source"]
         operation = self._operation()
         self.server.operations.append(operation)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
 from partitions.storage.remote.store import Listing
@@ -12,8 +12,11 @@ class Backend(Protocol):
     """Many threads call it at the same time. Methods raise StoreError, and otherwise do what
     `ObjectStore` promises."""
 
-    def put(self, key: str, size: int, parts: Iterator[bytes]) -> None:
-        """If `parts` raises an exception, nothing stays in the store."""
+    def put(
+        self, key: str, size: int, parts: Iterator[bytes], goes_on: Callable[[], None] = ...
+    ) -> None:
+        """If `parts` raises an exception, nothing stays in the store. `goes_on` renews the time
+        limit, for work after the last part."""
 
     def get(self, key: str, position: int, length: int) -> bytes:
         """A range."""

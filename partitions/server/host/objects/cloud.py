@@ -4,17 +4,22 @@ The library reads the clouds' usual variables, signs requests, and follows the p
 repeats a request after 408, 429 and 5xx, after an error inside a response of 200, and after a
 broken connection, with growing pauses. It aborts an upload in parts that fails. Parts that a killed
 broker leaves are only removed by the bucket's own rule.
+
+S3 verifies each upload against its SHA-256 or another checksum. The library sends none to GCS and
+Azure, so there an upload is read back.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from crc32c import crc32c
 from obstore.exceptions import BaseError
 from obstore.store import AzureStore, GCSStore, S3Store
 
@@ -28,16 +33,26 @@ from partitions.storage.remote.store import (
     ObjectInfo,
     ObjectMissing,
     StoreDenied,
+    StoreUnavailable,
     is_key,
 )
 
 if TYPE_CHECKING:
-    from obstore.store import AzureConfig, ClientConfig, GCSConfig, RetryConfig, S3Config
+    from obstore.store import (
+        AzureConfig,
+        ClientConfig,
+        GCSConfig,
+        RetryConfig,
+        S3Config,
+        S3Credential,
+    )
 
 PARTS_AT_ONCE = 2
 RETRIES = 4
 """With the pauses below they take up to 3 s, so that a proof can name the cause."""
 COPY_TIMEOUT = timedelta(minutes=10)
+COPY_PAUSES_S = 0.1, 5.0
+"""The first and the longest one, between two looks at a pending copy."""
 _NAMES = {"s3": "S3", "gs": "GCS", "az": "Azure"}
 _ENDPOINT_VARIABLES = {
     "s3": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"),
@@ -56,19 +71,43 @@ class Cloud:
         self._server = endpoint or _NAMES[url.scheme]
         self._start = f"{url.path}/" if url.path else ""
         timeout = timedelta(milliseconds=timeout_ms)
-        self._store = _connect(url, given, endpoint, timeout)
-        self._copier = _connect(url, given, endpoint, max(timeout, COPY_TIMEOUT))
+        self._scheme = url.scheme
+        self._store = _connect(url, given, endpoint, timeout, timeout / 3)
+        self._writer = _connect(url, given, endpoint, 2 * timeout, timeout / 2)
+        self._copier = _connect(url, given, endpoint, *[max(timeout, COPY_TIMEOUT)] * 2)
 
-    def put(self, key: str, size: int, parts: Iterator[bytes]) -> None:
+    def put(
+        self,
+        key: str,
+        size: int,
+        parts: Iterator[bytes],
+        goes_on: Callable[[], None] = lambda: None,
+    ) -> None:
         """One request, or an upload in parts of equal size, as R2 demands."""
+        sent: list[tuple[int, int]] = []
+
+        def noted(part: bytes) -> bytes:
+            sent.append((len(part), crc32c(part)))
+            return part
+
         with self._errors():
-            self._store.put(
+            self._writer.put(
                 self._start + key,
-                parts,
+                parts if self._scheme == "s3" else (noted(part) for part in parts),
                 use_multipart=size > PART_BYTES,
                 chunk_size=PART_BYTES,
                 max_concurrency=PARTS_AT_ONCE,
             )
+        for number, (length, checksum) in enumerate(sent):
+            goes_on()
+            try:
+                data = self.get(key, number * PART_BYTES, length + (number == len(sent) - 1))
+            except ObjectMissing:
+                raise StoreUnavailable(
+                    f"{self._server} does not have {key} after its upload"
+                ) from None
+            if (len(data), crc32c(data)) != (length, checksum):
+                raise StoreUnavailable(f"{self._server} has other bytes of {key} than were sent")
 
     def get(self, key: str, position: int, length: int) -> bytes:
         """A range. Stores refuse one that begins at the end, and so any of an empty object."""
@@ -85,6 +124,26 @@ class Cloud:
         """The store copies. S3 does so up to 5 GB, which is more than a segment."""
         with self._errors(source):
             self._copier.copy(self._start + source, self._start + key)
+        if self._scheme == "az":
+            self._await_copy(source, key)
+
+    def _await_copy(self, source: str, key: str) -> None:
+        """Azure may answer while the copy is pending, and the library does not tell. Until it is
+        finished, and if it fails, the new object is empty."""
+        give_up_s, (pause_s, longest_s) = (
+            time.monotonic() + COPY_TIMEOUT.total_seconds(),
+            COPY_PAUSES_S,
+        )
+        with self._errors(source):
+            size = self._store.head(self._start + source)["size"]
+        while True:
+            with self._errors():
+                if self._store.head(self._start + key)["size"] == size:
+                    return
+            if time.monotonic() >= give_up_s:
+                raise StoreUnavailable(f"{self._server} has not finished the copy of {source}")
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, longest_s)
 
     def list(self, folder: str, after: str) -> Listing:
         """The library follows the store's pages, also short and empty ones, until ours is full."""
@@ -151,11 +210,15 @@ def _endpoint_of_environment(scheme: str) -> str:
     return ""
 
 
-def _connect(url: StoreUrl, given: Mapping[str, str], endpoint: str, timeout: timedelta) -> Store:
-    """The library's client. This sends nothing."""
+def _connect(
+    url: StoreUrl, given: Mapping[str, str], endpoint: str, timeout: timedelta, silence: timedelta
+) -> Store:
+    """The library's client. This sends nothing. An attempt without a response for the time
+    `silence` is repeated."""
     client: ClientConfig = {
         "allow_http": endpoint.startswith("http://"),
         "timeout": timeout,
+        "read_timeout": silence,
         "user_agent": "quorate",
     }
     of_aws = _variable("AWS_CA_BUNDLE") if url.scheme == "s3" else None
@@ -169,8 +232,14 @@ def _connect(url: StoreUrl, given: Mapping[str, str], endpoint: str, timeout: ti
     }
     try:
         if url.scheme == "s3":
-            s3 = _s3(given, endpoint)
-            return S3Store(url.bucket, config=s3, client_options=client, retry_config=retry)
+            s3, own = _s3(given, endpoint), _s3_credentials(given)
+            return S3Store(
+                url.bucket,
+                config=s3,
+                client_options=client,
+                retry_config=retry,
+                credential_provider=own,
+            )
         if url.scheme == "gs":
             gcs = _gcs(given, endpoint)
             return GCSStore(url.bucket, config=gcs, client_options=client, retry_config=retry)
@@ -201,22 +270,39 @@ def _authorities(path: str) -> str:
 
 
 def _s3(given: Mapping[str, str], endpoint: str) -> S3Config:
-    """Over TLS, bodies are not signed, as by Amazon's SDK for Java: their SHA-256 would be most of
-    an upload's processor time. Without TLS, it is what protects them on their way."""
+    """The store verifies the SHA-256 in the signature. An operator who saves that processor time
+    gets a cheaper checksum, which not all stores know."""
     config: S3Config = {}
-    if not endpoint.startswith("http://") and "AWS_UNSIGNED_PAYLOAD" not in os.environ:
-        config["unsigned_payload"] = True
+    is_unsigned = _variable("AWS_UNSIGNED_PAYLOAD").lower() in ("1", "true", "on", "yes", "y")
+    if is_unsigned and not _variable("AWS_CHECKSUM_ALGORITHM"):
+        config["checksum_algorithm"] = "crc64nvme"
     if endpoint:
         config["aws_endpoint_url_s3"] = endpoint  # of all names, this one takes precedence
     if region := given["region"] or _variable("AWS_REGION") or _variable("AWS_DEFAULT_REGION"):
         config["region"] = region
-    if key := given["access.key"] or _variable("AWS_ACCESS_KEY_ID"):
+    if given["access.key"] or given["secret.key"]:
+        return config
+    if key := _variable("AWS_ACCESS_KEY_ID"):
         config["access_key_id"] = key
-    if secret := given["secret.key"] or _variable("AWS_SECRET_ACCESS_KEY"):
+    if secret := _variable("AWS_SECRET_ACCESS_KEY"):
         config["secret_access_key"] = secret
     if token := _variable("AWS_SESSION_TOKEN"):
         config["session_token"] = token
     return config
+
+
+def _s3_credentials(given: Mapping[str, str]) -> Callable[[], S3Credential] | None:
+    """Those of the settings. As plain options, the library would add the variables' token."""
+    key, secret = given["access.key"], given["secret.key"]
+    if bool(key) != bool(secret):
+        raise StoreDenied(_UNUSABLE["s3"])
+    own: S3Credential = {
+        "access_key_id": key,
+        "secret_access_key": secret,
+        "token": None,
+        "expires_at": None,
+    }
+    return (lambda: own) if key else None
 
 
 def _gcs(given: Mapping[str, str], endpoint: str) -> GCSConfig:
@@ -238,6 +324,10 @@ def _azure(given: Mapping[str, str], endpoint: str) -> AzureConfig:
         config["account_name"] = name
     if key := given["secret.key"] or _variable("AZURE_STORAGE_ACCOUNT_KEY"):
         config["account_key"] = key
-    if token := _variable("AZURE_STORAGE_SAS_TOKEN"):
+    if given["secret.key"] and _variable("AZURE_STORAGE_TOKEN"):
+        raise StoreDenied(
+            "AZURE_STORAGE_TOKEN would be used in place of remote.log.storage.secret.key: unset it"
+        )
+    if not given["secret.key"] and (token := _variable("AZURE_STORAGE_SAS_TOKEN")):
         config["sas_key"] = token
     return config

@@ -18,7 +18,7 @@ from partitions.storage.remote.store import (
 )
 
 _STATUS = re.compile(r"status code: ([0-9]{3})")
-_CODE = re.compile(r"(?:<Code>|\(code: )([A-Z][a-z][A-Za-z]{2,48})[<)]")
+_CODE = re.compile(r"(?:<Code>|\(code: )([A-Z][a-z][A-Za-z]{2,48}|XAmzContentSHA256Mismatch)[<)]")
 _OF_CREDENTIALS = re.compile(
     r"token request|/latest/api/token|/latest/meta-data|/metadata/identity|/computeMetadata/"
 )
@@ -81,6 +81,8 @@ def explained(error: Exception, server: str, key: str = "") -> StoreError:
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) or code == "AccessDenied":
         advice = "check the credentials, their rights, and the bucket's name"
         return StoreDenied(f"{server} denies access {said}: {advice}")
+    if code in ("BadDigest", "XAmzContentSHA256Mismatch"):
+        return StoreUnavailable(f"{server} has got other bytes than were sent {said}")
     if status == HTTPStatus.TOO_MANY_REQUESTS or code in ("SlowDown", "ServerBusy"):
         return StoreUnavailable(f"{server} throttles requests {said}")
     is_passing = status in _PASSING or code in ("RequestTimeout", "NoSuchUpload")

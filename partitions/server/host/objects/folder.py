@@ -10,7 +10,7 @@ import errno
 import os
 import secrets
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from itertools import islice
@@ -45,7 +45,13 @@ class Folder:
             self._check_root()
             self._fs = OsFileSystem(self._root, sync=sync)
 
-    def put(self, key: str, size: int, parts: Iterator[bytes]) -> None:
+    def put(
+        self,
+        key: str,
+        size: int,
+        parts: Iterator[bytes],
+        goes_on: Callable[[], None] = lambda: None,
+    ) -> None:
         """Write a file, durably."""
         folder = key.rpartition("/")[0]
         unfinished = f"{folder}/{UNFINISHED}{secrets.token_hex(16)}".lstrip("/")

@@ -126,10 +126,16 @@ class _Request(Generic[Result]):
     def parts(self, content: Content) -> Iterator[bytes]:
         """On the thread. Each part renews the time limit."""
         for position in range(0, content.size or 1, PART_BYTES):
-            if self._is_cancelled:
-                raise StoreUnavailable("the upload was cancelled")
-            self._due_us = self._reactor.now_us() + self._limit_us
+            self.renew()
+            if 0 < content.size - PART_BYTES <= position:
+                self._due_us += self._limit_us  # the store then joins the parts
             yield read_part(content, position, min(PART_BYTES, content.size - position))
+
+    def renew(self) -> None:
+        """On the thread: the upload makes progress."""
+        if self._is_cancelled:
+            raise StoreUnavailable("the upload was cancelled")
+        self._due_us = self._reactor.now_us() + self._limit_us
 
     def _run(self, work: Callable[[], Result]) -> None:
         result: Result | StoreError
@@ -232,7 +238,9 @@ class ThreadedStore:
         threads = self._threads
         lane = threads.writers if content.size > PART_BYTES else threads.small_writers
         request = _Request[None](self._reactor, lane, self._limit_us, done)
-        request.start(lambda: self._for(key).put(key, content.size, request.parts(content)))
+        request.start(
+            lambda: self._for(key).put(key, content.size, request.parts(content), request.renew)
+        )
         return request
 
     def get(

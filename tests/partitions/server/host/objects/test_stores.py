@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 import itertools
 import os
 import socket
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -257,10 +260,11 @@ async def test_the_usual_variables_name_endpoint_and_credentials(
     await put(open_store(endpoint="", access_key="", secret_key=""), "k")
     assert list(server.objects) == ["in/here/k"]
     os.environ["AWS_SESSION_TOKEN"] = "two\nlines"
-    assert "AWS_SESSION_TOKEN has a line break" in str(await ask(open_store().get, "k", 0, 1))
+    store = open_store(access_key="", secret_key="")
+    assert "AWS_SESSION_TOKEN has a line break" in str(await ask(store.get, "k", 0, 1))
 
 
-async def test_tls_needs_a_trusted_authority_and_spares_the_signature_of_bodies(
+async def test_tls_needs_a_trusted_authority_and_bodies_have_a_checksum(
     open_store: Open, server: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cloud, "RETRIES", 0)
@@ -271,10 +275,68 @@ async def test_tls_needs_a_trusted_authority_and_spares_the_signature_of_bodies(
         assert "its certificate is not trusted" in str(error)
         trusting = {"endpoint": secure.endpoint, "truststore_location": str(authority)}
         await put(open_store(**trusting), "k")
-        assert secure.objects == server.objects and not secure.signed_bytes
-        os.environ["AWS_UNSIGNED_PAYLOAD"] = "false"  # until the server ends
-        await put(open_store(**trusting), "k")
+        assert secure.objects == server.objects and secure.signed_bytes == 10
+        os.environ["AWS_UNSIGNED_PAYLOAD"] = "true"  # until the server ends
+        await put(open_store(**trusting), "k", data=b"123456789")
+        check_value = base64.b64encode(bytes.fromhex("ae8b14860a799888")).decode()
+        assert secure.last_headers["x-amz-checksum-crc64nvme"] == check_value
         assert secure.signed_bytes == 10
+
+
+@pytest.mark.parametrize("scheme", ["s3", "gs"])
+@pytest.mark.parametrize("data", [b"small", LARGE], ids=["small", "large"])
+async def test_an_upload_that_is_changed_on_its_way_fails(
+    open_store: Open, server: S3Server, scheme: str, data: bytes
+) -> None:
+    server.flips_bits = True
+    error = await ask(open_store(f"{scheme}://{BUCKET}").put, "k", BytesContent(data))
+    assert ("other bytes" if scheme == "gs" else "400 XAmzContentSHA") in str(error)
+
+
+@pytest.mark.parametrize("operation", ["put", "get", "list"])
+async def test_a_stalled_request_is_tried_again_within_its_time(
+    open_store: Open, server: S3Server, operation: str
+) -> None:
+    store, repeated = open_store(request_timeout_ms="2000"), threading.Event()
+
+    def fault(asked: str) -> None:
+        if asked == operation:
+            repeated.wait(30) if server.operations.count(asked) == 1 else repeated.set()
+
+    server.fault = fault
+    await put(store, "c/a")
+    assert await ask(store.get, "c/a", 0, 1) == b"0" and await keys_of(store, "c") == ["c/a"]
+    assert repeated.is_set()
+
+
+async def test_credentials_of_settings_and_variables_do_not_mix(
+    open_store: Open, server: S3Server
+) -> None:
+    os.environ.update(AWS_SESSION_TOKEN="token", AWS_ACCESS_KEY_ID="A", AWS_SECRET_ACCESS_KEY="s")
+    await put(open_store(), "k")
+    assert "x-amz-security-token" not in server.last_headers
+    assert "incomplete" in str(await ask(open_store(secret_key="").get, "k", 0, 1))
+
+
+@pytest.mark.parametrize("ends", [True, False])
+def test_a_pending_copy_of_azure_is_not_finished(
+    server: S3Server, monkeypatch: pytest.MonkeyPatch, ends: bool
+) -> None:
+    sizes = [0, 0, 7 * ends]
+    library = SimpleNamespace(
+        copy=lambda source, key: None,
+        head=lambda key: {"size": 7 if key == "source" else sizes.pop(0)},
+    )
+    monkeypatch.setattr(cloud, "_connect", lambda *_: library)
+    monkeypatch.setattr(cloud, "COPY_PAUSES_S", (0, 0))
+    store = cloud.Cloud(parse_url("az://container"), {"endpoint": server.endpoint}, 1000)
+    if ends:
+        store.copy("source", "copy")
+        assert not sizes
+    else:
+        monkeypatch.setattr(cloud, "COPY_TIMEOUT", timedelta())
+        with pytest.raises(StoreUnavailable, match="has not finished the copy"):
+            store.copy("source", "copy")
 
 
 async def test_requests_that_hang_end_in_time_and_delay_no_other_kind(
