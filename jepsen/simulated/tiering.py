@@ -21,7 +21,7 @@ from jepsen.workloads.copy import Copy
 from jepsen.workloads.queue import Queue
 from partitions.client import ClientError
 from partitions.records import Record, build_batch
-from partitions.storage.remote.store import StoreUnavailable
+from partitions.storage.remote.store import StoreDenied, StoreUnavailable
 from partitions.testing.bucket import Fate
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US
@@ -48,6 +48,10 @@ LATE_US_MAX: Final = 2 * US
 SLOW_US_MAX: Final = 400_000
 PAGE_OBJECTS: Final = (5, 20, 1000)
 FAILED: Final = StoreUnavailable("the simulated store has failed")
+DENIED: Final = StoreDenied("the simulated store denies this kind of request")
+OPERATIONS: Final = ("put", "get", "list", "delete")
+FOREIGN: Final = ("", "/.keep", "/0.log", "/manifest-old", "/copy/manifest", "/notes.txt")
+"""After a partition's folder. The first is how a folder marker is listed."""
 REPLAY_POLLS_MAX: Final = 3
 FIRST_REPLAY: Final = 100
 """The number of the first client that replays."""
@@ -61,6 +65,8 @@ class Weather:
         self.last_effect_us = 0
         self._cluster = cluster
         self._watch = watch
+        self.bucket = cluster.world.bucket
+        watch.loses = lambda: any(fault.loses() for fault in self.in_force)
 
     def __call__(self, operation: str, key: str, random: Random) -> Fate:
         if operation == "delete":
@@ -68,7 +74,7 @@ class Weather:
         answer_us = random.randint(1000, 20_000)
         fate = Fate(answer_us, random.randrange(answer_us))
         if self.in_force:
-            fate = random.choice(self.in_force).meet(operation, fate)
+            fate = random.choice(self.in_force).meet(operation, key, fate)
         effect_us = self._cluster.reactor.now_us() + (fate.effect_us or 0)
         self.last_effect_us = max(self.last_effect_us, effect_us)
         return fate
@@ -76,28 +82,59 @@ class Weather:
 
 class BucketFault(Fault):
     """The object store is `slow`, is `gone`, has `errors`, loses answers (`unanswered`), or carries
-    out requests long after they have failed (`late`)."""
+    out requests long after they have failed (`late`). Or one kind of request is `denied`, other
+    programs leave `foreign` keys, or objects have `vanished` right after their upload."""
 
-    variants: ClassVar = ("slow", "gone", "errors", "unanswered", "late")
+    variants: ClassVar = (
+        "slow",
+        "gone",
+        "errors",
+        "unanswered",
+        "late",
+        "denied",
+        "foreign",
+        "vanished",
+    )
 
     def begin(self, system: Any) -> str:
         self._weather: Weather = system.cluster.world.bucket.fate
         self._way = self.variant or self.random.choice(self.variants)
         self._met = Counter[str]()
+        self._denied = self.random.choice(OPERATIONS)
         self._weather.in_force.append(self)
         return self._way
 
-    def meet(self, operation: str, usual: Fate) -> Fate:
+    def meet(self, operation: str, key: str, usual: Fate) -> Fate:
         """The fate of a request under this fault."""
         random, way = self.random, self._way
-        if way not in ("slow", "gone") and random.random() < 0.6:
+        if way == "vanished" or (way == "denied" and operation != self._denied):
+            return usual
+        if way == "foreign":
+            self._leave_foreign_key(key)
+            return usual
+        if way not in ("slow", "gone", "denied") and random.random() < 0.6:
             return usual
         self._met[operation] += 1
         if way == "slow":
             answer_us = random.randint(1, SLOW_US_MAX)
             return Fate(answer_us, random.randrange(answer_us))
         effects = {"unanswered": usual.effect_us, "late": random.randrange(LATE_US_MAX)}
-        return Fate(usual.answer_us, effects.get(way), FAILED)
+        return Fate(usual.answer_us, effects.get(way), DENIED if way == "denied" else FAILED)
+
+    def _leave_foreign_key(self, beside: str) -> None:
+        bucket, parts = self._weather.bucket, beside.split("/")
+        if len(parts) >= 3 and parts[2].isdigit():
+            key = "/".join(parts[:3]) + self.random.choice(FOREIGN)
+            bucket.objects[key] = b""
+            bucket.foreign.add(key)
+            self._met["foreign key"] += 1
+
+    def loses(self) -> bool:
+        """Does an object that is being written vanish?"""
+        if self._way != "vanished" or self.random.random() < 0.5:
+            return False
+        self._met["put"] += 1
+        return True
 
     def end(self, system: Any) -> None:
         self._weather.in_force.remove(self)

@@ -58,6 +58,10 @@ class MemoryBucket:
         self.fate: Callable[[str, str, Random], Fate] = lambda operation, key, random: Fate()
         self.on_change: Callable[[str, bytes | None], None] = lambda key, data: None
         """Called before an object is written, or removed (None)."""
+        self.foreign: set[str] = set()
+        """Keys that another program has written."""
+        self.vanished: set[str] = set()
+        """Keys whose objects were lost once, right after their upload."""
         self.clock = clock
 
     def fail(self, error: StoreError | None) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.folders import partition_prefix, topic_prefix
@@ -36,6 +37,9 @@ class BucketWatch:
         self._bucket = cluster.world.bucket
         self._topic = topic
         self._folder = folder_of(cluster, topic)
+        self.loses: Callable[[], bool] = lambda: False
+        """Whether an object that is written for the first time vanishes at once."""
+        self._written: set[str] = set()
         self._starts = Counter[str]()
         """The highest log start that was seen, by partition's folder."""
         self._bucket.on_change = self._changed
@@ -61,6 +65,11 @@ class BucketWatch:
             self.uploads += name.suffix == "log"
             if self._bucket.objects.get(key, data) != data:
                 raise Violation(f"{key} is replaced by other bytes")
+            if key not in self._written and self.loses():
+                self._bucket.vanished.add(key)
+                reactor = self._cluster.reactor
+                reactor.post_at(reactor.now_us(), partial(self._lose, key))
+            self._written.add(key)
             return
         self.removals += name.suffix == "log"
         self.note_log_start(key)
@@ -70,10 +79,13 @@ class BucketWatch:
         if any(key in (each.data_key, each.index_key) for each in self._listed(name.prefix)):
             raise Violation(f"{key} is removed, and the manifest names it")
 
+    def _lose(self, key: str) -> None:
+        self._bucket.objects.pop(key, None)
+
     def _listed(self, prefix: str) -> tuple[RemoteSegment, ...]:
         """The segments in the newest head."""
         objects = self._bucket.objects
-        heads = [key for key in objects if key.startswith(f"{prefix}/m")]
+        heads = [key for key in objects if key.startswith(f"{prefix}/m") and parse_head(key)]
         return decode_head(prefix, max(heads), objects[max(heads)])[1].segments if heads else ()
 
     def close(self) -> None:
@@ -116,15 +128,11 @@ async def _fault_of(cluster: SimCluster, topic: str, partition: int) -> str:
     replica = cluster.replicas(topic, partition)[leader.node]
     prefix = partition_prefix(CLUSTER_ID, replica.topic_id, partition)
     log_start, segments = replica.log_start_offset, tuple(replica.log.tier.segments)
-    stored = {key for key in cluster.world.bucket.objects if key.startswith(f"{prefix}/")}
+    bucket = cluster.world.bucket
+    stored = {key for key in bucket.objects if key.startswith(f"{prefix}/")} - bucket.foreign
     named = {key for each in segments for key in (each.data_key, each.index_key)}
-    if named - stored:
-        raise Violation(f"the log names {min(named - stored)}, which does not exist")
-    for each in segments:
-        try:
-            RemoteIndex(each, cluster.world.bucket.objects[each.index_key])
-        except ValueError as error:
-            raise Violation(f"{each.index_key}: {error}") from None
+    if fault := _fault_of_named(bucket, replica, stored):
+        return fault
     if replica.log.upload_lag()[0] and replica.last_stable_offset == replica.end_offset:
         return "a sealed segment is not uploaded"
     if segments and segments[0].base > log_start:
@@ -138,6 +146,22 @@ async def _fault_of(cluster: SimCluster, topic: str, partition: int) -> str:
         return f"the manifest cannot be read: {manifest}"
     if (manifest.log_start, manifest.segments) != (log_start, segments):
         return "the manifest does not have the log's start and segments"
+    return ""
+
+
+def _fault_of_named(bucket: MemoryBucket, replica: PartitionReplica, stored: set[str]) -> str:
+    log_start, segments = replica.log_start_offset, replica.log.tier.segments
+    for each in segments:
+        if missing := {each.data_key, each.index_key} - stored:
+            if missing - bucket.vanished or replica.local_start_offset > max(each.base, log_start):
+                raise Violation(f"the log names {min(missing)}, which does not exist")
+            if each.base >= replica.log.files_start:
+                return f"{min(missing)} is not uploaded again"
+            continue  # its first records are deleted, and the others stay on the disks
+        try:
+            RemoteIndex(each, bucket.objects[each.index_key])
+        except ValueError as error:
+            raise Violation(f"{each.index_key}: {error}") from None
     return ""
 
 
@@ -159,7 +183,10 @@ async def check_deleted(cluster: SimCluster) -> None:
         "a deleted topic is never forgotten",
     )
     folders = {topic_prefix(CLUSTER_ID, topic_id) for topic_id in images[0].image.topics}
-    for key in cluster.world.bucket.objects:
+    bucket = cluster.world.bucket
+    if removed := bucket.foreign - bucket.objects.keys():
+        raise Violation(f"{min(removed)} is removed, and no broker has written it")
+    for key in sorted(bucket.objects.keys() - bucket.foreign):
         parts = key.split("/")
         if len(parts) > 3 and "/".join(parts[:2]) not in folders:
             raise Violation(f"{key} is left over, and its topic is deleted")

@@ -252,8 +252,10 @@ class Tiering:
             )
         options = f"--partition {replica.partition} --before {first.end}"
         trim = hint("quorate topic trim", replica.topic, options=options)
+        is_local = replica.local_start_offset <= max(first.base, replica.log_start_offset)
+        state = "stay on the disks, and cannot be uploaded again" if is_local else "cannot be read"
         return (
-            f"{offsets} cannot be read: {bad[first]}{more}. Put it back, or give up all records "
+            f"{offsets} {state}: {bad[first]}{more}. Put it back, or give up all records "
             f"before {first.end}: {trim}"
         )
 
