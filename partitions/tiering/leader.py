@@ -87,6 +87,8 @@ class TierLeader:
         self._beyond_repair: set[RemoteSegment] = set()
         self._swept_start = 0
         """The log start below which objects were removed."""
+        self._trimmed = ""
+        """The last key of a listing of those that has not ended."""
         self._sweep_us = 0
         self._sweep_intervals = SWEEP_INTERVALS_MIN
         self._after: str | None = None
@@ -393,8 +395,9 @@ class TierLeader:
             await self._discard()
             return False
         if self._swept_start < garbage.log_start:
-            last, more = await self._sweep_page(garbage, "")
-            if not (more and garbage.has(last)) and self._garbage is not None:
+            last, more = await self._sweep_page(garbage, self._trimmed)
+            self._trimmed = last if more and garbage.has(last) else ""
+            if not self._trimmed and self._garbage is not None:
                 self._swept_start = garbage.log_start
             return True
         if self._after is None and not self._is_sweep_due():

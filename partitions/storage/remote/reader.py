@@ -35,7 +35,8 @@ TIMEOUT_US = 5_000_000
 FAILURE_US = 100_000
 """A failure is reported after this time, so that nobody repeats a read in a tight loop."""
 RETRY_US = 1_000_000
-"""A piece that has failed is not requested again for this time."""
+"""A piece that has failed is not requested again for this time, which doubles with each failure."""
+DOUBLINGS_MAX = 3
 SWEEP_US = 250_000
 WARNING_US = 60_000_000
 ERROR_US = 300_000_000
@@ -129,7 +130,10 @@ class RemoteReader:
         self._cache = PieceCache()
         self.streams = Streams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
         self._queue: OrderedDict[Piece, None] = OrderedDict()
-        self._failed: dict[Piece, None] = {}
+        self._failed: dict[Piece, int] = {}
+        """With the times from which they may be requested again."""
+        self._failures: OrderedDict[tuple[RemoteSegment, int], int] = OrderedDict()
+        """In a row, of the pieces that have failed last."""
         self._waits: OrderedDict[Wait, None] = OrderedDict()
         self._woken = 0
         """Waits that have ended, and still hold their pieces."""
@@ -326,10 +330,12 @@ class RemoteReader:
         self._sweeps, now_us = False, self._reactor.now_us()
         while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
             self._end(wait, f"{wait.piece.key} was not read within {TIMEOUT_US // 1000} ms")
-        for pieces, age_us in ((self._failed, RETRY_US), (self._queue, 2 * TIMEOUT_US)):
-            for piece in [each for each in pieces if each.asked_us <= now_us - age_us]:
-                del pieces[piece]
-                self._cache.remove(piece)
+        for piece in [each for each, due_us in self._failed.items() if due_us <= now_us]:
+            del self._failed[piece]
+            self._cache.remove(piece)
+        for piece in [each for each in self._queue if each.asked_us <= now_us - 2 * TIMEOUT_US]:
+            del self._queue[piece]
+            self._cache.remove(piece)
         self.streams.sweep()
         self._cache.give_up_unused(now_us - UNUSED_US, self.streams.is_inside)
         self._cache.expire(now_us - IDLE_US)
@@ -403,14 +409,18 @@ class RemoteReader:
         self._fail(piece, text)
 
     def _is_sound(self, piece: Piece) -> None:
+        self._failures.pop((piece.segment, piece.number), None)
         known = self.damage.get(piece.segment.prefix)
         if known is not None and (known.segment, known.number) == (piece.segment, piece.number):
             del self.damage[piece.segment.prefix]
 
     def _fail(self, piece: Piece, text: str) -> None:
         piece.failure = text
-        piece.asked_us = self._reactor.now_us()
-        self._failed[piece] = None
+        count = self._failures.pop((piece.segment, piece.number), 0)
+        self._failures[piece.segment, piece.number] = min(count + 1, DOUBLINGS_MAX)
+        if len(self._failures) > QUEUED_MAX:
+            self._failures.popitem(last=False)
+        self._failed[piece] = self._reactor.now_us() + (RETRY_US << count)
         self._warn(text)
 
 

@@ -167,7 +167,7 @@ def test_clients_name_only_topics_folders_and_need_the_right(ask, simulated, los
     cluster.start()
     client = cluster.client()
     cluster.run(client.create_topic("plain", 1, 1))
-    allow_only_creation(cluster)
+    allow_only(cluster, Acl(4, "kafka-cluster", 3, "User:*", "*", 5, 3))  # CREATE
     cluster.run(client.create_topic("tiered", 1, 1, TIERED))
     restored = {"remote.log.restore.from": folder, "remote.log.restore.offsets": "3-20"}
     for work in (
@@ -178,11 +178,28 @@ def test_clients_name_only_topics_folders_and_need_the_right(ask, simulated, los
             cluster.run(work)
 
 
-def allow_only_creation(cluster):
-    create = Acl(4, "kafka-cluster", 3, "User:*", "*", 5, 3)
+def test_to_resume_takes_the_right_to_delete_records(simulated):
+    rules = {AUTHORIZER: STANDARD, "allow.everyone.if.no.acl.found": "true"}
+    cluster = SimCluster(3, nodes=1, settings=SETTINGS | rules)
+    cluster.start()
+    client = cluster.client()
+    cluster.run(client.create_topic("t", 1, 1, TIERED))
+
+    def resume(partition):
+        cluster.run(configs.alter(client, ResourceType.STORED, {"t": {partition: "id"}}))
+
+    for partition, says in (("0", "look again"), ("7", "look again"), ("-1", "INVALID_REQUEST")):
+        with pytest.raises(ClientError, match=says):
+            resume(partition)
+    allow_only(cluster, Acl(2, "t", 3, "User:*", "*", 11, 3))  # ALTER_CONFIGS
+    with pytest.raises(ClientError, match="TOPIC_AUTHORIZATION_FAILED"):
+        resume("0")
+
+
+def allow_only(cluster, acl):
     replies = []
     controller = cluster.brokers[1].broker.control.access
-    controller.call(CREATE_ACLS, {"items": [{"acl": list(create)}]}, replies.append)
+    controller.call(CREATE_ACLS, {"items": [{"acl": list(acl)}]}, replies.append)
     until(cluster, lambda: replies)
 
 

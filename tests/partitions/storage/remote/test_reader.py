@@ -93,12 +93,12 @@ def test_a_bad_object_is_an_error_for_its_range_until_it_is_put_back(suffix, cha
     assert model.replay() == model.written() and not model.reader.damage
 
 
-def test_a_store_that_fails_is_asked_once_a_second():
+def test_a_store_that_fails_is_asked_ever_more_seldom():
     model = remote_log(1, 1, 10)
     model.bucket.fail(StoreUnavailable("the store throttles"))
-    for _ in range(20):
+    for _ in range(100):
         assert str(model.read(0)) == model.reader.last_error == "the store throttles"
-    assert model.bucket.requests["get"] == 2
+    assert model.bucket.requests["get"] == 4  # after 0, 1, 3 and 7 of 10 s
     model.sleep(reader.ERROR_US)
     assert not model.reader.last_error
 
