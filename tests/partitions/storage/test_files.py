@@ -12,7 +12,7 @@ import pytest
 from partitions.storage.file_system import PartitionFileSystem
 from partitions.storage.files import FileCache, FileLimits
 from raftlog.disk import OsFileSystem
-from raftlog.errors import CorruptLog
+from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.testing.disk import VirtualDisk
 
 Use = Callable[[PartitionFileSystem], object]
@@ -75,10 +75,10 @@ CHANGES: list[Use] = [
 ]
 
 
-@pytest.mark.parametrize("code", [errno.EACCES, errno.EPERM])
+@pytest.mark.parametrize("code", [errno.EACCES, errno.EPERM, errno.EROFS])
 @pytest.mark.parametrize("use", READS + CHANGES)
-def test_what_is_forbidden_is_corrupt(use: Use, code: int) -> None:
-    with pytest.raises(CorruptLog):
+def test_what_is_forbidden_is_not_damaged(use: Use, code: int) -> None:
+    with pytest.raises(Inaccessible, match="start again"):
         use(PartitionFileSystem(Failing(code)))
 
 
@@ -94,7 +94,7 @@ def test_a_change_or_a_sync_that_fails_stays_an_error_of_the_disk(use: Use) -> N
         use(PartitionFileSystem(Failing(errno.EIO)))
 
 
-@pytest.mark.parametrize("code", [errno.ENOSPC, errno.EMFILE, errno.EROFS])
+@pytest.mark.parametrize("code", [errno.ENOSPC, errno.EMFILE])
 @pytest.mark.parametrize("use", READS + CHANGES)
 def test_what_is_no_partitions_own_stays_an_error_of_the_disk(use: Use, code: int) -> None:
     with pytest.raises(OSError, match="injected"):
