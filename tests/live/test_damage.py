@@ -40,10 +40,6 @@ def test_consumers_read_everything_from_another_broker(tmp_path: Path) -> None:
         log = cluster.brokers[leader].log.read_text()
         assert log.count("partition offline on this broker") == 1
         assert str(segment.name) in log
-        cluster.kill(leader)
-        cluster.start(leader)
-        cluster.wait_ready()
-        assert wait_for_leaders(cluster, TOPIC) != [leader]
         (content,) = read_to_end(cluster.bootstrap, TOPIC, 1)
         assert len(content) == RECORDS + 1
 

@@ -134,6 +134,7 @@ def test_log_dirs_show_what_each_copy_takes_an_offline_one_too() -> None:
     replica = cluster.replicas(TOPIC, 0)[leader.node]
 
     async def story() -> None:
+        leader.broker.engine.checkpoint(replica.group_handle)
         await cluster.sleep(SECOND_US)
         for broker in cluster.running():
             result, parts = await log_dir(cluster, broker.node)
@@ -152,6 +153,7 @@ def test_log_dirs_show_what_each_copy_takes_an_offline_one_too() -> None:
         assert parts[0].partition_size == sum(map(leader.disk.size, segments(leader, 0)))
         size = parts[0].partition_size
         leader.kill()
+        leader.disk.make_unreadable(segments(leader, 0)[-1])
         leader.start()
         _, parts = await log_dir(cluster, leader.node)
         assert (parts[0].offset_lag, parts[0].partition_size) == (-1, size), "found so at the start"
