@@ -68,8 +68,8 @@ SIMULATED: Final = (
     Trial("hide-what-the-controller-does-not-hear", "simulated", "link", 2),
     Trial("delete-before-the-commit", "simulated", "tiered"),
     Trial("upload-the-index-of-another-segment", "simulated", "tiered"),
-    Trial("remove-before-the-manifest", "simulated", "tiered"),
-    Trial("keep-uploads-of-former-leaders", "simulated", "tiered"),
+    Trial("remove-before-the-manifest", "simulated", "tiered", 3),
+    Trial("keep-uploads-of-former-leaders", "simulated", "tiered", 4),
 )
 LIVE: Final = (
     Trial("ack-before-sync", "live", "power:all"),

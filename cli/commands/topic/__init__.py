@@ -197,7 +197,9 @@ def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
         k: size(v) if k.endswith("_bytes") and v is not None else v for k, v in tiers.items()
     }
     return row | {
-        "pending_seconds": f"{row['pending_seconds']} s" if row.get("pending_bytes") else None
+        "pending_seconds": f"{row['pending_seconds']} s"
+        if row.get("pending_bytes") is not None
+        else None
     }
 
 
