@@ -22,7 +22,7 @@ from raftlog.errors import PeerFault
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor, Timer
 from raftlog.types import Buffer, ReplicaId
-from raftlog.untrusted_cbor import InvalidCbor, decode_plain
+from raftlog.untrusted_cbor import InvalidCbor, Scan, decode_plain
 
 log = get_logger()
 
@@ -126,16 +126,15 @@ class Rpc:
             on_answer(Answer(error=UNREACHABLE, message="too many calls between nodes are pending"))
             return
         number = self._next
-        request = cbor2.dumps([number, operation, arguments])  # if this raises, no call is left
-        if len(request) >= FRAME_BYTES_MAX:  # the other node would close the connection
-            text = f"a call between nodes has at most {FRAME_BYTES_MAX} bytes: split the request"
-            on_answer(Answer(error=INVALID_REQUEST, message=text))
+        body = cbor2.dumps([number, operation, arguments])
+        if fault := _too_large(body, counts_values=True):
+            on_answer(Answer(error=INVALID_REQUEST, message=f"{operation}: {fault}"))
             return
         self._next += 1
         due = self._reactor.now_us() + timeout_us
         timer = self._reactor.call_at(due, lambda: self._expire(number))
         self._open[number] = _Call(node, operation, answer, on_answer, timer)
-        self._send(node, [bytes([REQUEST]), request])
+        self._send(node, [bytes([REQUEST]), body])
 
     def _call_here(self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind) -> None:
         """After the answer, an exception may be the caller's own, so it is left to the caller."""
@@ -197,6 +196,10 @@ class Rpc:
                 body = cbor2.dumps(fields)
             except Exception as error:
                 contain_call(self._reactor, operation, error, answer)
+                return
+            if fault := _too_large(body):
+                text = f"{operation} may have taken effect, but its response is lost: {fault}"
+                answer(Answer(error=UNREADABLE, message=text))
             else:
                 send(sender.node, [bytes([REPLY]), body])
 
@@ -256,6 +259,19 @@ class Rpc:
             self._complain("unreadable response", node, operation, error)
             message = f"the response of node {node} is unreadable: does it run another release?"
             return Answer(error=UNREADABLE, message=message)
+
+
+def _too_large(body: bytes, *, counts_values: bool = False) -> str:
+    """Why the other node would close the connection for this frame, which all groups share."""
+    advice = "too much for one call between nodes: divide the request"
+    if len(body) >= FRAME_BYTES_MAX:
+        return f"{len(body)} bytes are {advice}"
+    if counts_values and len(body) > ITEMS_MAX:
+        try:
+            Scan(body, ITEMS_MAX, DEPTH_MAX).run()
+        except InvalidCbor as error:
+            return f"{error}, {advice}"
+    return ""
 
 
 def encode_notice(topic: str, body: Any) -> list[Buffer]:

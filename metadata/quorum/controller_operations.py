@@ -10,9 +10,9 @@ from typing import Final
 
 from metadata import rpc
 from metadata.cluster.access_rules import AclFilter
-from metadata.cluster.codec import FEATURE, QUOTA_ENTITY
+from metadata.cluster.codec import FEATURE
 from metadata.cluster.decisions import ConfigOperation
-from metadata.cluster.records import Acl, Listener, ResourceType, ScramCredential
+from metadata.cluster.records import Acl, Listener, QuotaEntity, ResourceType, ScramCredential
 from metadata.rpc import TEXT
 from raftlog.cbor_schema import (
     BOOL,
@@ -84,6 +84,7 @@ _CREDENTIAL: Final = Struct(
     ScramCredential,
     (("salt", _SECRET), ("iterations", _INT), ("stored_key", _SECRET), ("server_key", _SECRET)),
 )
+_ENTITY: Final = Struct(QuotaEntity, tuple([(f, Maybe(TEXT)) for f in QuotaEntity._fields]))
 _NUMBERS: Final = ("resource_type", "pattern_type", "operation", "permission")
 _ACL: Final = Struct(Acl, tuple([(f, _INT if f in _NUMBERS else TEXT) for f in Acl._fields]))
 _ACL_FILTER: Final = Struct(
@@ -129,7 +130,7 @@ ARGUMENTS: Final[dict[str, Kind]] = {
     CREATE_ACLS: _items(validate_only=False, acl=_ACL),
     DELETE_ACLS: _items(validate_only=False, filter=_ACL_FILTER),
     ALTER_QUOTAS: _items(
-        entity=QUOTA_ENTITY, changes=Items(tuple_of(key=TEXT, value=Maybe(TEXT)), ITEMS_MAX)
+        entity=_ENTITY, changes=Items(tuple_of(key=TEXT, value=Maybe(TEXT)), ITEMS_MAX)
     ),
     ALTER_CREDENTIALS: _items(
         validate_only=False,

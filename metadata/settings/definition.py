@@ -26,6 +26,8 @@ ConfigValue = (
 """A parsed value; None for an optional setting that is not set."""
 
 VALUE_CHARACTERS_MAX = 32_768
+STORED_BYTES_MAX = 32_767
+"""Of a new dynamic value, as in Kafka: DescribeConfigs has no room for a longer string."""
 _DECIMAL = re.compile(r"[+-]?([0-9]{1,20}(\.[0-9]{0,20})?|\.[0-9]{1,20})([eE][+-]?[0-9]{1,3})?")
 _INT = re.compile(r"[+-]?[0-9]{1,20}")
 BY_DURATION = "by_duration:"
@@ -338,6 +340,10 @@ class ConfigDef:
         """`text` as it is stored: checked like `parse`, and stripped. Padding could make a number
         thousands of characters long, and earlier releases cannot read a number like `.5`."""
         self.parse(text, name)
+        if (size := len(text.strip().encode(errors="replace"))) > STORED_BYTES_MAX:
+            name = name or self.name
+            reason = f"{name} has {size} bytes, at most {STORED_BYTES_MAX} are allowed"
+            raise InvalidConfig(name, reason)
         return self.shown(text) if self.type is ConfigType.DOUBLE else text.strip()
 
     def shown(self, text: str) -> str:

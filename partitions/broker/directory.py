@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from random import Random
 
+import structlog
+
 from metadata.cluster.image import ImageDelta
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerSettings
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
-from raftlog.addresses import join
+from raftlog.addresses import InvalidAddress, join, normal
 from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.peer_addresses import read_addresses, update_addresses
 from raftlog.disk.properties import Properties
@@ -19,6 +21,8 @@ from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP
 from raftlog.wal.wal import Recovered, Wal
+
+log = structlog.get_logger()
 
 WAL_DIRECTORY = "wal"
 OnPeers = Callable[[Mapping[int, str]], None]
@@ -40,11 +44,16 @@ class PeerAddresses:
         return self._own if node == self._node else self.known.get(node, "")
 
     def update(self, delta: ImageDelta) -> None:
-        """Registrations may have changed the addresses."""
+        """Registrations may have changed the addresses. Earlier releases have accepted mistyped
+        ones: then the former address stays until the broker registers again."""
         known = dict(self.known)
         for before, after in delta.brokers:
             if after is not None:
-                known[after.node] = join(after.registration.peer_host, after.registration.peer_port)
+                address = join(after.registration.peer_host, after.registration.peer_port)
+                try:
+                    known[after.node] = normal(address)
+                except InvalidAddress as error:
+                    log.warning("cannot connect to a broker", peer=after.node, reason=str(error))
             elif before is not None:
                 known.pop(before.node, None)
         if known != self.known:

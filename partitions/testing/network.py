@@ -30,6 +30,7 @@ class SimNetwork:
     def __init__(self, world: World, address: int) -> None:
         self.world = world
         self.address = address
+        self.client_id = f"client{address}"
         self.process = world.reactor.process(f"client{address}")
         self.failures = 0
         """How often a connection or a response did not come."""
@@ -69,7 +70,7 @@ class SimConnection:
         self._network = network
         self._world = network.world
         self._node = node
-        self._codec = wire.Client(f"client{network.address}")
+        self._codec = wire.Client(network.client_id)
         self._opened: Promise[Stream[bytes] | None] | None = None
         self._stream: Stream[bytes] | None = None
         self._responses: deque[Promise[Any]] = deque()

@@ -24,6 +24,11 @@ _COPIED_RECORDS_BYTES = 4096
 _SMALL_ARRAY = 16
 """Integer arrays below this many elements use a precompiled `struct`."""
 
+EXPLANATION_CHARACTERS_MAX = 8191
+_EXPLANATIONS = ("error_message", "status_detail")
+"""These fields may quote a request, and are cut. A string has at most 32,767 bytes: older versions
+have no room for more, and Java's client refuses more in any version."""
+
 _SCOPE = {"wuv": write_uvarint, "pack": struct.pack, "pack_size": struct.Struct(">i").pack_into}
 
 
@@ -96,6 +101,9 @@ class _Encoder:
             self._fixed(value, field.type)
         elif field.type == "records":
             self._records(value, nullable)
+        elif field.name.endswith(_EXPLANATIONS):
+            cut = f"({value} and {value}[:{EXPLANATION_CHARACTERS_MAX}])"
+            self._blob(cut, field.type, flexible=self._flexible, nullable=nullable)
         elif field.type in LENGTH_CODE:
             self._blob(value, field.type, flexible=self._flexible, nullable=nullable)
         elif nullable:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from raftlog.addresses import normal
+from raftlog.addresses import InvalidAddress, normal
 from raftlog.disk.fs import replace_file
 from raftlog.errors import Misconfigured
 from raftlog.logs import get_logger
@@ -35,14 +35,27 @@ def update_addresses(fs: FileSystem, addresses: Mapping[int, str]) -> None:
 
 
 def read_addresses(fs: FileSystem) -> dict[int, str]:
-    """The stored addresses by node id; empty if there are none. Raises Misconfigured."""
+    """The stored addresses by node id; empty if there are none. Raises Misconfigured.
+
+    Earlier releases may have stored a mistyped address, which is left out.
+    """
     if not fs.exists(FILE_NAME):
         return {}
     file = fs.open(FILE_NAME)
     try:
         pairs = [line.split(" ") for line in file.pread(file.size(), 0).decode().splitlines()]
-        return {int(node): normal(address) for node, address in pairs}
+        return _usable({int(node): address for node, address in pairs})
     except ValueError as error:
         raise Misconfigured(f"{FILE_NAME}: {error}; restore the file from a copy") from error
     finally:
         file.close()
+
+
+def _usable(addresses: Mapping[int, str]) -> dict[int, str]:
+    found = {}
+    for node, address in addresses.items():
+        try:
+            found[node] = normal(address)
+        except InvalidAddress as error:
+            log.warning("a peer's stored address cannot be used", peer=node, reason=str(error))
+    return found

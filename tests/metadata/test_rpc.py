@@ -13,6 +13,7 @@ from structlog.testing import capture_logs
 from metadata.rpc import (
     FRAME_BYTES_MAX,
     INVALID_REQUEST,
+    ITEMS_MAX,
     NOTICE,
     REPLY,
     REQUEST,
@@ -170,3 +171,18 @@ def test_a_call_that_is_too_large_is_refused_by_its_sender() -> None:
     pair = Pair()
     (answer,) = call(pair, "double", "x" * FRAME_BYTES_MAX)
     assert (answer.error, pair.sent) == (INVALID_REQUEST, [])
+
+
+@pytest.mark.parametrize("excess", [-1, 0, 1])
+def test_what_the_other_node_would_refuse_is_an_error_of_the_call(excess: int) -> None:
+    pair, answers = Pair(), []
+    pair.two.serve("take", ANYTHING, lambda sender, _, on_answer: on_answer(Answer()))
+    pair.two.serve("make", Int(), lambda sender, size, on_answer: on_answer(Answer(bytes(size))))
+    for operation, arguments in (
+        ("take", bytes(FRAME_BYTES_MAX - 13 + excess)),
+        ("take", [0] * (ITEMS_MAX - 4 + excess)),
+        ("make", FRAME_BYTES_MAX - 10 + excess),
+    ):
+        pair.one.call(TWO.node, operation, arguments, answers.append, 1000)
+    refusals = [INVALID_REQUEST, INVALID_REQUEST, UNREADABLE]
+    assert [each.error for each in answers] == (refusals if excess > 0 else [None] * 3)

@@ -15,7 +15,7 @@ from cli.kafka.tiers.states import State, states
 from cli.kafka.tiers.stored import StoredTopic
 from cli.kafka.topics import partition_rows
 from cli.terminal.output import note
-from metadata.settings.definition import VALUE_CHARACTERS_MAX
+from metadata.settings.definition import STORED_BYTES_MAX
 from metadata.settings.tiering import ENABLE, RESTORE_FROM, RESTORE_OFFSETS, restored_offsets
 from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, topics
 from partitions.client.configs import ResourceType
@@ -64,11 +64,11 @@ async def create(
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
     offsets = offsets_of(source)
     settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets])
-    if (length := len(settings[RESTORE_OFFSETS])) > VALUE_CHARACTERS_MAX:
+    if (length := len(settings[RESTORE_OFFSETS])) > STORED_BYTES_MAX:
         raise CommandFailed(
             f"{source.name} has too many partitions for a restore: the offsets of its "
             f"{len(offsets):,} partitions take {length:,} characters, and the limit is "
-            f"{VALUE_CHARACTERS_MAX:,}. Nothing was changed"
+            f"{STORED_BYTES_MAX:,}. Nothing was changed"
         )
     sizes = source.partition_count, replication_factor
     with doing(f"creating topic {name!r}"):

@@ -46,7 +46,7 @@ def create_acls(image: MetadataImage, rules: Sequence[Acl]) -> Decision[list[Met
                     raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
                 added[rule] = None
         except MetadataError as error:
-            errors.append(error)
+            errors.append(error.with_traceback(None))  # it would hold the request
         else:
             errors.append(None)
     return Decision(tuple([AclSet(rule, exists=True) for rule in added]), errors)

@@ -27,8 +27,8 @@ from raftlog.types import ReplicaId
 OPERATION = "admit_to_transaction"
 _ARGUMENTS = tuple_of(
     transactional_id=Text(ID_BYTES_MAX),
-    producer_id=Int(0),
-    producer_epoch=Int(0),
+    producer_id=Int(),
+    producer_epoch=Int(),
     adds=BOOL,
     partitions=Items(PARTITION, high=100_000),
 )

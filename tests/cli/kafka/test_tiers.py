@@ -207,7 +207,7 @@ def test_too_many_partitions_are_refused_with_the_limit(quorate, simulated, monk
     monkeypatch.setattr(restoring, "offsets_of", lambda source: ((10**8, 10**8),) * 1639)
     result = quorate("topic", "restore", "t", "--dry-run")
     assert result.code == ExitCode.FAILED
-    assert "its 1,639 partitions take 32,779 characters, and the limit is 32,768" in result.err
+    assert "its 1,639 partitions take 32,779 characters, and the limit is 32,767" in result.err
 
 
 def test_describe_says_that_uploads_wait_for_a_transaction(quorate, simulated):

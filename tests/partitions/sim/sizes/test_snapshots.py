@@ -1,0 +1,61 @@
+"""A partition's snapshot can be saved, loaded and sent, wherever its chunks end."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.storage.config import LogConfig
+from partitions.storage.snapshot_manifest import (
+    MANIFEST_BYTES_MAX,
+    MANIFEST_NAME,
+    Manifest,
+    decode_manifest,
+    encode_manifest,
+    manifest_bytes,
+)
+from partitions.storage.states.controls import MARKS_MAX
+from partitions.storage.states.expiry import Mark
+from partitions.storage.states.log_states import StatesSnapshot
+from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
+from raftlog.engine import snapshot_transfer
+from raftlog.types import Configuration, LogPosition, ReplicaId, SnapshotMeta
+from tests.partitions.sim.test_compacted_followers import caught_up, compact_on, records, replica_of
+from tests.partitions.sim.test_large_data import one_away, run
+
+pytestmark = pytest.mark.sim
+
+
+@pytest.mark.parametrize("more", [-1, 0, 1])
+@pytest.mark.parametrize("end", ["length", "manifest", "stream"])
+def test_a_chunk_may_end_with_any_part(end, more, monkeypatch):
+    cluster, _, leader, away = one_away()
+    run(cluster, 5)
+    compact_on(cluster, leader)
+    replica = replica_of(cluster, leader)
+    data, is_last = b"", False
+    while not is_last:
+        _, chunk, is_last = replica.read_snapshot(len(data), 1 << 20)
+        data += chunk
+    manifest, stream = manifest_bytes(data), len(data)
+    assert stream > manifest
+    size = {"length": 16, "manifest": manifest, "stream": stream}[end]
+    monkeypatch.setattr(snapshot_transfer, "SNAPSHOT_CHUNK_BYTES", size + more)
+    away.start()
+    caught_up(cluster)
+    assert replica_of(cluster, away).log.compacted.segments
+    assert records(replica_of(cluster, away)) == records(replica)
+
+
+def test_the_most_producers_with_the_largest_numbers_fit():
+    most, count = 2**63 - 1, LogConfig().producers_max
+    batches = (KeptBatch(2**31 - 1, 2**31 - 1, most, most, -most),) * BATCHES_KEPT
+    state = ProducerState(2**15 - 1, batches, -most, most, 2**31 - 1, True)
+    producers = dict.fromkeys(range(most - count, most), state)
+    states = StatesSnapshot(
+        most, producers, dict.fromkeys(producers, most), (Mark(most, most),) * MARKS_MAX
+    )
+    meta = SnapshotMeta(LogPosition(most, most, most), Configuration((ReplicaId(1, bytes(16)),)))
+    manifest = Manifest((most, most), meta, most, ((1, most),), states)
+    data = encode_manifest(manifest)
+    assert len(data) < MANIFEST_BYTES_MAX // 16
+    assert decode_manifest(data, MANIFEST_NAME) == manifest
