@@ -11,6 +11,7 @@ from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Producer, TopicPar
 from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
+from tests.isolation import python_path
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
@@ -28,7 +29,7 @@ PARTITIONS = 6
 def former(tmp_path: Path) -> Mapping[str, str]:
     """The environment in which Python finds the former release."""
     code = last_release(tmp_path / "former")
-    return {"PYTHONPATH": str(code), "PYTHONSAFEPATH": "1", "QUORATE_COMPILED": "0"}
+    return {"PYTHONPATH": python_path(code), "PYTHONSAFEPATH": "1", "QUORATE_COMPILED": "0"}
 
 
 @pytest.fixture
