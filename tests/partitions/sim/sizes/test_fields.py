@@ -88,7 +88,7 @@ def extremes(value):
         yield from (lambda items, times=times: items * times for times in (0, 2, 5000))
     elif isinstance(value, bool):
         yield lambda flag: not flag
-    else:
+    elif isinstance(value, int | float):
         numbers = [-(2**63), -(2**31), -(2**15), -2, 127, 2**15 - 1, 2**31 - 1, 2**63 - 1]
         if isinstance(value, float):
             numbers = [float("nan"), float("inf"), 1e-300, 2.0**63, 0.0012345678901234567]
