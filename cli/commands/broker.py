@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import parent_exit
+from cli.commands.can_stop import can_stop
 from cli.commands.reassign import decommission, refill, remove, replace
 from cli.container import variables as container_variables
 from cli.exits import CommandFailed, ExitCode, SettingsRefused
@@ -64,6 +65,7 @@ def broker() -> None:
     """Run a broker; move leaderships or partitions away from a broker; remove it."""
 
 
+broker.add_command(can_stop)
 broker.add_command(decommission)
 broker.add_command(refill)
 broker.add_command(remove)

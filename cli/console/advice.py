@@ -35,7 +35,8 @@ def status(health: Health, servers: str) -> Status:
         verdict, text = DEGRADED, f"Waiting for a response from {', '.join(map(str, health.slow))}."
     if command.startswith("quorate cluster"):
         command += f" -b {shell_word(servers)}"
-    listed = () if health.verdict == OK else tuple(map(sentence, reasons))
+    warnings = [f"warning: {each}" for each in health.summary.get("warnings", ())]
+    listed = tuple(map(sentence, [*([] if health.verdict == OK else reasons), *warnings]))
     return Status(verdict, TITLES[verdict], text, advice, command, listed)
 
 

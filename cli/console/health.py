@@ -27,8 +27,6 @@ SLOW_S: Final = 1.5
 ADDRESSES_MAX: Final = 1000
 DOWN: Final = "down"
 """The verdict when no broker responds; `cli.kafka.health` has the others."""
-_SOMEBODY: Final = -1
-"""In place of the controller, for a user who may not know it."""
 
 
 @dataclass(frozen=True)
@@ -145,7 +143,8 @@ class Watch:
         answer = await cluster_description.metadata(self.client, address)
         listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
         levels = await cluster_description.levels(self.client, address)
-        return View(answer.cluster_id, _SOMEBODY, listed, tuple(answer.topics), None, None, levels)
+        topics = tuple(answer.topics)
+        return View(answer.cluster_id, None, listed, topics, None, levels=levels, is_denied=True)
 
     def _judge(self) -> Health:
         views, probes = self._views(), self._probes.items()
@@ -158,8 +157,6 @@ class Watch:
             verdict = health.verdict(summary)
             ids = {row["id"] for row in summary["brokers"]}
             self._addresses = {node: at for node, at in self._addresses.items() if node in ids}
-            if summary["controller"] == _SOMEBODY:
-                summary["controller"] = None
         return Health(
             verdict, summary, tuple(views.values()), errors, dict(self._addresses), self._rights
         )

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
 from cli.kafka.connecting import told
 from cli.kafka.quorum import store
-from cli.kafka.survey import Found, View
+from cli.kafka.survey import TELLS_LAG, Found, View
 from cli.shared_options import Address
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from partitions import wire
 from partitions.client import ClientError
+from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
 """With the names of their topics."""
 OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
+QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
+DENIED, UNSUPPORTED = "denied", "unsupported"
+"""Why something could not be checked."""
 OUT_OF_SERVICE = "damaged (its log says so), or lost with a former directory"
 
 
@@ -23,11 +28,12 @@ def verdict(summary: Mapping[str, Any]) -> str:
     """One word for a summary.
 
     unavailable: something does not work, for example writes to one partition or the creation of
-    topics. degraded: everything works, but a broker or a replica is missing, the object store
-    fails, or a broker has lately contained an exception.
+    topics. degraded: everything works, but a broker or a replica is missing or behind, the
+    object store fails, or a broker has lately contained an exception.
     """
     store_is_down = summary.get("store") and summary["store"]["leader"] is None
-    if summary["controller"] is None or summary["leaderless"] or store_is_down:
+    is_denied = any(each["cause"] == DENIED for each in summary.get("unchecked", ()))
+    if (summary["controller"] is None and not is_denied) or summary["leaderless"] or store_is_down:
         return UNAVAILABLE
     return OK if summary["healthy"] else DEGRADED
 
@@ -46,9 +52,12 @@ def summarize(found: Found) -> dict[str, Any]:
     rows += [_absent(node, voters or (), partitions) for node in _gone(brokers, voters, partitions)]
     rows += [_unknown(address) for address in _nobodys(found, brokers)]
     leaderless = _leaderless(main, rows, partitions)
-    under = [
+    missing = [
         f"{t}-{p.partition_index}" for t, p in partitions if len(p.isr_nodes) < len(p.replica_nodes)
     ]
+    behind = _behind(views, partitions)
+    lagging = {f"{t}-{n}" for each in behind.values() for t, n in each if t not in QUORUMS}
+    unchecked = _unchecked(main, views)
     reasons = [
         *_quorum_lost(main, views, rows, voters),
         *(f"{_name(row)}: {row['reason']}" for row in rows if row["reason"]),
@@ -56,7 +65,8 @@ def summarize(found: Found) -> dict[str, Any]:
         *_disagreements(views),
         *_out_of_service(rows, partitions),
         *_count(leaderless, "without a leader"),
-        *_count(under, "without all replicas"),
+        *_count(missing, "without all replicas"),
+        *(f"broker {n} has not caught up with {_groups(each)}" for n, each in behind.items()),
         *(
             f"broker {n}: {view.tiering_problem}"
             for n, view in views.items()
@@ -70,12 +80,15 @@ def summarize(found: Found) -> dict[str, Any]:
         "controller": main.controller,
         "healthy": not reasons,
         "reasons": reasons,
+        "warnings": [*(each["text"] for each in unchecked), *_crowded_racks(main, partitions)],
+        "unchecked": unchecked,
         "voters": None if voters is None else list(voters),
         "feature_level": None if main.levels is None else main.levels._asdict(),
         "topics": len(main.topics),
         "partitions": len(partitions),
         "leaderless": sorted(leaderless),
-        "under_replicated": sorted(under),
+        "under_replicated": sorted(lagging.union(missing)),
+        "behind": sorted(behind),
         "brokers": rows,
         "store": store.document(store.best(store_views(found))),
     }
@@ -96,6 +109,52 @@ def _leaderless(main: View, rows: list[dict[str, Any]], partitions: Partitions) 
         for topic, p in partitions
         if p.leader_id < 0 or 2 * len(down.intersection(p.replica_nodes)) >= len(p.replica_nodes)
     ]
+
+
+def _behind(views: Mapping[int, View], partitions: Partitions) -> dict[int, list[tuple[str, int]]]:
+    """For each running broker, the groups whose leaders say that it has not caught up. Replicas
+    that are out of service have a reason of their own."""
+    in_service = {(t, p.partition_index): p.isr_nodes for t, p in partitions}
+    found: dict[int, list[tuple[str, int]]] = {}
+    for view in views.values():
+        for topic, number, nodes in view.lagging or ():
+            for node in views.keys() & nodes:
+                if topic in QUORUMS or node in in_service.get((topic, number), nodes):
+                    found.setdefault(node, []).append((topic, number))
+    return dict(sorted(found.items()))
+
+
+def _groups(groups: list[tuple[str, int]]) -> str:
+    quorums = [QUORUMS[topic] for topic, _ in groups if topic in QUORUMS]
+    count = len(groups) - len(quorums)
+    partitions = [f"{count} partition{'' if count == 1 else 's'}"] if count else []
+    return " and ".join([*partitions, *quorums])
+
+
+def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
+    """What is unknown, which does not count as missing."""
+    if main.is_denied:
+        text = (
+            "the controller, the store and the lag of replicas were not checked: this user lacks "
+            "DESCRIBE on the cluster"
+        )
+        return [{"cause": DENIED, "text": text}]
+    older = [n for n, v in views.items() if v.levels and v.levels.highest < TELLS_LAG]
+    text = f"the lag of replicas was not checked where brokers {store.listed(older)} lead"
+    return [{"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"}] if older else []
+
+
+def _crowded_racks(main: View, partitions: Partitions) -> list[str]:
+    """Partitions that lose their majority with one rack, in a cluster that has several."""
+    racks, crowded = main.racks, []
+    if len(set(racks.values())) < 2:
+        return []
+    for topic, p in partitions:
+        counts = Counter(racks[node] for node in p.replica_nodes if node in racks)
+        if len(p.replica_nodes) > 2 and 2 * max(counts.values(), default=0) > len(p.replica_nodes):
+            crowded.append(f"{topic}-{p.partition_index}")
+    cure = "`quorate cluster balance` spreads them where there are enough racks"
+    return [f"{each}; {cure}" for each in _count(crowded, "with a majority in one rack")]
 
 
 def store_views(found: Found) -> dict[int, store.StoreView]:
@@ -201,7 +260,7 @@ def _quorum_lost(
     rows: list[dict[str, Any]],
     voters: tuple[int, ...] | None,
 ) -> list[str]:
-    if main.controller is not None:
+    if main.controller is not None or main.is_denied:
         return []
     wanted = [row["id"] for row in rows if row["id"] is not None] if voters is None else voters
     reachable = sum(node in views for node in wanted)

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from cli.kafka import connecting, quorum
+from cli.kafka import connecting, quorum, redundancy
 from cli.kafka.cluster_description import Levels, brokers, levels, metadata
 from cli.kafka.quorum import store
 from cli.kafka.quorum.store import StoreView
+from cli.kafka.redundancy import Lag
 from cli.shared_options import step_s
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.settings.table import CONTAINED_EXCEPTIONS
@@ -27,6 +28,8 @@ ASK_S = 3.0
 """Time limit of a response."""
 ROUNDS_MAX = 3
 """Rounds of discovery: the bootstrap brokers, those they list, and those these list."""
+TELLS_LAG = 8
+"""Releases that support this feature level say which replicas are behind, at any level."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
 ASKED = (VOTERS, DRAINING, REMOTE_STATE, CONTAINED_EXCEPTIONS)
 
@@ -51,6 +54,12 @@ class View:
     """What fails between the broker and the object store."""
     faults: tuple[str, ...] = ()
     """A sentence for each place at which the broker has lately contained an exception."""
+    lagging: tuple[Lag, ...] | None = None
+    """The groups that it leads and that have replicas which are not in sync; None if unknown."""
+    racks: Mapping[int, str] = field(default_factory=dict)
+    """The racks of the listed brokers that have one."""
+    is_denied: bool = False
+    """The user may not describe the cluster, so the controller is unknown, and not missing."""
 
 
 Found = Mapping[Address, View | ClientError]
@@ -98,14 +107,18 @@ async def view_of(client: Client, address: Address) -> View:
     """One broker's view. What other Kafka servers do not tell is left unknown."""
     answer = await metadata(client, address)
     listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
+    racks = {each.node_id: each.rack for each in answer.brokers if each.rack}
     own, known_levels, own_store = await own_settings(client, address, listed), None, None
+    lagging = None
     try:
         known_levels = await levels(client, address)
         if known_levels is not None and known_levels.highest >= STORE_MEMBERS:
             own_store = await store.describe(client, address)
+        if known_levels is not None and known_levels.highest >= TELLS_LAG:
+            lagging = await redundancy.lagging(client, address)
     except ClientError as error:
         _raise_if_silent(error)
-    controller, voters = await _quorum(client, address, answer.controller_id)
+    controller, voters, is_denied = await _quorum(client, address, answer.controller_id)
     voters = voters or _voters(own.get(VOTERS, ""))
     if own and DRAINING not in own and known_levels is None:
         # Apache Kafka's voters need not be brokers, so none is missed.
@@ -121,6 +134,9 @@ async def view_of(client: Client, address: Address) -> View:
         own_store,
         own.get(REMOTE_STATE, ""),
         tuple(own.get(CONTAINED_EXCEPTIONS, "").splitlines()),
+        lagging=lagging,
+        racks=racks,
+        is_denied=is_denied,
     )
 
 
@@ -133,16 +149,18 @@ def _raise_if_silent(error: ClientError) -> None:
 
 async def _quorum(
     client: Client, address: Address, named: int
-) -> tuple[int | None, tuple[int, ...] | None]:
-    """The leader of the metadata quorum and its voters, as far as known. The controller in a
-    Metadata response (`named`) may be any broker that forwards requests, so it is only used if the
-    broker does not support DescribeQuorum. Without a controller, there is no response in time."""
+) -> tuple[int | None, tuple[int, ...] | None, bool]:
+    """The leader of the metadata quorum and its voters, as far as known, and whether the user may
+    not know them. The controller in a Metadata response (`named`) may be any broker that forwards
+    requests, so it is only used if the broker does not support DescribeQuorum. Without a
+    controller, there is no response in time."""
     try:
         found = await quorum.describe(client, address)
     except ClientError as error:
         is_named = error.code is ErrorCode.UNSUPPORTED_VERSION and named >= 0
-        return named if is_named else None, None
-    return found["leader"], tuple(sorted(quorum.voters(found)))
+        is_denied = error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+        return named if is_named else None, None, is_denied
+    return found["leader"], tuple(sorted(quorum.voters(found))), False
 
 
 async def own_settings(client: Client, address: Address, listed: Iterable[int]) -> dict[str, str]:

@@ -142,7 +142,9 @@ class Broker:
         newest = self.upkeep.tiering.newest_segments
         serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, newest)
         configs = ConfigAccess(live, self._image, self.upkeep.tiering, self.objects)
-        self.partitions = PartitionAccess(engine, rpc, notices, manager, transport.refuses)
+        self.partitions = PartitionAccess(
+            engine, rpc, notices, manager, transport.refuses, image=self._image
+        )
         local = self.partitions, self.store_copy, configs
         self.services = _services(settings, live, reactor, rpc, self._image, control, *local)
         self.sessions = self.services.for_sessions()

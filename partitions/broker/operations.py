@@ -37,6 +37,7 @@ def sources_of(
         clients,
         lambda: facts_of(broker),
         lambda: broker.control.quotas.throttles(broker.engine.reactor.now_us()),
+        broker.partitions.redundancy,
         broker.properties,
         lambda: broker.store,
         pauses,

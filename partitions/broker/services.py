@@ -62,6 +62,7 @@ from partitions.loggers import LOGGERS
 from partitions.replicas.interface import Replica
 from partitions.replicas.leadership_transfers import LeadershipTransfers
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.watchers import Watchers
 from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
 from partitions.security.quotas import ClientQuotas
@@ -90,6 +91,8 @@ class PartitionAccess:
         leader_notices: LeaderNotices,
         manager: ReplicaManager,
         refuses: Callable[[int], bool],
+        *,
+        image: Callable[[], MetadataImage],
     ) -> None:
         """`refuses(node)`: does its machine refuse connections to its peer listener?"""
         self._reachability = engine.reachability
@@ -107,6 +110,7 @@ class PartitionAccess:
         self.unheard = manager.unheard
         self.disk_usage = manager.disk_usage
         self.hand_over = LeadershipTransfers(rpc, engine, manager.replicas).ask
+        self.redundancy = Redundancy(engine=engine, rpc=rpc, image=image, replica=manager.replica)
         self.readers = manager.readers
         self.disk_backlog = engine.write_back.backlog
 

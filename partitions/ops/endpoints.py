@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from partitions.ops import health, http, membership
+from partitions.ops import health, http, membership, stopping
 from partitions.ops.sources import Sources
+from partitions.replicas.redundancy import Risk
 from raftlog.metrics import exposition
 
-PATHS = ("/metrics", "/livez", "/readyz", "/cluster")
+PATHS = ("/metrics", "/livez", "/readyz", "/cluster", stopping.PATH)
 
 
 class Answer(NamedTuple):
@@ -42,6 +43,15 @@ def answer(sources: Sources, request: http.Request) -> Answer:
         own = membership.of_broker(sources.properties, sources.facts().controller)
         return Answer(200, http.JSON, iter((membership.encode(own),)))
     return text_answer(404, f"there are {', '.join(PATHS)}\n")
+
+
+def stop_answer(node: int, request: http.Request, risks: list[Risk]) -> Answer:
+    """The response at `stopping.PATH`, for which the host first asks the other brokers."""
+    verdict = stopping.can_stop(risks, request.query)
+    status = 200 if verdict else 503
+    if http.JSON in request.accept:
+        return Answer(status, http.JSON, iter((stopping.as_json(node, verdict, risks).encode(),)))
+    return text_answer(status, stopping.as_text(verdict, risks))
 
 
 def refusal(error: http.Refused) -> Answer:

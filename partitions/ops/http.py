@@ -46,6 +46,7 @@ class Request(NamedTuple):
     """The path, without the query."""
     accept: str
     """The Accept header, "" when there is none; in lower case."""
+    query: str = ""
 
 
 class Refused(Exception):
@@ -89,7 +90,8 @@ def parse(head: bytes) -> Request:
         raise Refused(400, "there is no Host header")
     if fields.get("content-length", "0") != "0" or "transfer-encoding" in fields:
         raise Refused(400, "a GET must not have a body")
-    return Request(target.split(b"?", 1)[0].decode("ascii"), fields.get("accept", "").lower())
+    path, _, query = target.decode("ascii").partition("?")
+    return Request(path, fields.get("accept", "").lower(), query)
 
 
 def _headers(lines: list[bytes]) -> dict[str, str]:

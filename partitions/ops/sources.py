@@ -17,15 +17,14 @@ from partitions.ops.requests import RequestCounters
 from partitions.ops.stored_data import ScrubStatistics
 from partitions.replicas.compaction import Compactions
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.redundancy import Redundancy, is_in_sync
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.security.quotas import Throttle
 from partitions.tiering.service import Tiering
-from raftlog.core.progress import ProgressState
 from raftlog.disk.properties import Properties
-from raftlog.engine import Engine, Group
+from raftlog.engine import Engine
 from raftlog.metrics.pauses import PauseStatistics
-from raftlog.types import ReplicaId
 
 if TYPE_CHECKING:
     from metadata.store.member import Member
@@ -79,6 +78,7 @@ class Sources:
     facts: Callable[[], ReadinessFacts]
     throttles: Callable[[], Iterable[Throttle]]
     """The clients that are over their quotas."""
+    redundancy: Redundancy
     properties: Properties | None = None
     """Of the broker's directory."""
     store: Callable[[], Member | None] = lambda: None
@@ -174,20 +174,8 @@ def _read_state(sources: Sources, replica: PartitionReplica) -> ReplicaStatistic
         replica.end_offset,
         replica.log.size_bytes,
         len(assigned),
-        sum(_in_sync(sources.engine, group, each) for each in assigned) if leads else 0,
+        sum(is_in_sync(sources.engine, group, each) for each in assigned) if leads else 0,
         bool(assigned) and assigned[0] == group.node.me,
         leads and found is not None and bool(found[2].former),
         tuple([(r.node, last - p.match) for r, p in sorted(group.node.progress.items())]),
-    )
-
-
-def _in_sync(engine: Engine, group: Group, replica: ReplicaId) -> bool:
-    """Leader: is `replica` connected, online, and replicated to?"""
-    if replica == group.node.me:
-        return True
-    progress = group.node.progress.get(replica)
-    return (
-        progress is not None
-        and progress.state is ProgressState.REPLICATE
-        and engine.reachability.serves(replica, group.id)
     )

@@ -31,6 +31,7 @@ class Progress:
         "asked_us",
         "beat_us",
         "beats",
+        "caught_up_us",
         "covered",
         "delegated",
         "heard_us",
@@ -48,6 +49,8 @@ class Progress:
         "snapshot_cursor",
         "snapshot_index",
         "state",
+        "target",
+        "target_us",
         "told_commit",
         "was_covered",
     )
@@ -71,6 +74,12 @@ class Progress:
         """When an ack last raised `match`, or the first append went in flight."""
         self.heard_us = now_us
         """When the follower was last heard from; -1: set at the next tick."""
+        self.caught_up_us = -1
+        """The follower has all that was committed at this time; -1: no such time is known."""
+        self.target = 0
+        """The commit index at `target_us`. Reaching it moves `caught_up_us` there, so a follower
+        that is always a little behind still counts as catching up."""
+        self.target_us = -1
         self.beat_us = 0
         """When a heartbeat was last sent to it."""
         self.beats = 0
@@ -112,7 +121,7 @@ class Progress:
         self.inflight.append((last_index, size))
         self.inflight_bytes += size
 
-    def acked(self, index: int, now_us: int) -> bool:
+    def acked(self, index: int, commit: int, now_us: int) -> bool:
         """The follower durably matches up to `index`. Returns True if that raises `match`."""
         inflight = self.inflight
         while inflight and inflight[0][0] <= index:
@@ -123,6 +132,10 @@ class Progress:
             self.progress_us = now_us
             if self.next <= index:
                 self.next = index + 1
+        if index >= self.target:
+            if self.target_us > self.caught_up_us:
+                self.caught_up_us = self.target_us
+            self.target, self.target_us = commit, now_us
         return news
 
     def replicate(self) -> None:
@@ -155,6 +168,7 @@ class Progress:
         self.state = state
         self.next = next_index
         self.probe_sent = self.paused = False
-        self.probe_end = 0
+        self.probe_end = self.target = 0
+        self.caught_up_us = self.target_us = -1
         self.inflight.clear()
         self.inflight_bytes = 0

@@ -128,6 +128,8 @@ def _feed(
         last = request.prev_index + len(request.entries)
         replica.send(progress.replica, request)
         progress.sent(last, size, replica.now_us)
+        if progress.match >= log.commit:
+            progress.caught_up_us = replica.now_us
         if limit is not None:
             limit.take(replica.now_us, size, progress)
         progress.told_commit = max(progress.told_commit, min(request.commit, last))
@@ -173,7 +175,7 @@ def on_append_reply(
     log = replica.log
     if reply.index > log.last_index:
         raise PeerFault(f"ack of index {reply.index}, but the log ends at {log.last_index}")
-    news = progress.acked(reply.index, replica.now_us)
+    news = progress.acked(reply.index, log.commit, replica.now_us)
     if progress.state is not ProgressState.REPLICATE and _logs_meet(progress, reply, log):
         progress.replicate()
     if progress.next <= log.last_index:

@@ -62,7 +62,7 @@ def on_reply(replica: Replica, leader: Leader, progress: Progress, reply: Snapsh
     if reply.index > replica.log.last_index:
         raise PeerFault(f"snapshot reply for index {reply.index}, which does not exist")
     if reply.installed:
-        progress.acked(reply.index, replica.now_us)
+        progress.acked(reply.index, replica.log.commit, replica.now_us)
         if progress.state is ProgressState.SNAPSHOT:
             progress.replicate()
             leader.send_due = True

@@ -19,6 +19,8 @@ from cli.shared_options import Target, output_option, target_options, wait_optio
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
 SOME_PLACES = 20
+SETTLE_S = 2.0
+"""A replica that is behind gets so long to catch up, as it does just after an election."""
 
 
 @click.group()
@@ -41,8 +43,9 @@ def status(ctx: click.Context, output: str, target: Target) -> None:
 
     Every broker that a bootstrap address knows is queried directly, with 3 seconds per response,
     or --timeout if that is less. Exits with 1 and the reasons unless all respond and agree on a
-    controller, and every partition has a leader and all its replicas. The column DRAINING appears
-    while a broker is drained (`broker drain`), which is not a failure.
+    controller, and every partition has a leader and all its replicas. A replica counts only if it
+    has every record that was committed 2 seconds ago. Warnings do not change the exit code. The
+    column DRAINING appears while a broker is drained (`broker drain`), which is not a failure.
     """
     summary = _summary(target)
     if output == "json":
@@ -61,27 +64,31 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     """Show the cluster's health in one word, with the reasons.
 
     ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
-    works, but a broker or a replica is missing, or a broker has contained an unexpected exception
-    in the last 15 minutes. unavailable (6): there is no controller, or a partition or the brokers'
-    store has no leader; 3 or 4 when no broker responds at all. `cluster status` shows details.
+    works, but a broker or a replica is missing or behind, or a broker has contained an unexpected
+    exception in the last 15 minutes. unavailable (6): there is no controller, or a partition or the
+    brokers' store has no leader; 3 or 4 when no broker responds at all. Warnings, such as what the
+    user may not check, do not change the exit code. `cluster status` shows details.
     """
     from cli.kafka.health import DEGRADED, OK, UNAVAILABLE, verdict
 
     word, store = UNAVAILABLE, None
+    notes: dict[str, list[Any]] = {"warnings": [], "unchecked": []}
     try:
         summary = _summary(target)
         word, reasons, store = verdict(summary), summary["reasons"], summary["store"]
+        notes = {key: summary[key] for key in notes}
         code = {OK: ExitCode.OK, DEGRADED: ExitCode.FAILED}.get(word, ExitCode.UNAVAILABLE)
     except CommandFailed as failure:
         if failure.exit_code == ExitCode.USAGE:
             raise
         code, reasons = ExitCode(failure.exit_code), [failure.message]
     if output == "json":
-        emit_json({"verdict": word, "reasons": reasons, "store": store})
+        emit_json({"verdict": word, "reasons": reasons, "store": store, **notes})
     else:
         echo(f"{word}:" if reasons else word, *[f"  {each}" for each in reasons])
         if store is not None:
             note(f"store: {_store_text(store)}")
+        _emit_warnings(notes["warnings"])
     ctx.exit(code)
 
 
@@ -177,9 +184,19 @@ def _summary(target: Target) -> dict[str, Any]:
     from cli.kafka.survey import require_view, survey
 
     with connected(target) as client:
-        found = complete(survey(client))
-    require_view(found)
-    return summarize(found)
+        due_s = client.network.now_s() + min(SETTLE_S, client.timeout_s)
+        while True:
+            found = complete(survey(client))
+            require_view(found)
+            summary = summarize(found)
+            if not summary["behind"] or client.network.now_s() >= due_s:
+                return summary
+            complete(client.network.sleep(SETTLE_S / 10))
+
+
+def _emit_warnings(warnings: list[str]) -> None:
+    for warning in warnings:
+        note(f"quorate: warning: {warning}")
 
 
 def _emit_quorum(found: dict[str, Any]) -> None:
@@ -206,7 +223,8 @@ def _store_text(store: dict[str, Any]) -> str:
 
 
 def _emit_table(summary: dict[str, Any]) -> None:
-    record = {key: value for key, value in summary.items() if key not in ("brokers", "reasons")}
+    apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
+    record = {key: value for key, value in summary.items() if key not in apart}
     levels, store = record.pop("feature_level"), record.pop("store")
     if store is not None:
         record["store"] = _store_text(store)
@@ -232,3 +250,4 @@ def _emit_table(summary: dict[str, Any]) -> None:
         "replicas": "REPLICAS",
     }
     emit_rows("table", summary["brokers"], columns)
+    _emit_warnings(summary["warnings"])

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.description import QuorumMember, QuorumView
-from partitions.api.admin import store_quorum
+from partitions.api.admin import redundancy, store_quorum
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.api.framework.services import QuorumReply
@@ -34,6 +34,11 @@ def handle(
         if view is None:
             return _failed(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "this broker has no store", asked)
         return store_quorum.response(view, services.reactor.wall_ms())
+    match asked:
+        case [(redundancy.LAGGING, [0])]:
+            return redundancy.lagging(services)
+        case [(redundancy.NEEDING, [node])] if node >= 0:
+            return redundancy.needing(services, node)
     pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
 
     def replied(reply: QuorumReply) -> None:

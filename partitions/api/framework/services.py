@@ -17,6 +17,7 @@ from partitions.errors import ErrorCode
 from partitions.loggers import Loggers
 from partitions.replicas.interface import DiskUsage, Replica
 from partitions.replicas.leadership_transfers import Begun, Transfer
+from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.watchers import Watchers
 from partitions.storage.readers.pool import ReadPool
 from partitions.storage.remote.store import ObjectStore
@@ -163,6 +164,10 @@ class Partitions(Protocol):
     @property
     def readers(self) -> ReadPool:
         """Reads what is not in memory, and lets large reads take turns."""
+
+    @property
+    def redundancy(self) -> Redundancy:
+        """Tells which replicas are behind, and which groups need a broker."""
 
     @property
     def disk_backlog(self) -> Backlog:

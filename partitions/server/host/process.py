@@ -28,10 +28,12 @@ from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
 from partitions.broker.operations import sources_of
-from partitions.ops.endpoints import Answer, answer
+from partitions.ops import stopping
+from partitions.ops.endpoints import Answer, answer, stop_answer
 from partitions.ops.http import Request
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
+from partitions.replicas.redundancy import Risk
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, Connections
@@ -327,7 +329,11 @@ def _admin_port(
     boundary: Boundary,
 ) -> AdminPort:
     async def respond(request: Request) -> Answer:
-        return answer(sources, request)
+        if request.path != stopping.PATH:
+            return answer(sources, request)
+        send, receive = trio.open_memory_channel[list[Risk]](1)
+        sources.redundancy.risks(sources.node, send.send_nowait)
+        return stop_answer(sources.node, request, await receive.receive())
 
     return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)
 

@@ -1,0 +1,58 @@
+"""`quorate broker can-stop`: whether the cluster can do without a broker now."""
+
+from __future__ import annotations
+
+import click
+
+from cli.exits import CommandFailed
+from cli.kafka.completion import complete_brokers
+from cli.shared_options import Target, output_option, target_options, wait_option
+from cli.terminal.output import echo, emit_json, emit_rows
+
+COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "reason": "NEEDS THE BROKER BECAUSE"}
+
+
+@click.command(
+    "can-stop",
+    epilog="Example: quorate broker can-stop 2 --wait 10m && ssh host2 systemctl restart quorate@2",
+)
+@click.argument("broker", type=click.IntRange(0), metavar="ID", shell_complete=complete_brokers)
+@click.option(
+    "--ignore-unreplicated",
+    is_flag=True,
+    help="Only list what has too few replicas to spare one, and exit with 0 all the same.",
+)
+@wait_option("How long to wait for the other replicas to catch up.", 0.0)
+@output_option
+@target_options
+def can_stop(
+    broker: int, ignore_unreplicated: bool, wait_s: float, output: str, target: Target
+) -> None:
+    """Check that writes go on if this broker is stopped now.
+
+    Lists the partitions that would lose their majority, or their min.insync.replicas. The metadata
+    quorum is listed as __cluster_metadata, and the brokers' store as __store. A replica counts only
+    if it has caught up. Exits with 0 if nothing needs the broker, and else with 1.
+
+    The answer holds for one broker at a time: it reserves nothing.
+    """
+    from cli.kafka.connecting import run
+    from cli.kafka.redundancy import TOO_FEW_REPLICAS, risks
+
+    found = run(target, risks, broker, wait_s, strict=not ignore_unreplicated)
+    lasting = sum(risk.cause == TOO_FEW_REPLICAS for risk in found)
+    needing = len(found) - (lasting if ignore_unreplicated else 0)
+    rows = [risk._asdict() for risk in found]
+    if output == "json":
+        emit_json({"broker": broker, "can_stop": not needing, "risks": rows})
+    elif rows:
+        emit_rows("table", rows, COLUMNS)
+    else:
+        echo(f"broker {broker} can be stopped: all its partitions and quorums keep their majority")
+    if needing:
+        advice = "start the brokers that are down, and let the replicas catch up (--wait)"
+        if lasting and not ignore_unreplicated:
+            advice = "those with too few replicas always will; --ignore-unreplicated accepts that"
+        raise CommandFailed(
+            f"partitions and quorums that need broker {broker}: {needing}; {advice}"
+        )

@@ -1,0 +1,85 @@
+"""DescribeQuorum for two names of our own, which ask about all Raft groups at once.
+
+The response lists the groups that the answer is about, in place of the name that was asked for.
+
+- `__lagging`, partition 0: the groups that this broker leads, and in which a replica is not in
+  sync. These replicas are the `observers`.
+- `__needing`, with a broker's id as the partition: the groups that may take no writes once that
+  broker has stopped. Each has an error code of `CODES`, and a sentence.
+
+Apache Kafka and earlier releases answer both with UNKNOWN_TOPIC_OR_PARTITION.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import CancellablePending
+from partitions.errors import ErrorCode
+from partitions.replicas.redundancy import Cause, Risk
+from partitions.wire import describe_quorum as schema
+from raftlog.types import ReplicaId
+
+LAGGING: Final = "__lagging"
+NEEDING: Final = "__needing"
+CODES: Final = {
+    Cause.OTHERS_BEHIND: ErrorCode.NOT_ENOUGH_REPLICAS,
+    Cause.TOO_FEW_REPLICAS: ErrorCode.INVALID_REPLICATION_FACTOR,
+    Cause.NO_LEADER: ErrorCode.LEADER_NOT_AVAILABLE,
+    Cause.EARLIER_RELEASE: ErrorCode.UNSUPPORTED_VERSION,
+}
+_UNKNOWN: Final = -1
+
+
+def lagging(services: AdminServices) -> schema.DescribeQuorumResponse:
+    """The answer for `__lagging`."""
+    found = services.partitions.redundancy.lagging()
+    return _response([(lag.topic, _partition(lag.partition, behind=lag.behind)) for lag in found])
+
+
+def needing(
+    services: AdminServices, node: int
+) -> CancellablePending[schema.DescribeQuorumResponse]:
+    """The answer for `__needing`, once all brokers have been asked."""
+    pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
+
+    def found(risks: list[Risk]) -> None:
+        if not pending.done:
+            pending.resolve_with(
+                lambda: _response([(r.topic, _partition(r.partition, r.cause)) for r in risks])
+            )
+
+    services.partitions.redundancy.risks(node, found)
+    return pending
+
+
+def _partition(
+    number: int, cause: Cause | None = None, behind: Iterable[ReplicaId] = ()
+) -> schema.ResponsePartitionData:
+    return schema.ResponsePartitionData(
+        partition_index=number,
+        error_code=0 if cause is None else CODES[cause].value,
+        error_message=None if cause is None else cause.value,
+        leader_id=_UNKNOWN,
+        leader_epoch=_UNKNOWN,
+        high_watermark=_UNKNOWN,
+        current_voters=[],
+        observers=[
+            schema.ReplicaState(
+                replica_id=each.node, replica_directory_id=each.directory, log_end_offset=_UNKNOWN
+            )
+            for each in behind
+        ],
+    )
+
+
+def _response(
+    partitions: list[tuple[str, schema.ResponsePartitionData]],
+) -> schema.DescribeQuorumResponse:
+    by_topic: dict[str, list[schema.ResponsePartitionData]] = {}
+    for topic, partition in partitions:
+        by_topic.setdefault(topic, []).append(partition)
+    topics = [schema.ResponseTopicData(topic_name=t, partitions=p) for t, p in by_topic.items()]
+    return schema.DescribeQuorumResponse(error_message=None, topics=topics, nodes=[])

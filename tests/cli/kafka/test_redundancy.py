@@ -1,0 +1,162 @@
+"""A replica counts only if it has caught up: in health, in the metrics, and before a stop."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from cli.exits import ExitCode
+from partitions.ops import endpoints, http
+from partitions.replicas import redundancy
+from partitions.replicas.redundancy import LAG_MAX_US, Cause, Risk, is_in_sync
+from partitions.testing import SimCluster
+from tests.cli.conftest import send_commands_to
+from tests.partitions.storage.kit import batch
+
+SECOND_US = 1_000_000
+CLOSED = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+
+
+def document(quorate, words: str) -> tuple[int, dict]:
+    result = quorate(*words.split(), "--output", "json")
+    return result.code, json.loads(result.out)
+
+
+def risks_of(found: dict) -> list[tuple[str, str]]:
+    return [(each["topic"], each["cause"]) for each in found["risks"]]
+
+
+def falling_behind(cluster: SimCluster) -> tuple[int, int]:
+    """A follower of t stays connected while its disk takes 20 s for a sync. Returns it and the
+    other follower."""
+    client = cluster.client()
+
+    async def story():
+        await client.create_topic("t", 1, 3)
+        await client.produce("t", 0, batch(-1, -1))
+        await cluster.sleep(SECOND_US)
+        leader = cluster.leader("t", 0).node
+        slow = min(cluster.brokers.keys() - {leader, cluster.controller().node})
+        usual = cluster.brokers[slow].latency
+        cluster.brokers[slow].slow(lambda *_: 20 * SECOND_US)
+        await client.produce("t", 0, batch(-1, -1))
+        await cluster.sleep(LAG_MAX_US + 1)
+        cluster.brokers[slow].slow(usual)
+        return slow, min(cluster.brokers.keys() - {slow, leader})
+
+    return cluster.run(story())
+
+
+def test_a_replica_that_is_behind_is_not_healthy_and_its_peers_may_not_stop(quorate, simulated):
+    slow, other = falling_behind(simulated)
+    code, status = document(quorate, "cluster status")
+    assert (code, status["under_replicated"], status["behind"]) == (1, ["t-0"], [slow])
+    assert status["reasons"] == [f"broker {slow} has not caught up with 1 partition"]
+    assert document(quorate, "cluster health")[1]["verdict"] == "degraded"
+    code, found = document(quorate, f"broker can-stop {other}")
+    assert (code, found["can_stop"], risks_of(found)) == (1, False, [("t", "others_behind")])
+    assert quorate("broker", "can-stop", str(slow)).code == ExitCode.OK
+    waited = quorate("broker", "can-stop", str(other), "--wait", "1m")
+    assert waited.code == ExitCode.OK and "still need broker" in waited.err
+    assert quorate("cluster", "status").code == ExitCode.OK
+
+
+def test_a_mutant_that_counts_every_connected_replica_is_caught(quorate, simulated, monkeypatch):
+    monkeypatch.setattr(redundancy, "is_in_sync", lambda e, g, r: e.reachability.serves(r, g.id))
+    with pytest.raises(AssertionError):
+        test_a_replica_that_is_behind_is_not_healthy_and_its_peers_may_not_stop(quorate, simulated)
+
+
+@pytest.mark.parametrize(("sync_us", "verdicts"), [(300_000, {True}), (3_000_000, {True, False})])
+def test_in_sync_means_all_that_was_committed_within_the_bound(simulated, sync_us, verdicts):
+    """A follower that is always a little behind a steady producer stays in sync."""
+    cluster, client, commits, seen = simulated, simulated.client(), [], set()
+
+    async def story():
+        await client.create_topic("t", 1, 3)
+        await client.produce("t", 0, batch(-1, -1))
+        await cluster.sleep(10 * SECOND_US)
+        leader = cluster.leader("t", 0)
+        slow = cluster.brokers[min({1, 2, 3} - {leader.node, cluster.controller().node})]
+        slow.slow(lambda *_: sync_us)
+        group = cluster.replicas("t", 0)[leader.node].group_handle
+        for _ in range(80):
+            await client.produce("t", 0, batch(-1, -1))
+            now_us = leader.broker.engine.reactor.now_us()
+            commits.append((now_us, group.node.commit))
+            due = max([index for at_us, index in commits if at_us < now_us - LAG_MAX_US] or [0])
+            seen.add(verdict := is_in_sync(leader.broker.engine, group, slow.replica))
+            assert not verdict or group.node.progress[slow.replica].match >= due
+            await cluster.sleep(SECOND_US // 10)
+
+    cluster.run(story())
+    assert seen == verdicts
+
+
+def test_with_a_broker_down_the_others_are_needed_and_it_is_not(quorate, simulated):
+    simulated.run(simulated.client().create_topic("t", 2, 3))
+    down, other = sorted({1, 2, 3} - {simulated.controller().node})
+    simulated.brokers[down].kill()
+    code, found = document(quorate, f"broker can-stop {other} --wait 15s")
+    needing = [(topic, "others_behind") for topic in ("__cluster_metadata", "t", "t")]
+    assert (code, risks_of(found)) == (ExitCode.FAILED, needing)
+    assert quorate("broker", "can-stop", str(down)).code == ExitCode.OK
+    assert "no broker 9" in quorate("broker", "can-stop", "9").err
+
+
+def test_groups_without_a_leader_need_every_broker(quorate, simulated):
+    simulated.run(simulated.client().create_topic("t", 1, 3))
+    for node in (2, 3):
+        simulated.brokers[node].kill()
+    code, found = document(quorate, "broker can-stop 1 --wait 10s")
+    assert (code, risks_of(found)) == (1, [("__cluster_metadata", "no_leader"), ("t", "no_leader")])
+
+
+@pytest.mark.parametrize("options", ["-r 2", "-r 3 --config min.insync.replicas=3"])
+def test_no_wait_helps_a_partition_without_a_spare_replica(quorate, simulated, options):
+    assert quorate("topic", "create", "t", "-p", "1", *options.split()).code == ExitCode.OK
+    node, began_us = simulated.leader("t", 0).node, simulated.reactor.now_us()
+    code, found = document(quorate, f"broker can-stop {node} --wait 1h")
+    assert (code, risks_of(found)) == (ExitCode.FAILED, [("t", "too_few_replicas")])
+    assert simulated.reactor.now_us() - began_us < 60 * SECOND_US
+    code, found = document(quorate, f"broker can-stop {node} --ignore-unreplicated --wait 5s")
+    assert (code, found["can_stop"], len(found["risks"])) == (ExitCode.OK, True, 1)
+
+
+@pytest.mark.parametrize(
+    ("cause", "query", "status"),
+    [
+        (Cause.TOO_FEW_REPLICAS, "", 503),
+        (Cause.TOO_FEW_REPLICAS, "?ignore-unreplicated", 200),
+        (Cause.OTHERS_BEHIND, "?ignore-unreplicated", 503),
+    ],
+)
+def test_the_route_has_the_verdict_in_its_status(cause, query, status):
+    request = http.parse(f"GET /can-stop{query} HTTP/1.0\r\n\r\n".encode())
+    answer = endpoints.stop_answer(1, request, [Risk("t", 0, cause)])
+    assert answer.status == status and f"t-0: {cause.value}" in next(answer.body).decode()
+
+
+@pytest.mark.parametrize("simulated", [CLOSED], indirect=True)
+def test_what_a_user_may_not_check_is_no_alarm(quorate, simulated):
+    code, health = document(quorate, "cluster health")
+    assert (code, health["verdict"], health["reasons"]) == (ExitCode.OK, "ok", [])
+    assert [each["cause"] for each in health["unchecked"]] == ["denied"]
+    status = quorate("cluster", "status")
+    assert status.code == ExitCode.OK and "lacks DESCRIBE on the cluster" in status.err
+    refused = quorate("broker", "can-stop", "1")
+    assert refused.code == ExitCode.FAILED and "CLUSTER_AUTHORIZATION_FAILED" in refused.err
+
+
+def test_a_majority_in_one_rack_is_a_warning(quorate, quiet, monkeypatch):
+    cluster = SimCluster(seed=1)
+    for broker, rack in zip(cluster.brokers.values(), "aab", strict=True):
+        broker.settings["broker.rack"] = rack
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    send_commands_to(cluster, monkeypatch)
+    cluster.run(cluster.client().create_topic("t", 2, 3))
+    status = quorate("cluster", "status")
+    assert status.code == ExitCode.OK
+    assert "warning: 2 partitions with a majority in one rack" in status.err
