@@ -10,7 +10,7 @@ from partitions.ops.sources import Sources
 from partitions.replicas.redundancy import Risk
 from raftlog.metrics import exposition
 
-PATHS = ("/metrics", "/livez", "/readyz", "/cluster", stopping.PATH)
+PATHS = ("/metrics", "/livez", "/readyz", "/cluster")
 
 
 class Answer(NamedTuple):
@@ -42,7 +42,7 @@ def answer(sources: Sources, request: http.Request) -> Answer:
     if request.path == "/cluster" and sources.properties is not None:
         own = membership.of_broker(sources.properties, sources.facts().controller)
         return Answer(200, http.JSON, iter((membership.encode(own),)))
-    return text_answer(404, f"there are {', '.join(PATHS)}\n")
+    return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
 
 
 def stop_answer(node: int, request: http.Request, risks: list[Risk]) -> Answer:

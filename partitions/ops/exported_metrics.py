@@ -215,7 +215,7 @@ _UNDER_REPLICATED = Metric(
     _G,
     (),
     "Partitions led here with an assigned replica that is not in sync: it is disconnected, "
-    "offline or catching up.",
+    "offline, or lacks records that were committed 2 s ago.",
 )
 _UNDER_MIN_ISR = Metric(
     "quorate_partitions_under_min_isr",

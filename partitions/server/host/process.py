@@ -33,7 +33,6 @@ from partitions.ops.endpoints import Answer, answer, stop_answer
 from partitions.ops.http import Request
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
-from partitions.replicas.redundancy import Risk
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, Connections
@@ -331,9 +330,10 @@ def _admin_port(
     async def respond(request: Request) -> Answer:
         if request.path != stopping.PATH:
             return answer(sources, request)
-        send, receive = trio.open_memory_channel[list[Risk]](1)
-        sources.redundancy.risks(sources.node, send.send_nowait)
-        return stop_answer(sources.node, request, await receive.receive())
+        send, receive = trio.open_memory_channel[Answer](1)
+        node = sources.node
+        sources.redundancy.risks(node, lambda r: send.send_nowait(stop_answer(node, request, r)))
+        return await receive.receive()
 
     return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)
 
