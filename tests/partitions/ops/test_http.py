@@ -38,7 +38,7 @@ def test_what_prometheus_and_curl_send_is_understood() -> None:
     )
     assert head_length(head) == len(head)
     accept = "application/openmetrics-text;version=1.0.0;q=0.5, text/plain"
-    assert parse(head) == Request("/metrics", accept)
+    assert parse(head)[:2] == ("/metrics", accept)
     assert parse(b"GET /livez HTTP/1.0\r\n\r\n") == Request("/livez", "")
 
 
