@@ -33,7 +33,7 @@ _COUNTERS = (
     Metric("quorate_remote_reads_damaged_total", _C, (), "Reads of missing or damaged objects."),
     Metric("quorate_remote_scrub_bytes_total", _C, (), "Bytes that the scrub has read there."),
     Metric(
-        "quorate_remote_bad_segments_total",
+        "quorate_remote_bad_segments_found_total",
         _C,
         (),
         "Segments whose objects a leader has found missing or damaged, without a consumer.",
