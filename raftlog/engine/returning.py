@@ -135,10 +135,14 @@ def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: Tail) ->
         if tail.last_index is None:
             _check_uncut(reopener.fs, overlay, path, known.offline)
         _complete(log, known, tail)
-        if log.last().term > known.hard_state.term:
-            raise _unproven(f"its log ends in term {log.last().term}, after that of its vote")
+        _check_term(log, known)
         if whole or not is_out_of_reach(known.offline):
             reopener.verify(log, known.offline)
+
+
+def _check_term(log: GroupLog, known: RecoveredGroup) -> None:
+    if log.last().term > known.hard_state.term:
+        raise _unproven(f"its log ends in term {log.last().term}, after that of its vote")
 
 
 def _complete(log: GroupLog, known: RecoveredGroup, tail: Tail) -> None:

@@ -431,6 +431,7 @@ def skip_the_syncs(patch):
     ("mutant", "test"),
     [
         (forget_the_vote, test_it_returns_with_its_vote),
+        (without(returning, "_check_term"), test_files_of_a_later_term_than_the_vote_stay_offline),
         (take_what_there_is, test_without_its_last_entries_it_stays_offline),
         (
             take_what_there_is,
@@ -471,5 +472,5 @@ def skip_the_syncs(patch):
 )
 def test_mutants(mutant, test, monkeypatch):
     mutant(monkeypatch)
-    with pytest.raises((AssertionError, pytest.fail.Exception)):
+    with pytest.raises((AssertionError, CorruptLog, pytest.fail.Exception)):
         test()
