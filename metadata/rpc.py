@@ -85,6 +85,8 @@ class Rpc:
         self._unhurried: set[str] = set()
         self._open: dict[int, _Call] = {}
         self._next = 1
+        self._callers: dict[int, object] = {}
+        """By node, a token for the present connection on which it has called."""
         self._handlers: dict[str, tuple[Kind, Handler]] = {}
         self._listeners: dict[str, tuple[Kind, Listener]] = {}
         self._complained: set[str] = set()
@@ -164,7 +166,9 @@ class Rpc:
             call.on_answer(Answer(error=UNREACHABLE, message=message))
 
     def disconnected(self, node: int) -> None:
-        """Fail the pending calls to a node whose connection was closed."""
+        """Fail the pending calls to a node whose connection was closed, and answer none of its own:
+        after a restart, it gives their numbers to other calls."""
+        self._callers.pop(node, None)
         for number, call in list(self._open.items()):  # callers may call again at once
             if call.node == node:
                 call.timer.cancel()
@@ -188,7 +192,11 @@ class Rpc:
             raise PeerFault(f"application frame of unknown channel {body[0]}")
 
     def _request(self, sender: ReplicaId, number: int, operation: str, arguments: Any) -> None:
+        connection = self._callers.setdefault(sender.node, object())
+
         def answer(result: Answer) -> None:
+            if self._callers.get(sender.node) is not connection:
+                return
             fields = [number, result.value, result.error, result.message]
             may_wait = result.error is None and operation in self._unhurried
             send = self._send_later if may_wait else self._send

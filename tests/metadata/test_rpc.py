@@ -186,3 +186,16 @@ def test_what_the_other_node_would_refuse_is_an_error_of_the_call(excess: int) -
         pair.one.call(TWO.node, operation, arguments, answers.append, 1000)
     refusals = [INVALID_REQUEST, INVALID_REQUEST, UNREADABLE]
     assert [each.error for each in answers] == (refusals if excess > 0 else [None] * 3)
+
+
+def test_a_late_answer_does_not_reach_the_next_process_of_the_caller() -> None:
+    pair, waiting = Pair(), list[OnAnswer]()
+    pair.two.serve("slow", ANYTHING, lambda sender, arguments, answer: waiting.append(answer))
+    call(pair, "slow", "before")
+    pair.two.disconnected(ONE.node)
+    process = VirtualReactor(2).process("restarted")
+    pair.one = Rpc(process, ONE, lambda node, body: pair._carry(pair.two, ONE, body))
+    answers = call(pair, "slow", "after")
+    waiting[0](Answer("before"))
+    waiting[1](Answer("after"))
+    assert answers == [Answer("after")]
