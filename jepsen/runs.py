@@ -46,6 +46,8 @@ REPORT: Final = "report.html"
 LATEST: Final = "latest"
 NO_FAULT: Final = "none of the requested faults is supported"
 NO_EFFECT: Final = "no fault had an effect"
+ADMINISTRATION: Final = "administration"
+"""Counts, by kind, what the simulation's operators did that was accepted and had work to do."""
 OF_THE_RUN: Final = (
     "not injectable",
     "faults",
@@ -53,6 +55,7 @@ OF_THE_RUN: Final = (
     "no effect",
     "broken on purpose",
     TIERING,
+    ADMINISTRATION,
 )
 """Figures that no history shows."""
 EXCEPTION: Final = re.compile(r"[A-Z][A-Za-z]\w*")

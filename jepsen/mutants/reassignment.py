@@ -7,9 +7,12 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker.store_members import FollowedVoters
+from partitions.replicas import preferred_leaders
 from partitions.replicas.manager import ReplicaManager
 from raftlog.core import replication
+from raftlog.core.progress import ProgressState
 from raftlog.core.replica import Replica
+from raftlog.engine import Group
 
 
 @mutant()
@@ -54,6 +57,27 @@ def count_learners(patch: Patch) -> None:
 def vote_without_the_log(patch: Patch) -> None:
     """A replica that comes back with an empty log votes for anybody."""
     patch.setattr(Replica, "is_joining", False)
+
+
+@mutant()
+def prefer_replicas_that_do_not_vote(patch: Patch) -> None:
+    """The check for preferred leaders hands over to a replica that is still being copied, and the
+    core's refusal ends the broker."""
+    obstacle = preferred_leaders.obstacle
+
+    def careless(engine: Any, group: Any, target: Any) -> str | None:
+        found = obstacle(engine, group, target)
+        if found != "it does not vote":
+            return found
+        progress = group.node.progress.get(target)
+        return None if progress and progress.state is ProgressState.REPLICATE else found
+
+    def transfer(self: Group, target: Any) -> None:
+        self.node.transfer(target)
+        self.mark_dirty()
+
+    patch.setattr(preferred_leaders, "obstacle", careless)
+    patch.setattr(Group, "try_transfer", transfer)
 
 
 @mutant()

@@ -54,6 +54,7 @@ SIMULATED: Final = (
     Trial("trust-old-assignments", "simulated", "reassign", 8),
     Trial("vote-without-the-log", "simulated", "reassign", 28),
     Trial("count-learners", "simulated", "reassign", 27),
+    Trial("prefer-replicas-that-do-not-vote", "simulated", "operator"),
     Trial("leave-the-store-behind", "simulated", "voters", workload="admin"),
     Trial("recover-without-checksums", "simulated", "power", 2),
     Trial("trust-the-disk", "simulated", "rot", 3),

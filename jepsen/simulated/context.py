@@ -52,6 +52,10 @@ class SimulatedContext(RunContext):
         """Clients are paused, so that idle groups hibernate."""
         self.in_force: dict[int, str] = {}
         """The current faults by their number in the schedule."""
+        self.planned: frozenset[str] = frozenset()
+        """The faults of the whole schedule, with their variants."""
+        self.figures: dict[str, Any] = {}
+        """What a background task adds to the verdict."""
         self.changed_us = 0
         """The time at which the last fault began or ended."""
         self._system = system

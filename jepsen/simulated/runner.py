@@ -16,12 +16,13 @@ from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.coverage import TIERING, doubt_tiering
 from jepsen.checkers.verdict import Verdict, merged
-from jepsen.faults import evidence
+from jepsen.faults import evidence, new_fault
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, RUN, Op, named
 from jepsen.simulated import tiering
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
-from jepsen.simulated.faults import new_fault
+from jepsen.simulated.faults import FAULTS
+from jepsen.simulated.mistakes import MISTAKES
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.schedule import Step
 from jepsen.simulated.system import Brokers, SimSystem
@@ -32,9 +33,11 @@ from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import check_copies, check_directories, check_loops, settle
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US
+from raftlog.boundary import watching
 from raftlog.testing.network import LinkQuality
 
 REPLICAS: Final = 3
+FOUNDERS: Final = (1, 2, 3)
 LIMIT_US: Final = 400 * US
 """Longer than any run that makes progress."""
 COMPACTED: Final = {
@@ -42,6 +45,7 @@ COMPACTED: Final = {
     "min.cleanable.dirty.ratio": "0",
     "segment.bytes": "2048",
 }
+LIGHT_CLIENTS, LIGHT_RATE = 3, 10.0
 KIB: Final = 1024
 SLOW: Final = LinkQuality(delay_min_us=5_000, delay_max_us=20_000)
 """Slow links: a round trip takes a considerable part of a heartbeat interval."""
@@ -92,7 +96,7 @@ def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> Outcome:
 def simulate(plan: Plan) -> Outcome:
     """Run until the end, or until the first exception, which is reported as an anomaly."""
     run, inside, found = Run(plan), Verdict(valid=True), ""
-    with quiet_logs():
+    with quiet_logs(), watching():  # also an exception that could be contained ends the run
         try:
             run.run()
         except Exception as error:  # every exception in a simulation is an anomaly
@@ -102,6 +106,7 @@ def simulate(plan: Plan) -> Outcome:
         inside.figures[TIERING] = run.tiers.figures()
     cluster, history = run.cluster, run.context.history
     inside.figures |= evidence.figures(sorted(run.effects, key=lambda row: row["at_s"]))
+    inside.figures |= run.context.figures
     trace = "".join(line + "\n" for line in cluster.trace.lines())
     verdict = merged([judging.judge(history, run.context.workload), inside])
     doubt_tiering(verdict)
@@ -129,6 +134,8 @@ class Run:
         pool, is_tiered = CLIENT_POOLS[workload.client], plan.is_tiered
         settings = {**pool.settings, **plan.scenario.settings}
         self._parameters = Parameters.draw(plan.random("conditions"))
+        if plan.scenario.light:
+            pool = pool._replace(size=min(pool.size, LIGHT_CLIENTS), rate=LIGHT_RATE)
         if is_tiered:
             settings |= tiering.SETTINGS
             pool = pool._replace(size=tiering.CLIENTS, rate=tiering.RATE, calm_s=0)
@@ -139,7 +146,9 @@ class Run:
         self._compacted = plan.scenario.compacted and workload.client == "share"
         if self._compacted:
             settings = {**settings, "log.cleaner.backoff.ms": "300"}
-        self.cluster = SimCluster(plan.seed, settings=dict(settings))
+        self.cluster = SimCluster(
+            plan.seed, plan.scenario.brokers, voters=FOUNDERS, settings=dict(settings)
+        )
         self._readers = len(self.cluster.brokers)
         """The number of clients for the last reads."""
         if isinstance(workload, Queue):
@@ -151,9 +160,11 @@ class Run:
         self._system = SimSystem(self.cluster, self._parameters.padding_bytes_max)
         self._system.compacted = self._compacted
         self.context = SimulatedContext(self._system, workload, pool)
+        planned = [step.fault.partition(" ")[0] for _, step in plan._replace(only=None).steps()]
+        self.context.planned = frozenset(planned)
         self.cluster.world.network.set_quality(self._parameters.wire)
         # A bit that flips in a closed, unsynced file is a failed sync, which ends the broker.
-        if not any(step.fault.startswith("rot") for _, step in plan._replace(only=None).steps()):
+        if "rot" not in planned:
             for broker in self.cluster.brokers.values():
                 broker.spare_descriptors = self._parameters.spare_descriptors
 
@@ -195,6 +206,8 @@ class Run:
     async def _begin(self) -> None:
         """Start the brokers, and wait until every partition has a leader."""
         cluster = self.cluster
+        if self._scenario.prepare is not None:
+            self._scenario.prepare(self.context)
         cluster.start()
         configs = {"segment.bytes": str(self._parameters.segment_bytes)}
         configs |= COMPACTED if self._compacted else {}
@@ -234,7 +247,7 @@ class Run:
         until_us = context.now_us() + int(step.lasts_s * US)
         brokers = Brokers(self._system, whom, random, until_us)
         system: Any = brokers  # it has the members of `System` that faults use
-        fault = new_fault(name, random)
+        fault = new_fault(name, random, FAULTS | MISTAKES)
         kind, began_ns, targets = name.partition(":")[0], context.now_ns(), fault.begin(system)
         context.begin_fault(number, kind, targets)
         while (left_s := (until_us - context.now_us()) / US) > 0:

@@ -8,8 +8,9 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from jepsen.faults.schedule import Span
-from jepsen.simulated import background_tasks, rejoining, store
+from jepsen.simulated import background_tasks, mistakes, operator, rejoining, store
 from jepsen.simulated.background_tasks import BackgroundTask
+from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
 
 NODES: Final = ("1", "2", "3")
@@ -40,6 +41,12 @@ class Scenario(NamedTuple):
     """Settings of the brokers."""
     cold: bool = False
     """Do odd seeds have `disk-cold` on all brokers, as long as there are other faults?"""
+    brokers: int = 3
+    """The first three found the metadata quorum."""
+    light: bool = False
+    """Are the clients few and slow, to leave the processor's time to the background task?"""
+    prepare: Callable[[SimulatedContext], None] | None = None
+    """Called before the brokers start."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
@@ -84,6 +91,18 @@ def _tiered(random: Random) -> Iterator[Step]:
         fault = random.choice((*SUPERSEDED, "transfer:one"))
         whom = random.choice(("leader", "leader", "controller"))
         yield Step(at_s + random.uniform(0, 0.4), f"{fault} {whom}", random.uniform(0.2, 1))
+
+
+def _operator(random: Random) -> Iterator[Step]:
+    """A few of the usual faults, and in most runs one mistake."""
+    for at_s in (0.2, 1.0, 1.8):
+        fault = random.choice((*SUPERSEDED, "disk-slow:one"))
+        whom = random.choice(("leader", "controller", str(random.randint(1, operator.BROKERS))))
+        yield Step(at_s + random.uniform(0, 1), f"{fault} {whom}", random.uniform(0.2, 1.5))
+    mistake = random.choice((*mistakes.NAMES, "", ""))
+    if mistake:
+        node = operator.BROKERS if mistake == mistakes.COPY else random.randint(1, operator.BROKERS)
+        yield Step(random.uniform(0.3, 1.2), f"{mistake} {node}", random.uniform(0.7, 1.5))
 
 
 def _turns(
@@ -185,6 +204,15 @@ SCENARIOS: Final[dict[str, Scenario]] = {
         store.follow_voters,
         workloads=["admin"],
         settings=store.SETTINGS,
+    ),
+    "operator": Scenario(
+        _operator,
+        operator.administer,
+        calm_s=0.3,
+        settings=operator.SETTINGS,
+        brokers=operator.BROKERS,
+        light=True,
+        prepare=operator.prepare,
     ),
     "tiered": Scenario(_tiered, workloads=["queue", "txn"]),
     "storm": Scenario(

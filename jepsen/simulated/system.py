@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from functools import partial
 from random import Random
-from typing import Final
+from typing import Any, Final
 
 from jepsen.clients.client import AsyncClient
 from jepsen.clients.groups import GroupClient, static_name
@@ -141,10 +141,10 @@ class Brokers:
         self._first = select_node(cluster, whom, random)
         nodes = random.sample(list(cluster.brokers), len(cluster.brokers))
         self.nodes = sorted(nodes, key=lambda node: node != self._first)
-        self._until_us = until_us
+        self.until_us = until_us
         """The end of the fault."""
         self._down: list[SimBroker] = []
-        self._stopping: list[Promise[None]] = []
+        self._work: list[Promise[None]] = []
 
     def leader(self) -> int | None:
         return self._first
@@ -167,23 +167,27 @@ class Brokers:
     def terminate(self, node: int) -> None:
         broker = self.hold(node)
         if broker.running:
-            self._stopping.append(self.cluster.spawn(_stop(broker)))
+            self.meanwhile(_stop(broker))
 
     def pause(self, node: int) -> None:
         process = self.cluster.brokers[node].process
         if process is not None:
-            process.pause(self._until_us)
+            process.pause(self.until_us)
 
     def hold(self, node: int) -> SimBroker:
         """Let `heal` restart this broker if it stops."""
         self._down.append(self.cluster.brokers[node])
         return self._down[-1]
 
+    def meanwhile(self, work: Coroutine[Any, Any, None]) -> None:
+        """Run a part of the fault that takes time. `heal` waits for it."""
+        self._work.append(self.cluster.spawn(work))
+
     async def heal(self) -> None:
-        for stopping in self._stopping:
-            await stopping
+        for work in self._work:
+            await work
         for broker in self._down:
-            if not broker.running:
+            if not broker.running and not broker.kept_down:
                 _start(broker)
 
 

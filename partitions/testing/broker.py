@@ -95,6 +95,10 @@ class SimBroker:
     def __init__(self, world: World, node: int, settings: dict[str, str] | None = None) -> None:
         """`settings` override SETTINGS."""
         self.node = node
+        self.address = node
+        """Its place in the network. Only a clone has another one than its node's."""
+        self.kept_down = False
+        """Somebody works on its machine, and nobody else starts it."""
         self.replica = ReplicaId(node, Random(f"directory/{world.seed}/{node}").randbytes(16))
         self.disk = VirtualDisk(Random(f"disk/{world.seed}/{node}"))
         self.latency: Latency = steady_disk
@@ -165,6 +169,14 @@ class SimBroker:
         self.disk = disk
         self.replica = read_properties(disk).replica
 
+    def clone(self, address: int) -> SimBroker:
+        """Another machine with this broker's settings, also its advertised addresses, and an empty
+        disk. It can dial the others, but they only reach the original."""
+        clone = SimBroker(self._world, self.node, self.settings)
+        clone.address, clone.starts, clone._disks = address, address * 1000, address * 1000
+        clone.lose_disk()
+        return clone
+
     def start(self) -> None:
         """Start a new process on the current disk."""
         assert not self.running, f"broker {self.node} runs already"
@@ -190,6 +202,7 @@ class SimBroker:
             hello_of(properties, self.starts),
             KnownPeers(self.disk),
             frozenset(voter.node_id for voter in properties.voters),
+            self.address,
         )
         settings = load_settings(flags=self.settings)
         self._room = RequestBudget(settings.integer("queued.max.request.bytes"))
@@ -213,7 +226,7 @@ class SimBroker:
         broker.metadata.watch_leadership(self._controller_changed)
         mesh.start()
         mesh.set_peers(_nodes(broker.peers.known))
-        world.streams.listen(self.node, KAFKA_PORT, process, self._accept)
+        world.streams.listen(self.address, KAFKA_PORT, process, self._accept)
         broker.start()
         self.disk.on_cold_read, self.disk.on_sync = self._waited, self._synced
         self.disk.on_unlink, self.disk.on_last_close = self._unlinked, self._freed
@@ -323,6 +336,7 @@ class SimBroker:
         if not self.running:
             return
         self.failure = reason
+        self._world.endings.append((self.address, reason))
         process = self._end("failed")
         self._world.reactor.call_soon(self.disk.kill)
         self._world.streams.kill(process)

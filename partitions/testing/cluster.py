@@ -51,9 +51,9 @@ class SimCluster:
             broker.format([self.brokers[node] for node in voters or self.brokers])
 
     def start(self) -> None:
-        """Start every broker that is not running."""
+        """Start every broker that is not running, nor kept down."""
         for broker in self.brokers.values():
-            if not broker.running:
+            if not broker.running and not broker.kept_down:
                 broker.start()
 
     def network(self) -> SimNetwork:

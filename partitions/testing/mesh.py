@@ -80,6 +80,7 @@ class SimMesh:
         me: Hello,
         known_peers: KnownPeers,
         voters: frozenset[int],
+        address: int,
     ) -> None:
         """`voters`: the nodes whose addresses are in every broker's properties."""
         self._world = world
@@ -87,7 +88,7 @@ class SimMesh:
         self._me = me
         self._known_peers = known_peers
         self._voters = voters
-        self._address = me.replica.node
+        self._address = address
         self._links: dict[int, _Link] = {}
         self._dialled: dict[int, None] = {}
         self.refused: dict[int, str] = {}
@@ -102,7 +103,7 @@ class SimMesh:
     def set_peers(self, nodes: list[int]) -> None:
         """Set the peers; connect to those that this node must dial."""
         for node in sorted(nodes):
-            if dials(self._address, node, self._voters) and node not in self._dialled:
+            if dials(self._me.replica.node, node, self._voters) and node not in self._dialled:
                 self._dialled[node] = None
                 for lane in LANES:
                     self._dial(_Dial(node, lane))

@@ -36,6 +36,8 @@ class World:
         self.trace = Trace(whole=whole_trace)
         self.bucket = MemoryBucket(self.reactor)
         """What is behind every URL of an object store."""
+        self.endings: list[tuple[int, str]] = []
+        """The address and the reason of each broker that has ended its own process."""
         self._leaders: dict[tuple[int, int], int] = {}
 
     def note(self, address: int, word: str, *details: object) -> None:

@@ -25,6 +25,7 @@ import errno
 import os
 from collections import Counter
 from collections.abc import Callable, Sequence
+from copy import deepcopy
 from functools import lru_cache
 from random import Random
 from typing import NoReturn
@@ -209,6 +210,9 @@ class VirtualDisk:
         self.open_files = 0
         self.descriptors_max: int | None = None
         """Open files at which calls that need a descriptor fail with EMFILE; None: unlimited."""
+        self.forbidden: set[str] = set()
+        """Files and directories with a wrong owner or mode: using them, or anything below them,
+        fails with EACCES. Files that are open already still work."""
         self.keeps_pages = True
         """False: cold pages stay cold when they are read, as under pressure for memory."""
         self.tells_pages = True
@@ -274,6 +278,13 @@ class VirtualDisk:
         """Let every read of the file fail from now on; writes still succeed."""
         self._inode(path).unreadable = True
 
+    def copy(self, random: Random) -> VirtualDisk:
+        """A snapshot of the volume: what a power loss could leave of it now."""
+        copy = VirtualDisk(random, self.page_bytes)
+        copy.root = deepcopy(self.root)
+        copy.crash()
+        return copy
+
     def crash(self) -> None:
         """Lose power and restart: decide the fate of all unsynced changes, and close all files."""
         self.kill()
@@ -317,7 +328,12 @@ class VirtualDisk:
         if node in self.handles:
             self._unlinked.add(node)
 
+    def _need_permission(self, path: str) -> None:
+        if self.forbidden and any(f"{path}/".startswith(f"{each}/") for each in self.forbidden):
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), path)
+
     def _need_descriptor(self, path: str) -> None:
+        self._need_permission(path)
         if self.descriptors_max is not None and self.open_files >= self.descriptors_max:
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE), path)
 
@@ -364,6 +380,7 @@ class VirtualDisk:
         for name in _names(path):
             below = node.entries.get(name)
             if below is None:
+                self._need_permission(path)
                 below = Directory()
                 node.change(Change({name: below}))
                 self.count("mkdir")
@@ -373,6 +390,7 @@ class VirtualDisk:
 
     def rename(self, old: str, new: str) -> None:
         """Rename; at risk until the parent directories are synced."""
+        self._need_permission(old.rpartition("/")[0])
         source, old_name = self._parent(old)
         target, new_name = self._parent(new)
         node = source.entries.get(old_name)
@@ -391,6 +409,7 @@ class VirtualDisk:
 
     def unlink(self, path: str) -> None:
         """Remove a file."""
+        self._need_permission(path.rpartition("/")[0])
         parent, name = self._parent(path)
         self._unlinking(self._inode(path), path)
         parent.change(Change({name: None}))

@@ -1,0 +1,274 @@
+"""An operator's mistakes with a broker's directory, and the loss of one, each with its cure.
+
+Raft is only safe while replicas keep their votes and acknowledgements. So a directory is lost, or
+goes back in time, only when all groups can do without what it has promised; otherwise the fault has
+no effect. A run has at most one of these faults, and needs `operator` to refill the broker.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager
+from typing import Any, ClassVar, Final
+
+from jepsen.faults.evidence import Evidence
+from jepsen.faults.schedule import Fault
+from jepsen.simulated.system import Brokers
+from metadata.cluster.decisions.balance import has_majority
+from partitions.client import ClientError
+from partitions.testing.broker import SimBroker
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import Violation
+from partitions.testing.network import US
+from raftlog.core import Node
+from raftlog.disk.properties import Properties, read_properties, write_properties
+from raftlog.errors import DiskFailed, Misconfigured
+from raftlog.types import ReplicaId
+
+COPY: Final = "clone:copy"
+"""This one is only for a broker that the operator keeps without votes and replicas."""
+LOSSES: Final = ("lost-disk", "old-copy", "clone:twin", COPY)
+"""The faults that end with a directory that is gone for good."""
+NAMES: Final = ("file-modes", *LOSSES)
+LOOK_US: Final = 100_000
+CHANCE_US: Final = 5 * US
+"""How long a fault waits for the moment at which it is safe."""
+CURE_US: Final = 40 * US
+"""How long a cure may have to wait for that."""
+DENIED: Final = os.strerror(errno.EACCES)
+
+
+async def until(cluster: SimCluster, condition: Callable[[], object], limit_us: int) -> bool:
+    """Wait for a condition; False if the time has run out."""
+    due_us = cluster.reactor.now_us() + limit_us
+    while not condition():
+        if cluster.reactor.now_us() >= due_us:
+            return False
+        await cluster.sleep(LOOK_US)
+    return True
+
+
+@asynccontextmanager
+async def kept_down(cluster: SimCluster, broker: SimBroker) -> AsyncIterator[None]:
+    """Encloses work on a broker's machine: it waits for that of others, and starts the broker at
+    its end."""
+    while broker.kept_down:
+        await cluster.sleep(LOOK_US)
+    broker.kept_down = True
+    try:
+        yield
+    except ClientError:  # the work has failed, but the simulation goes on
+        _release(broker)
+        raise
+    _release(broker)
+
+
+def _release(broker: SimBroker) -> None:
+    broker.kept_down = False
+    if not broker.running:
+        broker.start()
+
+
+def _kill(broker: SimBroker) -> None:
+    if broker.running:
+        broker.kill()
+
+
+def _nodes_of_others(cluster: SimCluster, node: int) -> Iterator[tuple[int, Node]]:
+    for broker in cluster.running():
+        if broker.node != node:
+            yield from ((group.id, group.node) for group in broker.broker.engine.groups.values())
+
+
+def is_dispensable(cluster: SimCluster, replica: ReplicaId) -> bool:
+    """Would every group keep a majority without this directory, in each configuration and each
+    assignment that another broker knows? It must be fenced, or partitions could be placed on it."""
+    others = [broker for broker in cluster.brokers.values() if broker.node != replica.node]
+    if not all(broker.running for broker in others):
+        return False
+    sets: list[tuple[ReplicaId, ...]] = []
+    for _, node in _nodes_of_others(cluster, replica.node):
+        for configuration in (node.configuration, node.configuration_at(node.commit)):
+            sets += [configuration.voters, configuration.outgoing]
+    for broker in others:
+        image = broker.broker.metadata.image
+        if any(each.replica == replica for each in image.unfenced()):
+            return False
+        for topic in image.topics.values():
+            sets += [each for p in topic.partitions for each in (p.replicas, p.former)]
+    return all(has_majority(each, {*each} - {replica}) for each in sets if replica in each)
+
+
+class Mistake(Fault):
+    """A procedure on one broker. It may outlast its time in the schedule."""
+
+    def begin(self, system: Any) -> list[int]:
+        brokers: Brokers = system
+        self._cluster, self._until_us = brokers.cluster, brokers.until_us
+        self._broker = brokers.cluster.brokers[brokers.nodes[0]]
+        self._lasts_us = self._until_us - self._cluster.reactor.now_us()
+        self._evidence = Evidence(False, "there was no moment at which it was safe")
+        brokers.meanwhile(self.run())
+        return [self._broker.node]
+
+    async def run(self) -> None:
+        """Make the mistake, and cure it."""
+        raise NotImplementedError
+
+    async def _drops(self, broker: SimBroker, limit_us: int) -> bool:
+        """Kill a broker, and wait until the cluster can do without its directory."""
+        _kill(broker)
+        return await until(
+            self._cluster, lambda: is_dispensable(self._cluster, broker.replica), limit_us
+        )
+
+    async def _drop(self, broker: SimBroker) -> None:
+        """The same for a cure, which has to succeed. A group that needs the broker gets it back
+        for a while."""
+        for _ in range(CURE_US // CHANCE_US):
+            if await self._drops(broker, CHANCE_US):
+                return
+            broker.start()
+            await self._cluster.sleep(2 * US)
+        raise Violation(f"the cluster cannot do without a directory of broker {broker.node}")
+
+    def _format(self, broker: SimBroker) -> None:
+        """`quorate storage format --directory-id new`, on an empty disk."""
+        before = read_properties(self._broker.disk)
+        broker.lose_disk()
+        formatting, directory = self.random.randbytes(16), broker.replica.directory
+        fresh = Properties(before.cluster_id, broker.node, directory, before.voters)
+        write_properties(broker.disk, fresh._replace(formatting=formatting))
+
+
+class LostDisk(Mistake):
+    """A broker returns with an empty disk."""
+
+    async def run(self) -> None:
+        async with kept_down(self._cluster, self._broker):
+            if await self._drops(self._broker, CHANCE_US):
+                self._format(self._broker)
+                self._evidence = Evidence(True, "it got a new directory")
+
+
+class FileModes(Mistake):
+    """A broker is started once with files or folders that it may not open. It may refuse to start,
+    or end with a sentence about that. After the cure it is restarted, and has all its replicas."""
+
+    async def run(self) -> None:
+        cluster, broker, endings = self._cluster, self._broker, self._cluster.world.endings
+        async with kept_down(cluster, broker):
+            _kill(broker)
+            paths = self._choose()
+            broker.disk.forbidden.update(paths)
+            try:
+                broker.start()
+            except (OSError, DiskFailed, Misconfigured) as error:
+                if DENIED not in str(error):
+                    raise
+                _kill(broker)
+            await cluster.sleep(self._lasts_us)
+            offline = len(broker.broker.manager.offline) if broker.running else 0
+            seen = f"{offline} replicas were offline" if broker.running else "it did not run"
+            self._evidence = Evidence(bool(offline) or not broker.running, f"{paths}: {seen}")
+            endings[:] = [each for each in endings if DENIED not in each[1]]
+            _kill(broker)
+            broker.disk.forbidden.clear()
+
+    def _choose(self) -> list[str]:
+        disk, random = self._broker.disk, self.random
+        folders = [f"partitions/{name}" for name in disk.listdir("partitions")]
+        files = [f"{folder}/{name}" for folder in folders for name in disk.listdir(folder)]
+        among = random.choice((folders, files, files, disk.listdir(""))) or ["partitions"]
+        return sorted(random.sample(among, random.randint(1, max(1, len(among) // 3))))
+
+
+class OldCopy(Mistake):
+    """A broker runs on an earlier snapshot of its volume. The cure is that for a lost disk.
+
+    The copy is only started once the other voters of each group have all that the broker has
+    acknowledged, and a leader in a term as late as its last vote.
+    """
+
+    async def run(self) -> None:
+        cluster, broker = self._cluster, self._broker
+        copy = broker.disk.copy(self.random)
+        await cluster.sleep(self._lasts_us)
+        async with kept_down(cluster, broker):
+            if not broker.running:
+                broker.start()
+            groups = broker.broker.engine.groups.values()
+            promised = {group.id: (group.node.term, group.node.last_index) for group in groups}
+            if not await self._drops(broker, CHANCE_US):
+                return
+            if not await until(cluster, lambda: self._is_superseded(promised), CHANCE_US):
+                return
+            broker.find_disk(copy)
+        self._evidence = Evidence(
+            True, f"it ran on a copy that was {self._lasts_us / US:.1f} s old"
+        )
+        await cluster.sleep(self._lasts_us)
+        async with kept_down(cluster, broker):
+            await self._drop(broker)
+            self._format(broker)
+
+    def _is_superseded(self, promised: dict[int, tuple[int, int]]) -> bool:
+        me = self._broker.replica
+        for group, node in _nodes_of_others(self._cluster, me.node):
+            voters = (*node.configuration.voters, *node.configuration.outgoing)
+            if group in promised and me in voters and node.me in voters:
+                term, index = promised[group]
+                needed = index if node.term == term else node.commit
+                has_leader = node.confirmed and node.leader not in (None, me)
+                if not has_leader or node.term < term or node.stable < needed:
+                    return False
+        return is_dispensable(self._cluster, me)
+
+
+class Clone(Mistake):
+    """A second machine runs with a broker's settings, beside the original.
+
+    A `twin` has formatted a directory of its own, and is thrown away. A `copy` has a snapshot of
+    the original's volume: two processes speak for one directory, which is formatted again in the
+    end. That is only done to a broker that votes nowhere.
+    """
+
+    variants: ClassVar = ("twin", "copy")
+
+    async def run(self) -> None:
+        cluster, broker = self._cluster, self._broker
+        clone = broker.clone(cluster.new_address())
+        if self.variant == "twin":
+            self._format(clone)
+        elif await until(cluster, self._votes_nowhere, CHANCE_US):
+            clone.find_disk(broker.disk.copy(self.random))
+        else:
+            return
+        clone.start()
+        met = await until(cluster, lambda: clone.running and clone.mesh.connected(), self._lasts_us)
+        self._evidence = Evidence(met, f"the clone has {'' if met else 'not '}reached a broker")
+        await cluster.sleep(max(0, self._until_us - cluster.reactor.now_us()))
+        if self.variant == "twin":
+            await self._drop(clone)
+            return
+        _kill(clone)
+        async with kept_down(cluster, broker):
+            await self._drop(broker)
+            self._format(broker)
+
+    def _votes_nowhere(self) -> bool:
+        me = self._broker.replica
+        return not any(
+            me in (*node.configuration.voters, *node.configuration.outgoing)
+            for _, node in _nodes_of_others(self._cluster, me.node)
+        )
+
+
+MISTAKES: Final[dict[str, type[Fault]]] = {
+    "lost-disk": LostDisk,
+    "file-modes": FileModes,
+    "old-copy": OldCopy,
+    "clone": Clone,
+}

@@ -1,0 +1,473 @@
+"""Operators who administer the cluster at random, several at once, while all periodic duties run
+every second or so.
+
+They send what the commands send, and plan by one broker's image, which may be outdated. The cluster
+may refuse them, but only for a reason that fits the request. After the last fault they take back
+their drains and limits, and refill the brokers. Then no process may have ended itself, and nothing
+may be stranded: every move ends, the wanted brokers vote, and every partition takes a record.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from random import Random
+from typing import Final
+
+from jepsen.runs import ADMINISTRATION
+from jepsen.simulated import mistakes, store, tiering
+from jepsen.simulated.client import TOPIC
+from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.mistakes import kept_down, until
+from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
+from metadata.cluster.image import MetadataImage, Partition
+from partitions import wire
+from partitions.client import CONTROLLER, ClientError, TopicPartition, configs, topics
+from partitions.errors import ErrorCode
+from partitions.records import Record, build_batch
+from partitions.testing.client import SimClient
+from partitions.testing.copies import Violation
+from partitions.testing.network import US
+
+BROKERS: Final = 4
+OPERATORS: Final = 4
+PAUSE_S_MAX: Final = 0.3
+PATIENCE_US: Final = US
+"""For one request. An operator who gives up does not know its outcome."""
+TIDY_US: Final = 60 * US
+SETTINGS: Final = {
+    **store.SETTINGS,
+    **tiering.SETTINGS,
+    "remote.log.manager.task.interval.ms": "1000",
+    "leader.imbalance.check.interval.seconds": "1",
+    "log.retention.check.interval.ms": "1000",
+    "log.cleaner.backoff.ms": "1000",
+    "log.scrub.interval.ms": "3000",
+    "offsets.retention.check.interval.ms": "1000",
+    "transaction.remove.expired.transaction.cleanup.interval.ms": "1000",
+    "auto.replica.rebalance.broker.failure.threshold.ms": "1000",
+    "broker.session.timeout.ms": "1000",
+    "broker.heartbeat.interval.ms": "300",
+    "auto.create.topics.enable": "false",
+}
+DRAIN: Final = "broker.drain.enable"
+LEADER_RATE: Final = "leader.replication.throttled.rate"
+RATES: Final = ("2000", "20000", "200000")
+FAST: Final = str(1 << 40)
+BROKER_CHOICES: Final[Mapping[str, Sequence[str]]] = {
+    LEADER_RATE: (*RATES, FAST),
+    "follower.replication.throttled.rate": RATES,
+    "follower.catch.up.partitions.max": ("1", "2"),
+    "auto.leader.rebalance.enable": ("true", "false"),
+    "auto.replica.rebalance.enable": ("true",),
+    "auto.replica.refill.enable": ("true",),
+    "leader.imbalance.check.interval.seconds": ("1", "2"),
+    "log.retention.check.interval.ms": ("300", "2000"),
+    "log.cleaner.backoff.ms": ("300", "2000"),
+    "log.scrub.interval.ms": ("1000", "2000"),
+    "log.index.cache.bytes": ("0", "4096"),
+    "log.record.validation": ("records",),
+}
+TOPIC_CHOICES: Final[Mapping[str, Sequence[str]]] = {
+    "segment.bytes": ("1024", "100000"),
+    "segment.ms": ("500",),
+    "index.interval.bytes": ("0", "100"),
+    "min.insync.replicas": ("1", "2"),
+    "leader.replication.throttled.replicas": ("*", "0:1,1:2"),
+}
+LOSSY_CHOICES: Final[Mapping[str, Sequence[str]]] = {
+    **TOPIC_CHOICES,
+    "retention.ms": ("500",),
+    "retention.bytes": ("1",),
+    "cleanup.policy": ("compact", "compact,delete"),
+    "min.cleanable.dirty.ratio": ("0",),
+}
+"""For the operators' own topics, whose records no checker counts."""
+OWN_TOPICS: Final = ("own-a", "own-b")
+OWN_CONFIGS: Final = (
+    {"segment.bytes": "1024"},
+    {"segment.bytes": "1024", "retention.ms": "500"},
+    {"segment.bytes": "1024", "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"},
+    tiering.CONFIGS,
+)
+PARTITIONS_MAX: Final = 3
+GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
+UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
+
+Plan = Mapping[TopicPartition, Sequence[int] | None]
+Operation = Callable[[SimClient], Awaitable[bool]]
+"""Returns whether it had something to do."""
+
+
+def prepare(context: SimulatedContext) -> None:
+    """Odd seeds begin with slow moves. A broker that is to be cloned with its directory gets no
+    replicas from the start."""
+    if context.cluster.seed % 2:
+        for broker in context.cluster.brokers.values():
+            broker.settings[LEADER_RATE] = RATES[0]
+    if mistakes.COPY in context.planned:
+        context.cluster.brokers[BROKERS].settings[DRAIN] = "true"
+
+
+async def administer(context: SimulatedContext, random: Random) -> None:
+    """A background task; see above."""
+    operators = _Operators(context, random)
+    for task in [context.cluster.spawn(operators.work()) for _ in range(OPERATORS)]:
+        await task
+    await operators.tidy()
+    await operators.check()
+
+
+def _partitions(image: MetadataImage) -> dict[TopicPartition, Partition]:
+    return {
+        TopicPartition(topic.name, number): partition
+        for topic in image.topics.values()
+        for number, partition in enumerate(topic.partitions)
+    }
+
+
+def _nodes(partition: Partition) -> tuple[int, ...]:
+    return tuple([replica.node for replica in partition.replicas])
+
+
+class _Operators:
+    """What the operators share."""
+
+    def __init__(self, context: SimulatedContext, random: Random) -> None:
+        self._context, self._cluster, self._random = context, context.cluster, random
+        self._done = dict[str, int]()
+        context.figures[ADMINISTRATION] = self._done
+        self._least = 1 if context.planned.isdisjoint(mistakes.LOSSES) else 3
+        """The fewest replicas and voters: with three, any one directory may be lost."""
+        self._usable = list(self._cluster.brokers)
+        """The brokers that may be given something."""
+        if mistakes.COPY in context.planned:
+            self._usable.remove(BROKERS)
+        self._is_taking_vote = False
+        invalid, in_use = (ErrorCode.INVALID_REQUEST,), (ErrorCode.POLICY_VIOLATION,)
+        self._operations: dict[str, tuple[int, Operation, Sequence[ErrorCode]]] = {
+            "move": (6, self._move, UNPLACED),
+            "cancel": (3, self._cancel, (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,)),
+            "refill": (3, self._refill, UNPLACED),
+            "balance": (1, self._balance, UNPLACED),
+            "decommission": (1, self._decommission, (*UNPLACED, *invalid)),
+            "remove broker": (2, self._remove_broker, in_use),
+            "drain": (2, self._drain, invalid),
+            "change voters": (2, self._change_voters, invalid),
+            "elect": (2, self._elect, ()),
+            "set for brokers": (3, self._set_for_brokers, invalid),
+            "set for a topic": (2, self._set_for_topic, (ErrorCode.INVALID_CONFIG,)),
+            "create": (2, self._create, (*UNPLACED, ErrorCode.INVALID_CONFIG)),
+            "add partitions": (1, self._grow, (*UNPLACED, ErrorCode.INVALID_PARTITIONS)),
+            "delete records": (1, self._trim, (ErrorCode.POLICY_VIOLATION,)),
+            "delete": (1, self._delete, ()),
+        }
+        """By name: its weight, the function, and the refusals that fit it."""
+
+    @property
+    def _image(self) -> MetadataImage:
+        """The controller's, or else the one that some broker has had last."""
+        broker = self._cluster.controller() or self._random.choice(
+            [*self._cluster.brokers.values()]
+        )
+        return broker.broker.metadata.image
+
+    async def work(self) -> None:
+        """One operator, until the heal."""
+        client, names = self._cluster.client(), list(self._operations)
+        client.patience_us = PATIENCE_US
+        client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE, UNPLACED))
+        weights = [self._operations[name][0] for name in names]
+        while not self._context.healed:
+            (name,) = self._random.choices(names, weights)
+            _, operation, refusals = self._operations[name]
+            self._cluster.world.note(client.address, "operator", name)
+            try:
+                has_acted = await operation(client)
+            except ClientError as error:
+                if not error.retriable and error.code not in (*refusals, *GONE):
+                    raise Violation(f"{name} was refused: {error}") from error
+                has_acted = False
+            if has_acted:
+                self._done[name] = self._done.get(name, 0) + 1
+            self._check_processes()
+            await self._context.pause(
+                self._random.uniform(0.01, PAUSE_S_MAX if has_acted else 0.05)
+            )
+
+    # --- replicas
+
+    async def _reassign(self, client: SimClient, plan: Plan) -> bool:
+        if plan:
+            self._cluster.world.note(client.address, "reassign", *plan.items())
+            await topics.reassign(client, plan)
+        return bool(plan)
+
+    async def _move(self, client: SimClient) -> bool:
+        random, partitions = self._random, _partitions(self._image)
+        plan = {
+            place: random.sample(self._usable, random.randint(self._least, len(self._usable)))
+            for place in random.sample(list(partitions), min(len(partitions), random.randint(1, 2)))
+        }
+        moves = {at: nodes for at, nodes in plan.items() if tuple(nodes) != _nodes(partitions[at])}
+        return await self._reassign(client, moves)
+
+    async def _cancel(self, client: SimClient) -> bool:
+        moving = self._moving()
+        return bool(moving) and await self._reassign(client, {self._random.choice(moving): None})
+
+    def _refills(self) -> Plan:
+        """The partitions with a replica in a broker's former directory."""
+        image = self._image
+        present = {broker.replica for broker in image.brokers.values()}
+        found = _partitions(image).items()
+        return {place: _nodes(each) for place, each in found if not present >= {*each.replicas}}
+
+    async def _refill(self, client: SimClient) -> bool:
+        """Copy the replicas of a lost directory again. Without one, take a replica from a broker,
+        and give it back, as the command does with those that are offline."""
+        if await self._reassign(client, self._refills()):
+            return True
+        found = _partitions(self._image).items()
+        wide = [(place, each) for place, each in found if len(each.replicas) > self._least]
+        if not wide or self._random.random() < 0.5:
+            return False
+        place, partition = self._random.choice(wide)
+        nodes = _nodes(partition)
+        left = self._random.choice(nodes)
+        await self._reassign(client, {place: [node for node in nodes if node != left]})
+        await until(self._cluster, lambda: place not in self._moving(), PATIENCE_US)
+        return await self._reassign(client, {place: nodes})
+
+    def _moving(self) -> list[TopicPartition]:
+        return [place for place, each in _partitions(self._image).items() if each.former]
+
+    def _plan(self, leaving: int | None = None) -> Plan:
+        """What `quorate cluster balance` would do, or `broker decommission`."""
+        image = self._image
+
+        def share(node: int) -> Share:
+            is_fair = node in self._usable and not image.brokers[node].fenced
+            return Share.NOTHING if node == leaving else Share.FAIR if is_fair else Share.PRESENT
+
+        members = [Member(node, str(node), None, share(node)) for node in image.brokers]
+        loads = {(at.topic, at.partition): Load(_nodes(p)) for at, p in _partitions(image).items()}
+        if not all(node in image.brokers for load in loads.values() for node in load.replicas):
+            return {}
+        plan = (balance if leaving is None else evacuate)(members, loads)
+        return {TopicPartition(*place): nodes for place, nodes in plan.items()}
+
+    async def _balance(self, client: SimClient) -> bool:
+        return await self._reassign(client, self._plan())
+
+    # --- brokers
+
+    async def _decommission(self, client: SimClient) -> bool:
+        """Partitions that are on all brokers lose a replica, as the command advises."""
+        if len(self._usable) < BROKERS:
+            return False  # another one is leaving
+        node = self._random.choice(self._usable)
+        self._usable.remove(node)
+        try:
+            if node in self._image.voters:
+                for other in [each for each in self._usable if each not in self._image.voters][:1]:
+                    await self._vote(client, other, vote=True)
+                await self._vote(client, node, vote=False)
+            await self._set(client, str(node), {DRAIN: "true"})
+            full = {
+                place: [each for each in _nodes(partition) if each != node]
+                for place, partition in _partitions(self._image).items()
+                if len(partition.replicas) == BROKERS
+            }
+            await self._reassign(client, {**self._plan(node), **full})
+            await until(self._cluster, lambda: node in self._empty(), 2 * PATIENCE_US)
+            return True
+        finally:
+            self._usable = sorted([*self._usable, node])
+
+    def _empty(self) -> list[int]:
+        """The brokers without a vote and without replicas."""
+        image = self._image
+        used = {r.node for each in _partitions(image).values() for r in each.replicas + each.former}
+        return [node for node in image.brokers if node not in used and node not in image.voters]
+
+    async def _remove_broker(self, client: SimClient) -> bool:
+        """Stop an empty broker, and remove it. It is started again, and joins as a new one."""
+        brokers = [self._cluster.brokers[node] for node in self._empty()]
+        broker = next((each for each in brokers if each.running and not each.kept_down), None)
+        if broker is None:
+            return False
+        request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=broker.node)
+        async with kept_down(self._cluster, broker):
+            await broker.stop()
+            await until(self._cluster, lambda: broker.node not in self._live(), 3 * PATIENCE_US)
+            await client.request(CONTROLLER, request, accept=[ErrorCode.BROKER_ID_NOT_REGISTERED])
+        return True
+
+    def _live(self) -> list[int]:
+        return [broker.node for broker in self._image.unfenced()]
+
+    async def _drain(self, client: SimClient) -> bool:
+        """Any number of brokers may be drained, also all."""
+        value = self._random.choice(("true", None, None))
+        changes = {str(self._random.choice(self._usable)): {DRAIN: value}}
+        if value is None:
+            changes = {str(node): {DRAIN: None} for node in self._usable}
+        await configs.alter(client, configs.ResourceType.BROKER, changes)
+        return True
+
+    async def _change_voters(self, client: SimClient) -> bool:
+        node = self._random.choice(self._usable)
+        return await self._vote(client, node, vote=node not in self._image.voters)
+
+    async def _vote(self, client: SimClient, node: int, *, vote: bool) -> bool:
+        """Votes are taken one at a time, so that enough are left."""
+        image = self._image
+        if node not in image.brokers:
+            return False
+        if vote:
+            await client.change_voter(image.brokers[node].replica, vote=True)
+            return True
+        if self._is_taking_vote or len(image.voters) <= self._least:
+            return False
+        self._is_taking_vote = True
+        try:
+            await client.change_voter(image.brokers[node].replica, vote=False)
+        finally:
+            self._is_taking_vote = False
+        return True
+
+    async def _elect(self, client: SimClient) -> bool:
+        request = wire.elect_leaders.ElectLeadersRequest(
+            election_type=0, topic_partitions=None, timeout=client.broker_timeout_ms
+        )
+        results = (await client.send(CONTROLLER, request)).replica_election_results
+        return any(not each.error_code for topic in results for each in topic.partition_result)
+
+    # --- settings
+
+    def _change(self, choices: Mapping[str, Sequence[str]]) -> dict[str, str | None]:
+        names = self._random.sample(list(choices), 2)
+        return {name: self._random.choice((*choices[name], None)) for name in names}
+
+    async def _set(self, client: SimClient, owner: str, values: Mapping[str, str | None]) -> None:
+        self._cluster.world.note(client.address, "set", owner, *values.items())
+        await configs.alter(client, configs.ResourceType.BROKER, {owner: values})
+
+    async def _set_for_brokers(self, client: SimClient) -> bool:
+        owner = self._random.choice(("", "", str(self._random.choice(self._usable))))
+        await self._set(client, owner, self._change(BROKER_CHOICES))
+        return True
+
+    async def _set_for_topic(self, client: SimClient) -> bool:
+        name = self._random.choice((TOPIC, *self._own()))
+        values = self._change(TOPIC_CHOICES if name == TOPIC else LOSSY_CHOICES)
+        self._cluster.world.note(client.address, "set", name, *values.items())
+        await configs.alter(client, configs.ResourceType.TOPIC, {name: values})
+        return True
+
+    # --- topics
+
+    def _own(self) -> list[str]:
+        image = self._image
+        return [name for name in OWN_TOPICS if image.topic(name) is not None]
+
+    async def _create(self, client: SimClient) -> bool:
+        """The topic gets a few segments, for retention, compaction or uploads."""
+        random, missing = self._random, sorted({*OWN_TOPICS} - {*self._own()})
+        if not missing:
+            return False
+        name, replicas = random.choice(missing), random.randint(self._least, 3)
+        await client.create_topic(name, 1, replicas, random.choice(OWN_CONFIGS))
+        self._cluster.spawn(self._fill(name))
+        return True
+
+    async def _fill(self, name: str) -> None:
+        client = self._cluster.client()
+        client.patience_us = PATIENCE_US
+        try:
+            for _ in range(4):
+                await client.produce(name, 0, self._batch(700))
+        except ClientError as error:
+            if not error.retriable:
+                raise
+        finally:
+            client.close()
+
+    def _batch(self, size: int) -> bytes:
+        now_ms = self._cluster.reactor.wall_ms()
+        return bytes(build_batch([Record(key=b"key", value=bytes(size))], base_timestamp=now_ms))
+
+    async def _grow(self, client: SimClient) -> bool:
+        counts = Counter(at.topic for at in _partitions(self._image) if at.topic in OWN_TOPICS)
+        names = [name for name, count in counts.items() if count < PARTITIONS_MAX]
+        if names:
+            name = self._random.choice(names)
+            await topics.grow(client, name, counts[name] + 1)
+        return bool(names)
+
+    async def _trim(self, client: SimClient) -> bool:
+        names = self._own()
+        return bool(names) and await client.delete_records(self._random.choice(names), 0) > 0
+
+    async def _delete(self, client: SimClient) -> bool:
+        names = self._own()
+        if names:
+            await client.delete_topic(self._random.choice(names))
+        return bool(names)
+
+    # --- the end
+
+    async def tidy(self) -> None:
+        """Take back what slows the cluster down, and refill the brokers until nothing moves."""
+        cluster, client = self._cluster, self._cluster.client()
+        await self._require("all brokers are registered", self._are_registered)
+        defaults = dict.fromkeys(BROKER_CHOICES) | {DRAIN: "false", LEADER_RATE: FAST}
+        await self._set(client, "", dict.fromkeys(BROKER_CHOICES))
+        own = dict.fromkeys(map(str, cluster.brokers), defaults)
+        await configs.alter(client, configs.ResourceType.BROKER, own)
+        due_us = cluster.reactor.now_us() + TIDY_US
+        while await self._reassign(client, self._refills()) or self._moving():
+            if cluster.reactor.now_us() > due_us:
+                raise Violation(f"moves do not end: {self._moving()}")
+            await self._context.pause(0.2)
+
+    def _are_registered(self) -> bool:
+        brokers = self._cluster.brokers.values()
+        present = {broker.replica for broker in self._image.unfenced()}
+        return all(b.running and b.broker.registered and b.replica in present for b in brokers)
+
+    def _have_votes(self) -> bool:
+        controller = self._cluster.controller()
+        if controller is None:
+            return False
+        metadata = controller.broker.metadata
+        members, image = metadata.group.node.configuration, metadata.image
+        wanted = {self._cluster.brokers[node].replica for node in image.voters}
+        return {*members.voters} == wanted and not members.outgoing
+
+    async def _require(self, what: str, condition: Callable[[], bool]) -> None:
+        holds = await until(self._cluster, lambda: self._check_processes() or condition(), TIDY_US)
+        if not holds:
+            raise Violation(f"long after the last fault, it is not true that {what}")
+
+    def _check_processes(self) -> bool:
+        """Raises Violation if a broker has ended itself, unless `file-modes` may excuse it."""
+        for address, reason in self._cluster.world.endings:
+            broker = self._cluster.brokers.get(address)
+            if broker is None or not broker.disk.forbidden:
+                raise Violation(f"the broker at address {address} has ended itself: {reason}")
+        return False
+
+    async def check(self) -> None:
+        """Raises Violation if anything is stranded. The runner compares the replicas afterwards."""
+        cluster, client = self._cluster, self._cluster.client()
+        await self._require("the wanted brokers vote", self._have_votes)
+        await self._require("the store has the same voters", lambda: store.follows(cluster))
+        for broker in cluster.brokers.values():
+            for offline in broker.broker.manager.offline.values():
+                raise Violation(f"broker {broker.node} has an offline replica: {offline}")
+        for place in _partitions(self._image):
+            if place.topic in OWN_TOPICS:
+                await client.produce(place.topic, place.partition, self._batch(1))
+        self._check_processes()
