@@ -53,9 +53,8 @@ SETTINGS: Final = {
 DRAIN: Final = "broker.drain.enable"
 LEADER_RATE: Final = "leader.replication.throttled.rate"
 RATES: Final = ("2000", "20000", "200000")
-FAST: Final = str(1 << 40)
 BROKER_CHOICES: Final[Mapping[str, Sequence[str]]] = {
-    LEADER_RATE: (*RATES, FAST),
+    LEADER_RATE: RATES,
     "follower.replication.throttled.rate": RATES,
     "follower.catch.up.partitions.max": ("1", "2"),
     "auto.leader.rebalance.enable": ("true", "false"),
@@ -99,14 +98,16 @@ Operation = Callable[[SimClient], Awaitable[bool]]
 """Returns whether it had something to do."""
 
 
-def prepare(context: SimulatedContext) -> None:
+async def prepare(context: SimulatedContext) -> None:
     """Odd seeds begin with slow moves. A broker that is to be cloned with its directory gets no
     replicas from the start."""
-    if context.cluster.seed % 2:
-        for broker in context.cluster.brokers.values():
-            broker.settings[LEADER_RATE] = RATES[0]
+    cluster = context.cluster
+    changes = {"": {LEADER_RATE: RATES[0]}} if cluster.seed % 2 else {}
     if mistakes.COPY in context.planned:
-        context.cluster.brokers[BROKERS].settings[DRAIN] = "true"
+        changes[str(BROKERS)] = {DRAIN: "true"}
+    await cluster.all_alive()
+    if changes:
+        await configs.alter(cluster.client(), configs.ResourceType.BROKER, changes)
 
 
 async def administer(context: SimulatedContext, random: Random) -> None:
@@ -150,8 +151,7 @@ class _Operators:
             "cancel": (3, self._cancel, (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,)),
             "refill": (3, self._refill, UNPLACED),
             "balance": (1, self._balance, UNPLACED),
-            "decommission": (1, self._decommission, (*UNPLACED, *invalid)),
-            "remove broker": (2, self._remove_broker, in_use),
+            "decommission": (1, self._decommission, (*UNPLACED, *invalid, *in_use)),
             "drain": (2, self._drain, invalid),
             "change voters": (2, self._change_voters, invalid),
             "elect": (2, self._elect, ()),
@@ -189,11 +189,14 @@ class _Operators:
                     raise Violation(f"{name} was refused: {error}") from error
                 has_acted = False
             if has_acted:
-                self._done[name] = self._done.get(name, 0) + 1
+                self._count(name)
             self._check_processes()
             await self._context.pause(
                 self._random.uniform(0.01, PAUSE_S_MAX if has_acted else 0.05)
             )
+
+    def _count(self, name: str) -> None:
+        self._done[name] = self._done.get(name, 0) + 1
 
     # --- replicas
 
@@ -280,29 +283,27 @@ class _Operators:
                 if len(partition.replicas) == BROKERS
             }
             await self._reassign(client, {**self._plan(node), **full})
-            await until(self._cluster, lambda: node in self._empty(), 2 * PATIENCE_US)
+            if await until(self._cluster, lambda: self._is_empty(node), 2 * PATIENCE_US):
+                await self._remove(client, node)
             return True
         finally:
             self._usable = sorted([*self._usable, node])
 
-    def _empty(self) -> list[int]:
-        """The brokers without a vote and without replicas."""
+    def _is_empty(self, node: int) -> bool:
         image = self._image
         used = {r.node for each in _partitions(image).values() for r in each.replicas + each.former}
-        return [node for node in image.brokers if node not in used and node not in image.voters]
+        return node not in used and node not in image.voters
 
-    async def _remove_broker(self, client: SimClient) -> bool:
+    async def _remove(self, client: SimClient, node: int) -> None:
         """Stop an empty broker, and remove it. It is started again, and joins as a new one."""
-        brokers = [self._cluster.brokers[node] for node in self._empty()]
-        broker = next((each for each in brokers if each.running and not each.kept_down), None)
-        if broker is None:
-            return False
-        request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=broker.node)
+        broker = self._cluster.brokers[node]
+        request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=node)
         async with kept_down(self._cluster, broker):
-            await broker.stop()
-            await until(self._cluster, lambda: broker.node not in self._live(), 3 * PATIENCE_US)
+            if broker.running:
+                await broker.stop()
+            await until(self._cluster, lambda: node not in self._live(), 3 * PATIENCE_US)
             await client.request(CONTROLLER, request, accept=[ErrorCode.BROKER_ID_NOT_REGISTERED])
-        return True
+        self._count("remove broker")
 
     def _live(self) -> list[int]:
         return [broker.node for broker in self._image.unfenced()]
@@ -422,9 +423,8 @@ class _Operators:
         """Take back what slows the cluster down, and refill the brokers until nothing moves."""
         cluster, client = self._cluster, self._cluster.client()
         await self._require("all brokers are registered", self._are_registered)
-        defaults = dict.fromkeys(BROKER_CHOICES) | {DRAIN: "false", LEADER_RATE: FAST}
+        own = dict.fromkeys(map(str, cluster.brokers), dict.fromkeys([*BROKER_CHOICES, DRAIN]))
         await self._set(client, "", dict.fromkeys(BROKER_CHOICES))
-        own = dict.fromkeys(map(str, cluster.brokers), defaults)
         await configs.alter(client, configs.ResourceType.BROKER, own)
         due_us = cluster.reactor.now_us() + TIDY_US
         while await self._reassign(client, self._refills()) or self._moving():

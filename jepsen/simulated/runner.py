@@ -206,9 +206,9 @@ class Run:
     async def _begin(self) -> None:
         """Start the brokers, and wait until every partition has a leader."""
         cluster = self.cluster
-        if self._scenario.prepare is not None:
-            self._scenario.prepare(self.context)
         cluster.start()
+        if self._scenario.prepare is not None:
+            await self._scenario.prepare(self.context)
         configs = {"segment.bytes": str(self._parameters.segment_bytes)}
         configs |= COMPACTED if self._compacted else {}
         configs |= tiering.CONFIGS if self._plan.is_tiered else {}

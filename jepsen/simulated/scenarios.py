@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from random import Random
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -45,8 +45,8 @@ class Scenario(NamedTuple):
     """The first three found the metadata quorum."""
     light: bool = False
     """Are the clients few and slow, to leave the processor's time to the background task?"""
-    prepare: Callable[[SimulatedContext], None] | None = None
-    """Called before the brokers start."""
+    prepare: Callable[[SimulatedContext], Awaitable[None]] | None = None
+    """Runs before the topic is created."""
 
 
 def _to_each(faults: Sequence[str], random: Random) -> list[str]:
