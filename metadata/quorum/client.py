@@ -93,6 +93,8 @@ class ControllerClient:
         self._connected = connected
         self._missed_us: int | None = None
         """Since when no controller is reachable; None if the last operation found one."""
+        self._denied_us: int | None = None
+        """Since when the broker that is known as the controller says that it is not."""
         self._through: int | None = None
         """The node that forwarded the last operation."""
         self._search_us = 0
@@ -208,6 +210,7 @@ class ControllerClient:
             self._retry = self._reactor.call_at(due_us, self._try_waiting)
 
     def _controller_changed(self, state: SoftState) -> None:
+        self._denied_us = None
         if state.confirmed and self._waiting:
             # Not immediately: the controller, which may be this broker, is being notified just now.
             self._reactor.call_soon(self._try_waiting)
@@ -221,10 +224,20 @@ class ControllerClient:
             self._try(attempt)
 
     def _answered(self, attempt: _Attempt, answer: Answer) -> None:
-        if answer.error == NOT_CONTROLLER:
-            self._again(attempt)
-        else:
+        """A broker that was removed from the group is not told of later controllers. So when the
+        one that it knows keeps denying, it asks through another broker."""
+        if answer.error != NOT_CONTROLLER:
+            self._denied_us = None
             attempt.on_answer(answer)
+            return
+        now = self._reactor.now_us()
+        if self._denied_us is None:
+            self._denied_us = now
+        if self._denied_us + PASS_ON_AFTER_US <= now < attempt.deadline_us:
+            self._missed_us = self._denied_us
+            self._detour(attempt, attempt.deadline_us - now)
+        else:
+            self._again(attempt)
 
 
 class BrokerLifecycle:

@@ -6,7 +6,9 @@ from random import Random
 
 import pytest
 
-from partitions.client import ClientError
+from metadata.quorum.client import BrokerLifecycle
+from partitions import wire
+from partitions.client import CONTROLLER, ClientError
 from partitions.storage import LogConfig, PartitionLog
 from partitions.testing import SimCluster
 from raftlog.testing.disk import VirtualDisk
@@ -78,3 +80,37 @@ def test_a_fetch_that_fails_keeps_no_view_of_its_request() -> None:
     client.patience_us = 500_000
     with pytest.raises(ClientError, match="UNKNOWN_TOPIC"):  # a view kept is a BufferError
         cluster.run(client.fetch("held", 0, 0))
+
+
+def test_a_removed_broker_registers_although_the_controller_that_it_knows_has_resigned(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """operator 10: it is no member of the group, so nobody tells it of the next controller."""
+    cluster = SimCluster(1, 4, voters=(1, 2, 3))
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    removed, former = cluster.brokers[4], cluster.controller()
+    assert former is not None
+    lifecycle = BrokerLifecycle._tick
+
+    async def work() -> None:
+        with monkeypatch.context() as silent:
+            silent.setattr(
+                BrokerLifecycle,
+                "_tick",
+                lambda self: self._next(100_000) if self._me.node == 4 else lifecycle(self),
+            )
+            while not former.broker.metadata.image.brokers[4].fenced:
+                await cluster.sleep(100_000)
+            request = wire.unregister_broker.UnregisterBrokerRequest(broker_id=4)
+            await cluster.client().request(CONTROLLER, request)
+            former.broker.draining.want(True)
+            while cluster.controller() in (None, former):
+                await cluster.sleep(100_000)
+            # It has missed its removal, and the end of that term.
+            monkeypatch.setattr(removed.broker.control.client, "controller", lambda: former.node)
+            monkeypatch.setattr(removed.broker.control.client, "reachable", lambda: True)
+        while 4 not in former.broker.metadata.image.brokers:
+            await cluster.sleep(100_000)
+
+    cluster.run(work(), limit_us=20_000_000)
