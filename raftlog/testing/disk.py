@@ -25,7 +25,6 @@ import errno
 import os
 from collections import Counter
 from collections.abc import Callable, Sequence
-from copy import deepcopy
 from functools import lru_cache
 from random import Random
 from typing import NoReturn
@@ -279,10 +278,9 @@ class VirtualDisk:
         self._inode(path).unreadable = True
 
     def copy(self, random: Random) -> VirtualDisk:
-        """A snapshot of the volume: what a power loss could leave of it now."""
+        """A snapshot of the volume: all that was written so far, and durable."""
         copy = VirtualDisk(random, self.page_bytes)
-        copy.root = deepcopy(self.root)
-        copy.crash()
+        copy.root = self.root.copy()
         return copy
 
     def crash(self) -> None:

@@ -44,6 +44,13 @@ class Inode:
         self.cold: set[int] = set()
         """Pages that are not in the page cache."""
 
+    def copy(self) -> Inode:
+        """Another file with the current content, all of it durable."""
+        copy = Inode(self.page_bytes)
+        copy.content.extend(self.content)
+        copy.durable_size, copy.modified_ms = len(self.content), self.modified_ms
+        return copy
+
     def pages(self, length: int, offset: int) -> range:
         """The pages of these bytes, as far as the file has them."""
         end = min(offset + length, len(self.content))
@@ -192,6 +199,14 @@ class Directory:
         self.entries: dict[str, Inode | Directory] = {}
         self.durable: dict[str, Inode | Directory] = {}
         self.changes: list[Change] = []
+
+    def copy(self) -> Directory:
+        """Another directory with copies of the current entries, all of them durable."""
+        copy = Directory()
+        for name, node in self.entries.items():
+            copy.entries[name] = node.copy()
+        copy.synced()
+        return copy
 
     def change(self, change: Change) -> None:
         """Apply a change, which is at risk until `synced`."""
