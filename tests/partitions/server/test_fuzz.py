@@ -39,7 +39,11 @@ def test_no_frame_of_make_fuzz_does_more_than_end_its_own_connection() -> None:
             answer = b"".join(client.session.take_output())
             assert len(answer) <= ANSWER_BYTES_MAX, kind
             assert client.log.errors == [], (kind, frame.hex())
-            assert len(client.log.warnings) == (client.session.close_reason is not None)
+            said = [line["event"] for line in client.log.warnings]
+            if client.session.close_reason is None:
+                assert said in ([], ["request refused"])
+            else:
+                assert said == ["closing connection"]
             kinds[kind, client.session.close_reason is None] += 1
             client.session.close()
     services.reactor.advance(A_WHILE_US)
@@ -63,6 +67,7 @@ def check_reach(kinds: Counter[tuple[str, bool]], reached: set[tuple[int, int]])
     assert len({kind for kind, _ in kinds}) == 9
     # A Produce that nobody answers (acks=0) and that fails ends its connection, as in Kafka.
     assert kinds["valid", False] + kinds["odd", False] < 0.05 * kinds["valid", True]
-    assert all(kinds[kind, False] > 50 for kind in ("bits", "lengths", "version", "noise", "tail"))
+    assert all(kinds[kind, False] > 50 for kind in ("bits", "lengths", "version", "noise"))
+    assert kinds["tail", True] > 50
     served = {(int(api.key), v) for api in APIS for v in range(api.first, api.last + 1)}
     assert len(reached & served) > 0.9 * len(served)
