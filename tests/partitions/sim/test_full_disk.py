@@ -144,7 +144,7 @@ def test_what_passes_by_itself_makes_a_partition_wait(code: int) -> None:
 def test_a_broken_disk_ends_the_broker() -> None:
     cluster, client = started(3)
     broker = cluster.brokers[1]
-    refuse(broker, errno.EROFS)
+    refuse(broker, errno.ENODEV)
     cluster.run(client.create_topic("new", 3, 3))
     assert not broker.running
     assert broker.failure is not None and "disk write failed" in broker.failure
