@@ -14,7 +14,8 @@ from partitions.client.cluster import QUORUM_TOPIC
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.schema import Schema, load_index, load_schema
-from tests.interop.comparison.normalization import Normalizer
+from tests.interop.comparison.normalization import Normalizer, by_liveness
+from tests.interop.comparison.sloppiness import sloppy
 from tests.partitions.wire.bodies import classes_of
 
 RESPONSE_S = 60.0
@@ -30,6 +31,10 @@ TRANSIENT = frozenset(
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
     }
 )
+_READ_GROUPS = (ApiKey.LIST_GROUPS, ApiKey.DESCRIBE_GROUPS)
+_WITH_REPLICAS = (("acks", 1, -1), ("transaction_timeout", 1, 3000))
+"""Values that would race with the replication, and what is sent instead. Kafka only waits for the
+record of a transactional id as long as its transactions may take."""
 _INDEX = load_index()
 
 
@@ -42,6 +47,11 @@ class System(NamedTuple):
     """Those that both systems serve."""
     first_epoch: int = 0
     """The leader epoch of a new partition."""
+    is_sloppy: bool = False
+    """Requests get the faults of `sloppiness`."""
+    replicas: tuple[int, ...] = (1,)
+    """The brokers of a sequence's partitions. The first is at `address`, and leads. The last
+    of several is down."""
 
 
 class Step(NamedTuple):
@@ -124,6 +134,10 @@ class Client:
         removes from the response what belongs to other sequences. Raises ClosedError.
         """
         version = self.version(api) if version is None else version
+        if api in _READ_GROUPS and self._transcript.system.replicas[1:]:
+            # Kafka responds to a first join before its group is committed. A write waits for that,
+            # and these names are in all partitions.
+            self.ask(ApiKey.DELETE_GROUPS, groups_names=[f"none-{n}" for n in range(9)])
         return self._keep(
             api, version, when, fields, lambda: self.ask(api, version, until=until, **fields), only
         )
@@ -170,15 +184,27 @@ class Client:
             opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._open = opened, wire.Client(self._client_id)
             self._responses: list[tuple[int, Any]] = []
+        if self._transcript.system.replicas[1:]:
+            fields |= {name: new for name, old, new in _WITH_REPLICAS if fields.get(name) == old}
         schema = schema_of(api)
         opened, client = self._open
-        opened.sendall(client.ask(api, version, _build(schema, schema.request, fields)))
+        frame = client.ask(api, version, _build(schema, schema.request, fields))
+        if self._transcript.system.is_sloppy:
+            # Not the transcript's generator: the systems need different numbers of attempts.
+            random = Random(f"{self._transcript.prefix} {len(self._transcript.steps)}")
+            frame = sloppy(frame, version >= schema.flexible, random)
+        opened.sendall(frame)
 
     def topic(self, suffix: str = "t", partitions: int = 1, configs: Any = None) -> Topic:
         """A new topic whose partitions serve. It is deleted after the sequence."""
         name = self.name(suffix)
         settings = [{"name": key, "value": str(value)} for key, value in (configs or {}).items()]
-        wanted = {"name": name, "num_partitions": partitions, "replication_factor": 1}
+        nodes = self._transcript.system.replicas
+        wanted: dict[str, Any] = {"num_partitions": partitions, "replication_factor": 1}
+        if len(nodes) > 1:
+            placed = [{"partition_index": each, "broker_ids": nodes} for each in range(partitions)]
+            wanted = {"num_partitions": -1, "replication_factor": -1, "assignments": placed}
+        wanted["name"] = name
         (created,) = self.ask(ApiKey.CREATE_TOPICS, topics=[{**wanted, "configs": settings}]).topics
         assert not created.error_code, created
         self._transcript.topics.append(name)
@@ -248,6 +274,8 @@ class Client:
             raise
         if only:
             only(response)
+        if api is ApiKey.METADATA and (live := self._transcript.system.replicas[:-1]):
+            by_liveness(response, live)
         normalized = self._transcript.normalizer.response(schema_of(api), version, response)
         self._transcript.steps.append(step._replace(response={"connection": "open", **normalized}))
         return response

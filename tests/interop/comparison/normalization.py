@@ -6,6 +6,7 @@ A name in these tables is that of a field in every API, or `api.field` for one A
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from typing import Any
 
 from partitions.errors import ErrorCode
@@ -97,6 +98,20 @@ def _delete_topics(response: Any) -> None:
     response.responses = sorted(response.responses, key=lambda each: each.error_code)
 
 
+def by_liveness(response: Any, live: Sequence[int]) -> None:
+    """Any live broker may be chosen for a replica, so in Metadata they all count as the first."""
+
+    def alike(node: int) -> int:
+        return live[0] if node in live else node
+
+    response.controller_id = alike(response.controller_id)
+    for topic in response.topics:
+        for part in topic.partitions:
+            part.leader_id, part.leader_epoch = alike(part.leader_id), -1
+            part.replica_nodes = [alike(node) for node in part.replica_nodes]
+            part.isr_nodes = [alike(node) for node in part.isr_nodes]
+
+
 REWRITES = {
     "fetch": _fetch,
     "delete_topics": _delete_topics,
@@ -107,7 +122,9 @@ REWRITES = {
 class Normalizer:
     """Turns the responses of one sequence on one system into dicts that can be compared."""
 
-    def __init__(self, first_epoch: int) -> None:
+    def __init__(self, first_epoch: int, *, has_elections: bool = False) -> None:
+        """`has_elections`: the coordinators have had any number of them."""
+        self._has_elections = has_elections
         self._first_epoch = first_epoch
         self._began_ms = _now_ms()
         self._numbers: dict[str, dict[Any, int]] = {}
@@ -160,7 +177,8 @@ class Normalizer:
         if names & ADDRESSES and not names & GIVEN and value not in NO_ID:
             return "address"
         if names & LEADER_EPOCHS and value >= 0:
-            return f"first{value - self._first_epoch:+}"
+            is_any = self._has_elections and "coordinator_epoch" in names
+            return "some" if is_any else f"first{value - self._first_epoch:+}"
         return bytes(value) if kind == "bytes" else value
 
     def _batches(self, data: bytes) -> dict[str, Any]:

@@ -106,7 +106,7 @@ def play(family: Family, seed: int, system: System, run: str, past_ms: int) -> P
         f"{run}-{family.name}-{seed}-",
         past_ms,
         Random(f"versions {family.name} {seed}"),
-        Normalizer(system.first_epoch),
+        Normalizer(system.first_epoch, has_elections=len(system.replicas) > 1),
     )
     sequence = family.sequences[seed % len(family.sequences)]
     try:

@@ -10,6 +10,7 @@ from typing import Any
 from partitions.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families import partitions
+from tests.interop.comparison.families.choices import UNKNOWN_ID
 from tests.interop.comparison.run import Family
 
 Identity = tuple[int, int]
@@ -70,6 +71,14 @@ class Producer:
             v3_and_below_producer_id=producer_id,
             v3_and_below_producer_epoch=epoch,
             v3_and_below_topics=topics,
+            transactions=[
+                {
+                    "transactional_id": self.name,
+                    "producer_id": producer_id,
+                    "producer_epoch": epoch,
+                    "topics": topics,
+                }
+            ],
             **fields,
         )
 
@@ -113,7 +122,7 @@ class Producer:
             "committed_metadata": self.random.choice([None, "", "é"]),
             **fields.pop("offset", {}),
         }
-        topics = [{"name": self.topic.name, "partitions": [offset]}]
+        topics = [{"name": self.topic.name, "topic_id": self.topic.id, "partitions": [offset]}]
         fields = {"group_id": self.group, "topics": topics, **fields}
         self.call(ApiKey.TXN_OFFSET_COMMIT, identity, **fields)
 
@@ -298,7 +307,11 @@ def invalid_batches(random: Random, client: Client) -> None:
 
 def invalid_offsets(random: Random, client: Client) -> None:
     each = started(random, client)
-    missing = {"name": client.name("missing"), "partitions": [{"partition_index": 0}]}
+    missing = {
+        "name": client.name("missing"),
+        "topic_id": UNKNOWN_ID,
+        "partitions": [{"partition_index": 0}],
+    }
     habits: dict[str, Any] = {
         "no topics": {"topics": []},
         "an unknown topic": {"topics": [missing]},
@@ -365,7 +378,7 @@ def other_commits(random: Random, client: Client) -> None:
     each = started(random, client)
     for _ in range(random.randint(3, 7)):
         part = {"partition_index": random.randrange(2), "committed_offset": random.randrange(99)}
-        topics = [{"name": each.topic.name, "partitions": [part]}]
+        topics = [{"name": each.topic.name, "topic_id": each.topic.id, "partitions": [part]}]
         client.call(ApiKey.OFFSET_COMMIT, 8, group_id=each.group, topics=topics)
         look = partial(each.look, REPLACED)
         random.choice([each.write_offsets, each.write_offsets, each.end, look])()
@@ -431,6 +444,7 @@ def listing(random: Random, client: Client) -> None:
             ),
             producer_id_filters=random.sample([*ids, -1], random.choice([0, 0, 1, 2])),
             duration_filter=random.choice([-1, -1, -2, LONG_MS]),
+            transactional_id_pattern=random.choice([None, "", ".*id[01]", "id0", "("]),
         )
 
 

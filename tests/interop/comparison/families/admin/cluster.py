@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+from partitions.api.rights import DELEGATION_TOKENS
 from partitions.client.cluster import QUORUM_TOPIC
 from partitions.wire import ApiKey
 from tests.interop.comparison.client import Client
@@ -23,14 +24,8 @@ def versions(random: Random, client: Client) -> None:
             client_software_version=mostly(random, "1.0", "", "1.0+2", "1" * 100),
             cluster_id=random.choice([None, cluster, "another"]),
             node_id=random.choice([-1, 1, 2]),
-            only=_without_lists,
         )
         client.close()
-
-
-def _without_lists(response) -> None:
-    """The page of the APIs compares their versions."""
-    response.api_keys = [each for each in response.api_keys if each.api_key == ApiKey.API_VERSIONS]
 
 
 def coordinators(random: Random, client: Client) -> None:
@@ -90,12 +85,36 @@ def features(random: Random, client: Client) -> None:
         )
 
 
+def missing_features(random: Random, client: Client) -> None:
+    """Features that are off in Kafka, too."""
+    owner = random.choice([None, "", "alice"])
+    client.call(
+        ApiKey.CREATE_DELEGATION_TOKEN, owner_principal_type="User", owner_principal_name=owner
+    )
+    client.call(ApiKey.RENEW_DELEGATION_TOKEN, hmac=b"x")
+    client.call(ApiKey.EXPIRE_DELEGATION_TOKEN, hmac=b"x")
+    client.call(ApiKey.DESCRIBE_DELEGATION_TOKEN, owners=None)
+    client.call(ApiKey.UNREGISTER_CONTROLLER, controller_id=77)
+    client.call(
+        ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE,
+        group_id=client.name("g"),
+        member_id="member",
+        topology_description={},
+    )
+    topic = client.topic()
+    (own,) = client.ask(ApiKey.DESCRIBE_LOG_DIRS, topics=[]).results
+    for path in (own.log_dir, "/no/such/directory"):
+        wanted = {"name": mostly(random, topic.name, client.name("none")), "partitions": [0, 5]}
+        client.call(ApiKey.ALTER_REPLICA_LOG_DIRS, dirs=[{"path": path, "topics": [wanted]}])
+
+
 FAMILY = Family(
     "cluster",
-    [versions, coordinators, brokers, features],
+    [versions, coordinators, brokers, features, missing_features],
     [
         *(ApiKey.API_VERSIONS, ApiKey.FIND_COORDINATOR, ApiKey.DESCRIBE_CLUSTER),
         *(ApiKey.DESCRIBE_QUORUM, ApiKey.UPDATE_FEATURES, ApiKey.UNREGISTER_BROKER),
+        *(ApiKey.ALTER_REPLICA_LOG_DIRS, ApiKey.UNREGISTER_CONTROLLER, *DELEGATION_TOKENS),
     ],
-    seeds=80,
+    seeds=100,
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from partitions.wire import ApiKey
-from tests.interop.comparison.client import Client, Topic
+from tests.interop.comparison.client import Client, Topic, errors
 from tests.interop.comparison.families.choices import LONG_MS, coin, mostly
 from tests.interop.comparison.families.groups import committed_offsets as offsets
 from tests.interop.comparison.families.groups import share_groups
@@ -144,9 +144,9 @@ def internal_topics(random: Random, client: Client) -> None:
         until=lambda response: response.active_tasks,
         **joins,
     )
-    client.call(ApiKey.METADATA, topics=[{"name": changelog}])
-    client.call(ApiKey.METADATA, topics=[{"name": repartition}])
-    client.call(ApiKey.STREAMS_GROUP_DESCRIBE, group_ids=[group])
+    for name in (changelog, repartition):  # quorate shows them when they have leaders
+        client.call(ApiKey.METADATA, until=lambda found: not errors(found), topics=[{"name": name}])
+    client.call(ApiKey.STREAMS_GROUP_DESCRIBE, group_ids=[group], include_topology_description=True)
 
 
 def other_kinds(random: Random, client: Client) -> None:
