@@ -21,7 +21,9 @@ OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
 QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
 DENIED, UNSUPPORTED = "denied", "unsupported"
 """Why something could not be checked."""
-OUT_OF_SERVICE = "damaged (its log says so), or lost with a former directory"
+OUT_OF_SERVICE = (
+    "damaged or out of reach (its log says which, and the cure), or lost with a former directory"
+)
 
 
 def verdict(summary: Mapping[str, Any]) -> str:

@@ -98,8 +98,8 @@ def test_a_copy_that_a_living_broker_has_given_up_is_that_broker_s() -> None:
         part.offline_replicas = [3]
     view = replace(WELL, topics=(damaged,))
     assert summarize(asked(view, view, view))["reasons"] == [
-        "broker 3 at host:9003: 2 replicas out of service: damaged (its log says so), or lost with "
-        "a former directory",
+        "broker 3 at host:9003: 2 replicas out of service: damaged or out of reach (its log says "
+        "which, and the cure), or lost with a former directory",
         "2 partitions without all replicas",
     ]
     assert len(summarize(asked(view, view, REFUSED))["reasons"]) == 2, "it is away, that is all"
