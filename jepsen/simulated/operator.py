@@ -426,6 +426,8 @@ class _Operators:
         own = dict.fromkeys(map(str, cluster.brokers), dict.fromkeys([*BROKER_CHOICES, DRAIN]))
         await self._set(client, "", dict.fromkeys(BROKER_CHOICES))
         await configs.alter(client, configs.ResourceType.BROKER, own)
+        any_number = {name: {"min.insync.replicas": None} for name in (TOPIC, *self._own())}
+        await configs.alter(client, configs.ResourceType.TOPIC, any_number)
         due_us = cluster.reactor.now_us() + TIDY_US
         while await self._reassign(client, self._refills()) or self._moving():
             if cluster.reactor.now_us() > due_us:
