@@ -52,7 +52,7 @@ SETTINGS: Final = {
 }
 DRAIN: Final = "broker.drain.enable"
 LEADER_RATE: Final = "leader.replication.throttled.rate"
-RATES: Final = ("2000", "20000", "200000")
+RATES: Final = ("500", "20000", "200000")
 BROKER_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     LEADER_RATE: RATES,
     "follower.replication.throttled.rate": RATES,
@@ -212,6 +212,9 @@ class _Operators:
             place: random.sample(self._usable, random.randint(self._least, len(self._usable)))
             for place in random.sample(list(partitions), min(len(partitions), random.randint(1, 2)))
         }
+        if random.random() < 0.7:  # a new replica is to lead, which it cannot while it is copied
+            for place, nodes in plan.items():
+                nodes.sort(key=_nodes(partitions[place]).__contains__)
         moves = {at: nodes for at, nodes in plan.items() if tuple(nodes) != _nodes(partitions[at])}
         return await self._reassign(client, moves)
 
