@@ -125,7 +125,7 @@ HARMLESS: Mapping[str, tuple[Row, ...]] = {
         Row("remote.log.storage.manager.class.name", STRING, None),
         Row("remote.log.storage.manager.class.path", STRING, None),
     ),
-    "a broker has one directory, `log.dirs`, for everything; `broker.drain.enable` empties it": (
+    "a broker has one directory, `log.dirs`, for everything; `broker decommission` empties it": (
         Row("cordoned.log.dirs", LIST, "", dynamic=True),
         Row("metadata.log.dir", STRING, None),
         Row("replica.alter.log.dirs.io.max.bytes.per.second", LONG, MAX, dynamic=True),
