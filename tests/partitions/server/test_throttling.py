@@ -18,7 +18,7 @@ from tests.partitions.api.ordinary import EVERY_VERSION, IDS, broker, complete, 
 from tests.partitions.api.requests import batch, fetch, produce
 
 EVERYBODY = QuotaEntity(client_id="")
-UNTOLD = {17, 27, 36, 55}
+UNTOLD = {17, 27, 36, 55, 83, 84, 85, 86, 87}
 """APIs without throttle_time_ms."""
 TOLD_SINCE = {2: 2, 3: 3, 8: 3, 9: 3, 10: 1, 11: 2, 12: 1, 13: 1, 14: 1, 15: 1, 16: 1, 18: 1}
 """The first version with throttle_time_ms, where it is not the first one served."""
