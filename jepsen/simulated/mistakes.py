@@ -24,7 +24,7 @@ from partitions.testing.copies import Violation
 from partitions.testing.network import US
 from raftlog.core import Node
 from raftlog.disk.properties import Properties, read_properties, write_properties
-from raftlog.errors import DiskFailed, Misconfigured
+from raftlog.errors import RaftError
 from raftlog.types import ReplicaId
 
 COPY: Final = "clone:copy"
@@ -170,7 +170,7 @@ class FileModes(Mistake):
             broker.disk.forbidden.update(paths)
             try:
                 broker.start()
-            except (OSError, DiskFailed, Misconfigured) as error:
+            except (OSError, RaftError) as error:
                 if DENIED not in str(error):
                     raise
                 _kill(broker)
