@@ -135,7 +135,7 @@ def test_librdkafka_changes_a_topic(shared_cluster: Cluster) -> None:
     for refused, said in (
         ((op.SET, "max.message.byte", "1"), "Did you mean max.message.bytes"),
         ((op.SET, "max.message.bytes", "-1"), "not a whole number"),
-        ((op.SUBTRACT, "cleanup.policy", "delete"), "cleanup.policy"),
+        ((op.APPEND, "cleanup.policy", "shred"), "cleanup.policy"),
         ((op.APPEND, "retention.ms", "5"), "not a list"),
     ):
         with pytest.raises(KafkaException, match=said) as caught:
