@@ -89,7 +89,7 @@ class RemoteWouldBlock(WouldBlock):
     def __init__(
         self, reader: RemoteReader, wanted: Sequence[tuple[RemoteSegment, int]], held: list[Piece]
     ) -> None:
-        super().__init__(self._begin)
+        super().__init__(lambda callback, urgent: None)  # A bound method would make a cycle.
         self.is_overdue = False
         """A response should wait for it: its consumer asks too seldom to find it cached."""
         self.awaits_turn = False
@@ -99,7 +99,10 @@ class RemoteWouldBlock(WouldBlock):
         self._reader = reader
         self._wait: Wait | None = None
 
-    def _begin(self, callback: ReadDone, urgent: bool) -> None:
+    def wait(self, callback: ReadDone, *, urgent: bool = False) -> None:
+        """Callers keep this error to cancel the wait, so it lets go of the frames that it has
+        passed through: they have a view of the connection's buffer."""
+        self.__traceback__ = None
         if self.awaits_turn:
             self._callback = callback
             self._reader.streams.wait(self.wanted[0][0].prefix, callback)
