@@ -105,7 +105,7 @@ def python(build: str, *arguments: str, code: int = 0) -> str:
     done = subprocess.run(
         command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False
     )
-    assert done.returncode == code, done.stderr
+    assert done.returncode == code, done.stdout[-5000:] + done.stderr
     return done.stdout
 
 

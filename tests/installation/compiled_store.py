@@ -85,6 +85,8 @@ PLAIN_ONLY = (
     "restored_sessions_go_on",
     "the_session_least_recently_used",
     "compaction_goes_in_small_steps",
+    "a_write_whose_response_fails",
+    "a_fault_in_an_apply_is_fatal",
 )
 """Tests that depend on replacing a method or a constant of a compiled module."""
 

@@ -91,7 +91,7 @@ def test_a_fault_in_a_check_of_rights_or_a_login_denies(monkeypatch: Any) -> Non
         watch = store.call(token, "Watch").request(create_request={"key": b"alice/a"})
         assert (watch.status, watch.responses) == (FAILED, [])
         answers = client.send("read", [list(Range(b"alice/a")), 0])
-        store.run_until(lambda: client.closed)
+        store.run_until(lambda: bool(client.closed))
         assert answers == []
         refusal = store.request(b"", "Authenticate", name="alice", password="alice")
         assert "could not be checked" in refusal
@@ -121,7 +121,7 @@ def test_a_fault_in_the_stores_own_protocol_closes_the_connection(
         patch.setattr(owner, name, bug)
         answers = client.send(operation, arguments)
         store.do(1, Put(b"a", b"1"))
-        store.run_until(lambda: client.closed)
+        store.run_until(lambda: bool(client.closed))
     assert (answers, len(seen)) == ([], 1)
 
 

@@ -205,7 +205,8 @@ async def transaction(teller):
     await teller.ask(wire.add_offsets_to_txn.AddOffsetsToTxnRequest(group_id=teller.name, **who))
     m = wire.txn_offset_commit
     part = m.TxnOffsetCommitRequestPartition(committed_offset=1, committed_metadata="noted")
-    topics = [m.TxnOffsetCommitRequestTopic(name=TOPIC, partitions=[part])]
+    topic_id = _topic_id(teller)
+    topics = [m.TxnOffsetCommitRequestTopic(name=TOPIC, topic_id=topic_id, partitions=[part])]
     await teller.ask(m.TxnOffsetCommitRequest(group_id=teller.name, topics=topics, **who))
     await teller.ask(wire.end_txn.EndTxnRequest(committed=True, **who))
 
