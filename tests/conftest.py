@@ -92,7 +92,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         Path(SHARED, "levels.json").write_text(json.dumps(Counter(map(level_of, items))))
 
 
-LONG = ("test_jepsen.py", "test_former_directories.py", "test_mutants.py", "test_bounds.py")
+LONG = (
+    *("test_jepsen.py", "test_former_directories.py", "test_mutants.py", "test_bounds.py"),
+    "test_operate.py",
+)
 """Modules that begin first: at the end, the other processes would wait for one of them."""
 
 
