@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.input.addresses import AddressText
+from cli.servers.web import extras
+from cli.servers.web.options import Listener, listener_options
 from cli.shared_options import Address, Target, output_option, registry_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout, note
-from cli.web import extras
-from cli.web.options import Listener, listener_options
 
 if TYPE_CHECKING:
-    from cli.web.logins import Logins
+    from cli.servers.web.logins import Logins
 
 PORT = 8080
 ADMIN_PORT = 9644
@@ -53,12 +53,12 @@ def console(
     import trio
 
     from cli import logs
-    from cli.console import app, guards, metrics
-    from cli.console.site import Site
     from cli.dev.remote_control import RemoteControl
+    from cli.servers.console import app, guards, metrics
+    from cli.servers.console.site import Site
+    from cli.servers.web import running, server
+    from cli.servers.web.logins import Logins
     from cli.terminal import progress
-    from cli.web import running, server
-    from cli.web.logins import Logins
     from raftlog.host.faults import keep_running
 
     logins = Logins(target)

@@ -19,9 +19,9 @@ from cli.exits import CommandFailed, ExitCode
 from cli.input import destination
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
+from cli.servers.web import extras
 from cli.shared_options import DEFAULT_BOOTSTRAP, Address, output_option
 from cli.terminal.output import echo, emit_json, note
-from cli.web import extras
 from metadata.input.text import is_utf8, shell_word
 
 if TYPE_CHECKING:
@@ -155,7 +155,7 @@ def dev(
 
     registry = registry or registry_port is not None
     if registry:
-        from cli.registry.extra import require
+        from cli.servers.registry.extra import require
 
         require()
     if console_port is not None:

@@ -35,7 +35,7 @@ _UNSET: Final = (
 
 @dataclass
 class Service:
-    """A command with the options of `cli.web.options`. Its port is open until `close`."""
+    """A command with the options of `cli.servers.web.options`. Its port is open until `close`."""
 
     name: str
     """The field of its address in the ready file, and the name of its log."""

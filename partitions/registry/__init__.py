@@ -2,7 +2,7 @@
 
 Any number of instances serve at once, and none of them is a leader. Each has all schemas in memory.
 The logic is coroutines over `partitions.client`, so it also runs against simulated brokers; HTTP is
-in `cli.registry`.
+in `cli.servers.registry`.
 
 Rules:
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.cli.console.process import get, serving
+from tests.cli.servers.console.process import get, serving
 
 PAGES = {
     "/": r"(?s)The broker serves.*Plots need the metrics.*Controller",

@@ -1,7 +1,8 @@
 """`quorate registry`: the schema registry.
 
-Only its options and its first line of output are here. `cli.registry` has the process and the REST
-API, and is imported when it starts: the other commands work without the registry's libraries.
+Only its options and its first line of output are here. `cli.servers.registry` has the process and
+the REST API, and is imported when it starts: the other commands work without the registry's
+libraries.
 """
 
 from __future__ import annotations
@@ -11,9 +12,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cli.servers.web.options import Listener, listener_options
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout
-from cli.web.options import Listener, listener_options
 
 if TYPE_CHECKING:
     from partitions.registry.state import State
@@ -50,12 +51,12 @@ def serve(
     If its client settings have a login, that is the registry's own. Its users then log in with
     their Kafka names and passwords, and the access rules of a subject's topic apply to them.
     """
-    from cli.registry.extra import require
+    from cli.servers.registry.extra import require
 
     require()
-    from cli.registry import serving
-    from cli.web import running
-    from cli.web.logins import Logins
+    from cli.servers.registry import serving
+    from cli.servers.web import running
+    from cli.servers.web.logins import Logins
 
     logins = Logins(target)
     with running.listening(listener, has_login=logins.required) as port:

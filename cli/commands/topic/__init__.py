@@ -190,7 +190,7 @@ def _delays_of_uploads(rows: list[dict[str, Any]]) -> list[str]:
 
 
 def _with_tiers(row: dict[str, Any]) -> dict[str, Any]:
-    from cli.console.words import size
+    from cli.servers.console.words import size
 
     tiers = row.get("tiers") or {}
     row = row | {

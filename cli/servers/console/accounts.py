@@ -1,0 +1,119 @@
+"""What the tabs of one user share: connections to the brokers, and their recent answers."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Coroutine, Sequence
+from typing import Any, Final, TypeVar
+from weakref import WeakSet
+
+import trio
+
+from cli.kafka.survey import ASK_S, View
+from cli.servers.console.cache import Cache
+from cli.servers.console.elections import Elections
+from cli.servers.console.health import Watch
+from cli.servers.web.logins import User
+from cli.shared_options import Target, step_s
+from partitions import wire
+from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, Retry
+
+T = TypeVar("T")
+R = TypeVar("R", bound=wire.Response)
+PAGE_RETRY: Final = Retry(0.3)
+"""A page rather says what is missing: it asks again soon."""
+
+
+class Account:
+    """Pages and actions have a client each, because a change may keep its connection for long."""
+
+    def __init__(
+        self, user: User, target: Target, nursery: trio.Nursery, patience_s: float
+    ) -> None:
+        self.user, self._target = user, target
+        self._network = _Avoiding(user.network)
+        self.reader, self.writer = self.new_client(PAGE_RETRY), self.new_client()
+        self.cache = Cache(nursery, user.network.now_s)
+        limit_s = step_s(ASK_S, target.timeout_s)
+        asking = Client(user.network, target.bootstrap, timeout_s=limit_s, retry=NO_RETRY)
+        self.watch = Watch(asking, nursery, self._answered, patience_s)
+        self.elections = Elections()
+        self.used_s = user.network.now_s()
+
+    def new_client(self, retry: Retry | None = None) -> Client:
+        """A client that fails at once for brokers that are known to be down."""
+        target = self._target
+        return Client(self._network, target.bootstrap, timeout_s=target.timeout_s, retry=retry)
+
+    def forget(self) -> None:
+        """Ask the brokers again for everything."""
+        self.cache.clear()
+        self.watch.expire()
+
+    def close(self) -> None:
+        """Close its connections."""
+        for client in (self.reader, self.writer, self.watch.client):
+            client.close()
+
+    def _answered(self, address: Address, answer: View | ClientError) -> None:
+        is_down = isinstance(answer, ClientError) and answer.failure is not Failure.ERROR_CODE
+        if is_down != (address in self._network.down):
+            self.cache.clear()
+        self._network.down.pop(address, None)
+        if isinstance(answer, ClientError) and is_down:
+            self._network.avoid(address, answer.reason)
+            if answer.failure is Failure.SETTINGS:  # perhaps the password has changed
+                self.user.checked_s = -math.inf
+
+
+class _Avoiding:
+    """Implements `Network`, without connections to the brokers that are down."""
+
+    def __init__(self, inner: Network) -> None:
+        self._inner = inner
+        self.down: dict[Address, str] = {}
+        self._connections = WeakSet[_Connection]()
+
+    def avoid(self, address: Address, reason: str) -> None:
+        self.down[address] = reason
+        for connection in list(self._connections):
+            if connection.address == address:
+                connection.close()
+
+    def connection(self, address: Address) -> _Connection:
+        connection = _Connection(self._inner, address, self.down)
+        self._connections.add(connection)
+        return connection
+
+    def now_s(self) -> float:
+        return self._inner.now_s()
+
+    def wall_ms(self) -> int:
+        return self._inner.wall_ms()
+
+    async def sleep(self, seconds: float) -> None:
+        await self._inner.sleep(seconds)
+
+    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+        return await self._inner.gather(works)
+
+
+class _Connection:
+    def __init__(self, network: Network, address: Address, down: dict[Address, str]) -> None:
+        self.address, self._down = address, down
+        self._inner = network.connection(address)
+
+    @property
+    def is_closed(self) -> bool:
+        return self._inner.is_closed
+
+    async def open(self, timeout_s: float) -> None:
+        if self.address in self._down:
+            raise ConnectionError(self._down[self.address])
+        await self._inner.open(timeout_s)
+
+    def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
+        return self._inner.request(request, version, timeout_s)
+
+    def close(self) -> None:
+        self._inner.close()

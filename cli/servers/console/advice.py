@@ -1,0 +1,78 @@
+"""Says in a sentence whether the cluster is healthy, and which command helps if it is not; pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cli.kafka.connecting import told
+from cli.kafka.health import DEGRADED, OK, UNAVAILABLE
+from cli.servers.console.health import DOWN, Health
+from cli.servers.console.words import counted, sentence
+from metadata.input.text import shell_word
+
+TITLES = {OK: "Healthy", DEGRADED: "Degraded", UNAVAILABLE: "Partly unavailable", DOWN: "Down"}
+
+
+@dataclass(frozen=True)
+class Status:
+    """What every page says about the cluster."""
+
+    verdict: str
+    title: str
+    sentence: str
+    advice: str = ""
+    command: str = ""
+    reasons: tuple[str, ...] = ()
+    """All that `quorate cluster status` would list."""
+
+
+def status(health: Health, servers: str) -> Status:
+    """`servers` is the value of `--bootstrap`."""
+    text, advice, command = _worst(health)
+    reasons = health.summary.get("reasons") or [f"{a}: {told(e)}" for a, e in health.errors.items()]
+    verdict = health.verdict
+    if health.slow and verdict == OK:
+        verdict, text = DEGRADED, f"Waiting for a response from {', '.join(map(str, health.slow))}."
+    if command.startswith("quorate cluster"):
+        command += f" -b {shell_word(servers)}"
+    warnings = [f"warning: {each}" for each in health.summary.get("warnings", ())]
+    listed = tuple(map(sentence, [*([] if health.verdict == OK else reasons), *warnings]))
+    return Status(verdict, TITLES[verdict], text, advice, command, listed)
+
+
+def _worst(health: Health) -> tuple[str, str, str]:
+    """The sentence, the advice and the command."""
+    summary = health.summary
+    if not summary:
+        advice = "Start the brokers, or check the address and the settings of TLS:"
+        return "No broker responds.", advice, "quorate cluster status"
+    if health.verdict == OK:
+        up = len(summary["brokers"])
+        serve = "The broker serves" if up == 1 else f"All {up} brokers serve"
+        return f"{serve}, and every partition has a leader and all its replicas.", "", ""
+    down = [row["id"] for row in summary["brokers"] if row["reason"] and row["id"] is not None]
+    effect = _effect(health)
+    if not down:
+        text = sentence(f"{summary['reasons'][0]}; {effect}")
+        return text, "If this does not pass, look at the details:", "quorate cluster status"
+    who = f"Broker {down[0]} is" if len(down) == 1 else f"Brokers {_listed(down)} are"
+    them = "it" if len(down) == 1 else "them"
+    if not health.is_quorate:
+        return f"{who} down; {effect}.", f"Start {them} again, and check:", "quorate cluster status"
+    advice = f"Start {them} again, with {'its' if len(down) == 1 else 'their'} own settings:"
+    return f"{who} down; {effect}.", advice, "quorate broker start --config broker.toml"
+
+
+def _effect(health: Health) -> str:
+    summary = health.summary
+    if health.verdict == DEGRADED:
+        return "everything can still be read and written"
+    if summary["leaderless"]:
+        return f"{counted(len(summary['leaderless']), 'partition')} cannot be read or written"
+    if summary["controller"] is None:
+        return "without a controller, nothing can be created or changed"
+    return "the store has no leader"
+
+
+def _listed(numbers: list[int]) -> str:
+    return f"{', '.join(map(str, numbers[:-1]))} and {numbers[-1]}"

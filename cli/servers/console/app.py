@@ -1,0 +1,216 @@
+"""The ASGI application: the path of every request, from its session to its response."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from http import HTTPStatus
+from typing import Final
+
+import click
+from starlette import routing
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import RedirectResponse, Response
+from starlette.staticfiles import StaticFiles
+from starlette.types import Message, Receive, Scope, Send
+
+from cli.exits import ExitCode
+from cli.kafka.connecting import told
+from cli.servers.console import guards, login, views
+from cli.servers.console.health import DOWN
+from cli.servers.console.rendering import FOLDER, Templates, as_json
+from cli.servers.console.routes import Data, Done, Refused, Route, Routes, name_in, url
+from cli.servers.console.sessions import Session
+from cli.servers.console.site import Site
+from cli.servers.console.visit import Visit
+from cli.servers.console.words import sentence
+from cli.servers.web.logins import LoginRefused
+from partitions.client import ClientError, Failure
+from partitions.errors import ErrorCode
+
+LIVE: Final = "x-live"
+"""The header of a page that updates itself."""
+_MISSING: Final = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.GROUP_ID_NOT_FOUND,
+    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
+    ErrorCode.RESOURCE_NOT_FOUND,
+)
+_TITLES: Final = {
+    403: "Not allowed",
+    404: "Not found",
+    501: "Not in this cluster",
+    503: "Not available now",
+}
+
+
+class Console:
+    """Serves the views of a site."""
+
+    def __init__(self, site: Site, subjects: Sequence[Routes] = views.ALL) -> None:
+        self._site = site
+        routes = [route for subject in (login.routes, *subjects) for route in subject.all]
+        self._templates = Templates({route.path for route in routes})
+        routes.append(Route("/{rest:path}", _nothing, when_down=True))
+        self._router = routing.Router(
+            [
+                routing.Mount("/static", StaticFiles(directory=FOLDER / "static")),
+                *(
+                    routing.Route(r.path, partial(self._serve, r), methods=[r.method])
+                    for r in routes
+                ),
+            ],
+            redirect_slashes=False,
+        )
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Give every response the headers that protect it."""
+        kept = b"no-cache" if scope["path"].startswith("/static/") else b"no-store"
+
+        async def protected(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                message["headers"] = [
+                    *message["headers"],
+                    *guards.HEADERS,
+                    (b"cache-control", kept),
+                ]
+            await send(message)
+
+        try:
+            await self._router(scope, receive, protected)
+        except HTTPException as error:  # of a static file
+            await Response(error.detail, error.status_code)(scope, receive, protected)
+
+    async def _serve(self, route: Route, request: Request) -> Response:
+        site = self._site
+        visit = Visit(site, site.session(site.logins.anonymous), request.query_params)
+        try:
+            guards.check_origin(request)
+            form = await guards.form_of(request) if route.method == "POST" else None
+            session = await self._session(request, route)
+            visit = Visit(site, session, request.query_params, form)
+            names = {name: name_in(text) for name, text in request.path_params.items()}
+            guards.check_names(names)
+            if form is not None:
+                guards.check_action(route, visit, form, names)
+            response = self._response(request, visit, route, await _called(route, visit, names))
+        except LoginRefused as error:
+            return self._to_login(request, str(error))
+        except (Refused, ClientError, click.ClickException) as error:
+            status, text = _explained(error)
+            title = _TITLES.get(status, "That did not work")
+            data = {"error": text, "status": status, "title": title}
+            if isinstance(error, Refused) and error.page is not None:
+                return self._page(request, visit, route.template, {**error.page, **data}, status)
+            return self._page(request, visit, "error.html", data, status)
+        self._keep(request, visit.session, response)
+        return response
+
+    # --- sessions
+
+    async def _session(self, request: Request, route: Route) -> Session:
+        """Raises LoginRefused. Programs send their credentials with each request."""
+        site, logins = self._site, self._site.logins
+        if route.is_public:
+            return site.session(logins.anonymous)
+        session = site.sessions.find(request.cookies.get(_cookie(request), ""), site.now_s())
+        if session is None:
+            return site.session(await logins.of_header(request.headers.get("authorization")))
+        await logins.check(session.user)
+        if LIVE not in request.headers:
+            session.used_s = site.now_s()
+        return session
+
+    def _keep(self, request: Request, session: Session, response: Response) -> None:
+        is_login = session.token != self._site.token
+        if not session.cookie and (is_login or session.state):
+            self._site.sessions.keep(session)
+            is_tls = request.scope["scheme"] == "https"
+            response.set_cookie(_cookie(request), session.cookie, secure=is_tls, httponly=True)
+
+    def _to_login(self, request: Request, reason: str) -> Response:
+        if _wants_json(request) or request.method == "POST" or LIVE in request.headers:
+            return _json({"error": reason, "status": 401}, 401)
+        query = request.scope["query_string"].decode("latin-1")
+        back = request.scope["path"] + (f"?{query}" if query else "")
+        return RedirectResponse(url("/login", next=None if back == "/" else back), 303)
+
+    # --- responses
+
+    def _response(
+        self, request: Request, visit: Visit, route: Route, result: Data | Done | Response
+    ) -> Response:
+        if isinstance(result, Response):
+            return result
+        if not isinstance(result, Done):
+            return self._page(request, visit, route.template, result)
+        if _wants_json(request):
+            return _json(result._asdict())
+        return RedirectResponse(result.location, HTTPStatus.SEE_OTHER)
+
+    def _page(
+        self, request: Request, visit: Visit, template: str, data: Data, status: int = 200
+    ) -> Response:
+        if _wants_json(request):
+            return _json(data, status)
+        page = self._templates.html(template, data, visit, request.scope["path"])
+        return Response(page, status, media_type="text/html")
+
+
+async def _called(route: Route, visit: Visit, names: dict[str, str]) -> Data | Done | Response:
+    if route.is_public:
+        return await route.view(visit, **names)
+    if (await visit.health()).verdict == DOWN:
+        await visit.site.logins.check(visit.user)
+        if not route.when_down:
+            raise Refused("No broker responds.", 503)
+    try:
+        return await route.view(visit, **names)
+    finally:
+        if route.method == "POST" and visit.user in visit.site.accounts:
+            visit.account.forget()
+
+
+async def _nothing(visit: Visit, rest: str) -> Data:
+    raise Refused("There is no page at this address.", 404)
+
+
+def _cookie(request: Request) -> str:
+    """Its name. Browsers send the cookies of a host to all its ports."""
+    return f"quorate-{request.scope['server'][1]}"
+
+
+def _wants_json(request: Request) -> bool:
+    accepted = request.headers.get("accept", "")
+    return request.query_params.get("format") == "json" or accepted.startswith("application/json")
+
+
+def _json(data: Data, status: int = 200) -> Response:
+    return Response(as_json(data), status, media_type="application/json")
+
+
+def _explained(error: Refused | ClientError | click.ClickException) -> tuple[int, str]:
+    """The status and the sentence."""
+    if isinstance(error, Refused):
+        return error.status, str(error)
+    cause = error if isinstance(error, ClientError) else error.__cause__
+    if isinstance(cause, ClientError):
+        where = f" ({cause.address})" if cause.address and _status(cause) == 503 else ""
+        still = "; it may still be applied" if cause.unknown else ""
+        return _status(cause), sentence(f"{told(cause)}{where}{still}")
+    assert isinstance(error, click.ClickException)
+    is_down = error.exit_code in (ExitCode.UNREACHABLE, ExitCode.TIMED_OUT)
+    status = 403 if "AUTHORIZATION_FAILED]" in error.message else 400
+    return 503 if is_down else status, sentence(error.message)
+
+
+def _status(error: ClientError) -> int:
+    if error.code in _MISSING:
+        return 404
+    if error.failure is not Failure.ERROR_CODE or error.retriable:
+        return 503
+    if error.code.name.endswith("AUTHORIZATION_FAILED"):
+        return 403
+    return 501 if error.code is ErrorCode.UNSUPPORTED_VERSION else 400

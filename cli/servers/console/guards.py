@@ -1,0 +1,71 @@
+"""What a request has to pass before its view is called, and the headers of every response."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from typing import Final
+from urllib.parse import parse_qsl
+
+from starlette.datastructures import QueryParams
+from starlette.requests import Request
+
+from cli.servers.console.routes import Refused, Route
+from cli.servers.console.visit import Visit
+
+BODY_BYTES_MAX: Final = 4 * 1024 * 1024
+FIELDS_MAX: Final = 20_000
+NAME_BYTES_MAX: Final = 32_767
+"""Kafka's protocol has no longer ones."""
+POLICY: Final = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+)
+HEADERS: Final = [
+    (b"content-security-policy", POLICY.encode()),
+    (b"x-content-type-options", b"nosniff"),
+    (b"referrer-policy", b"same-origin"),
+    (b"cross-origin-opener-policy", b"same-origin"),
+    (b"cross-origin-resource-policy", b"same-origin"),
+]
+
+
+def check_origin(request: Request) -> None:
+    """A foreign page may link to ours, and nothing else. Another port is foreign too."""
+    headers = request.headers
+    site, origin = headers.get("sec-fetch-site"), headers.get("origin")
+    if site is None:  # no browser, or HTTP beyond loopback
+        is_own = origin is None or origin.partition("://")[2] == headers.get("host")
+    else:
+        is_own = site in ("same-origin", "none")
+    is_link = request.method != "POST" and headers.get("sec-fetch-dest") == "document"
+    if not is_own and not is_link:
+        raise Refused("This request comes from another site, so it is refused.", 403)
+
+
+async def form_of(request: Request) -> QueryParams:
+    """The fields of an action."""
+    text = (await request.body()).decode(errors="replace")
+    try:
+        return QueryParams(parse_qsl(text, keep_blank_values=True, max_num_fields=FIELDS_MAX))
+    except ValueError:
+        raise Refused(f"A form may have {FIELDS_MAX:,} fields.", 413) from None
+
+
+def check_names(names: Mapping[str, str]) -> None:
+    """The parameters of a path."""
+    if any(len(name.encode()) > NAME_BYTES_MAX for name in names.values()):
+        raise Refused(f"A name may have {NAME_BYTES_MAX:,} bytes.", 414)
+
+
+def check_action(route: Route, visit: Visit, form: QueryParams, names: Mapping[str, str]) -> None:
+    """The token, `--read-only`, and the name of what is destroyed."""
+    if not hmac.compare_digest(form.get("token", "").encode(), visit.session.token.encode()):
+        raise Refused("This form is out of date, or not from this console. Reload the page.", 403)
+    if route.changes and visit.read_only:
+        raise Refused("This console is read-only.", 403)
+    if route.confirm:
+        name = names[route.confirm] if route.confirm in names else visit.text(route.confirm)
+        # Nobody sees a space at a name's end, or can type a tab, and browsers change line ends.
+        if form.get("confirm", "\0").split() != name.split():
+            raise Refused(f"Nothing was changed. To confirm, type “{name}”.")

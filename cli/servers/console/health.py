@@ -1,0 +1,178 @@
+"""The health of the cluster as one user may see it, from a connection to each broker.
+
+Each broker is asked by a task of its own, and a page waits only a moment for these. So a broker
+that hangs delays no page: its last answer counts, until the time limit says that it is down.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+import trio
+
+from cli.kafka import cluster_description, health, survey
+from cli.kafka.survey import View
+from cli.servers.console.cache import FRESH_S
+from metadata.cluster.access_rules import Operation
+from partitions import wire
+from partitions.client import Address, Client, ClientError, Failure
+from partitions.errors import ErrorCode
+
+PATIENCE_S: Final = 0.5
+SLOW_S: Final = 1.5
+"""After this time without a response, pages say for whom they wait."""
+ADDRESSES_MAX: Final = 1000
+DOWN: Final = "down"
+"""The verdict when no broker responds; `cli.kafka.health` has the others."""
+
+
+@dataclass(frozen=True)
+class Health:
+    """What the brokers have last said."""
+
+    verdict: str
+    summary: dict[str, Any]
+    """As `quorate cluster status` has it; empty while no broker responds."""
+    views: tuple[View, ...]
+    errors: dict[Address, ClientError]
+    addresses: dict[int, Address]
+    """Also of the brokers that are missed."""
+    rights: frozenset[Operation]
+    """What the user may do with the cluster itself."""
+    slow: tuple[Address, ...] = ()
+
+    @property
+    def is_quorate(self) -> bool:
+        """False for Apache Kafka."""
+        return any(map(health.is_quorate, self.views))
+
+
+@dataclass
+class _Probe:
+    answer: View | ClientError | None = None
+    is_running: bool = False
+    began_s: float = -math.inf
+    ended_s: float = -math.inf
+    is_greeted: bool = False
+    """The broker has responded since `began_s`."""
+    was_quick: bool = True
+
+
+@dataclass
+class Watch:
+    """Asks the brokers when a page wants to know."""
+
+    client: Client
+    """One that does not retry."""
+    nursery: trio.Nursery
+    on_answer: Callable[[Address, View | ClientError], None]
+    patience_s: float = PATIENCE_S
+    _probes: dict[Address, _Probe] = field(default_factory=dict)
+    _addresses: dict[int, Address] = field(default_factory=dict)
+    _rights: frozenset[Operation] = frozenset()
+    _changed: trio.Event = field(default_factory=trio.Event)
+    _health: Health | None = None
+
+    async def health(self, max_age_s: float = FRESH_S) -> Health:
+        """Ask the brokers whose answers are older than this."""
+        now_s = self.client.network.now_s
+        stale_s, deadline = now_s() - max_age_s, trio.current_time() + self.patience_s
+        while True:
+            self._start(stale_s)
+            running = [each for each in self._probes.values() if each.is_running]
+            is_unknown = not self._views() and any(each.answer is None for each in running)
+            is_worth = any(p.was_quick and now_s() < p.began_s + self.patience_s for p in running)
+            if not is_unknown and not (is_worth and trio.current_time() < deadline):
+                break
+            with trio.move_on_at(math.inf if is_unknown else deadline):
+                await self._changed.wait()
+        self._health = self._health or self._judge()
+        return replace(self._health, slow=tuple(self._slow()))
+
+    def expire(self) -> None:
+        """Something has changed."""
+        for probe in self._probes.values():
+            probe.ended_s = -math.inf
+
+    def _views(self) -> dict[Address, View]:
+        return {at: p.answer for at, p in self._probes.items() if isinstance(p.answer, View)}
+
+    def _slow(self) -> Iterator[Address]:
+        since_s = self.client.network.now_s() - SLOW_S
+        for address, probe in self._probes.items():
+            is_silent = probe.is_running and not probe.is_greeted and probe.began_s < since_s
+            if is_silent and not isinstance(probe.answer, ClientError):
+                yield address
+
+    def _start(self, stale_s: float) -> None:
+        wanted = dict.fromkeys([*self.client.routes.bootstrap, *self._addresses.values()])
+        for address in self._probes.keys() - wanted:
+            del self._probes[address]
+        for address in list(wanted)[:ADDRESSES_MAX]:
+            probe = self._probes.setdefault(address, _Probe())
+            if not probe.is_running and probe.ended_s < stale_s:
+                probe.is_running, probe.is_greeted = True, False
+                probe.began_s = self.client.network.now_s()
+                self.nursery.start_soon(self._ask, address, probe)
+
+    async def _ask(self, address: Address, probe: _Probe) -> None:
+        try:
+            probe.answer = await self._view(address, probe)
+            self._addresses |= probe.answer.brokers
+        except ClientError as error:
+            probe.answer = error
+        except Exception as error:  # an answer that makes no sense must not end the process
+            reason = f"its response cannot be used: {error!r}"
+            probe.answer = ClientError(reason, Failure.NO_RESPONSE, address=address)
+        probe.is_running, probe.ended_s = False, self.client.network.now_s()
+        probe.was_quick = probe.ended_s - probe.began_s < self.patience_s
+        self.on_answer(address, probe.answer)
+        self._health = None
+        self._changed.set()
+        self._changed = trio.Event()
+
+    async def _view(self, address: Address, probe: _Probe) -> View:
+        rights = self._rights = await _rights(self.client, address)
+        probe.is_greeted = True
+        if Operation.DESCRIBE in rights:
+            return await survey.view_of(self.client, address)
+        # The other questions would only be refused, and fill the audit log.
+        answer = await cluster_description.metadata(self.client, address)
+        listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
+        levels = await cluster_description.levels(self.client, address)
+        topics = tuple(answer.topics)
+        return View(answer.cluster_id, None, listed, topics, None, levels=levels, is_denied=True)
+
+    def _judge(self) -> Health:
+        views, probes = self._views(), self._probes.items()
+        errors = {at: p.answer for at, p in probes if isinstance(p.answer, ClientError)}
+        verdict, summary = DOWN, {}
+        if views:
+            listed = {address for view in views.values() for address in view.brokers.values()}
+            # A broker that is not listed any more is missed by its id, or has been removed.
+            summary = health.summarize({**views, **{a: errors[a] for a in errors.keys() & listed}})
+            verdict = health.verdict(summary)
+            ids = {row["id"] for row in summary["brokers"]}
+            self._addresses = {node: at for node, at in self._addresses.items() if node in ids}
+        return Health(
+            verdict, summary, tuple(views.values()), errors, dict(self._addresses), self._rights
+        )
+
+
+async def _rights(client: Client, address: Address) -> frozenset[Operation]:
+    request = wire.describe_cluster.DescribeClusterRequest(
+        include_cluster_authorized_operations=True
+    )
+    try:
+        bits = (await client.request(address, request)).cluster_authorized_operations
+    except ClientError as error:
+        if error.code not in (
+            ErrorCode.UNSUPPORTED_VERSION,
+            ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+        ):
+            raise
+        return frozenset()
+    return frozenset([each for each in Operation if bits >> each & 1])

@@ -1,0 +1,49 @@
+"""The pages that begin and end a session."""
+
+from __future__ import annotations
+
+import re
+
+from cli.servers.console.routes import Data, Done, Refused, Routes
+from cli.servers.console.sessions import secret
+from cli.servers.console.visit import Visit
+from cli.servers.web.logins import TOKENS, LoginRefused
+
+routes = Routes()
+_OWN_PAGE = re.compile(r"/(?![/\\])[!-~]*")
+
+
+@routes.page("/login", "login.html", is_public=True)
+async def form(visit: Visit) -> Data:
+    """Asks for the user's Kafka credentials."""
+    logins = visit.site.logins
+    return {
+        "required": logins.required,
+        "mechanism": logins.mechanism,
+        "takes_token": logins.mechanism == TOKENS,
+    }
+
+
+@routes.action("/login", changes=False, is_public=True)
+async def log_in(visit: Visit) -> Done:
+    """Begins a new session, and leads to the page that was asked for, if that is one of ours."""
+    site, wanted = visit.site, visit.text("next")
+    if not site.logins.required:
+        raise Refused("This cluster has no logins.")
+    try:
+        user = await site.logins.log_in(visit.text("name"), visit.text("password"))
+    except LoginRefused as error:
+        raise Refused(str(error), 403) from error
+    visit.session = site.session(user, secret())
+    site.account(user)
+    return Done("", wanted if _OWN_PAGE.fullmatch(wanted) else "/")
+
+
+@routes.action("/logout", changes=False, when_down=True)
+async def log_out(visit: Visit) -> Done:
+    """Ends the session."""
+    site = visit.site
+    site.sessions.end(visit.session)
+    if visit.user not in site.sessions.users(site.now_s()) and site.logins.required:
+        site.leave(visit.user)
+    return Done("You are logged out.", "/login")

@@ -1,0 +1,198 @@
+"""The wanted records in the response to one Fetch. No I/O, so that it can run in a thread."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Final, NamedTuple
+
+from cli.servers.console.records.filters import Filter
+from partitions import wire
+from partitions.errors import KafkaError
+from partitions.records import (
+    HEADER_BYTES,
+    BatchHeader,
+    Record,
+    crc_matches,
+    decompress,
+    iter_records,
+    parse_end_txn_marker,
+    with_visibility,
+)
+from partitions.records.header import LENGTH_PREFIX_BYTES
+from partitions.records.record import invalid
+
+VALUE_BYTES: Final = 64 * 1024
+KEY_BYTES: Final = 4 * 1024
+HEADER_FIELD_BYTES: Final = 256
+HEADERS_MAX: Final = 32
+"""What a list keeps of a record."""
+DECODED_BYTES: Final = 8 * 1024 * 1024
+"""A chunk ends with the batch that takes it beyond this size without compression."""
+_CHECK_EVERY: Final = 256
+
+ABORTED: Final = "aborted"
+UNDECIDED: Final = "undecided"
+
+
+class Field(NamedTuple):
+    """A key or a value, or its beginning."""
+
+    data: bytes
+    size: int
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether nothing is cut off."""
+        return len(self.data) == self.size
+
+
+class Found(NamedTuple):
+    """A record. None is null."""
+
+    partition: int
+    offset: int
+    timestamp_ms: int
+    key: Field | None
+    value: Field | None
+    headers: list[tuple[Field, Field | None]]
+    header_count: int
+    state: str | None
+    """Why consumers with read_committed do not get it."""
+    batch: BatchHeader
+
+
+class Wanted(NamedTuple):
+    """What a search looks for."""
+
+    filter: Filter
+    hidden: bool = False
+    """Also markers, and the records of aborted and open transactions."""
+    whole: bool = False
+    """Nothing is cut off."""
+    backward: bool = False
+
+
+class Batch(NamedTuple):
+    """A batch, and the `state` of its records."""
+
+    header: BatchHeader
+    data: memoryview
+    state: str | None
+
+
+class Chunk(NamedTuple):
+    """The result of reading some batches."""
+
+    found: list[Found]
+    """In the direction of the search."""
+    reached: int
+    """Forward: the first offset that was not read. Backward: the last one that was."""
+    timestamp_ms: int | None
+    """Of the last batch that was read to its end."""
+    problem: str | None
+
+
+def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[Batch]:
+    """`decided`: it was fetched with read_committed. Raises KafkaError."""
+    data, end = memoryview(part.records or b""), 0
+    while end + LENGTH_PREFIX_BYTES <= len(data):  # Apache Kafka may cut the last batch
+        length = int.from_bytes(data[end + 8 : end + LENGTH_PREFIX_BYTES])
+        if end + LENGTH_PREFIX_BYTES + length > len(data):
+            break
+        end += LENGTH_PREFIX_BYTES + length
+    if data and not end:
+        raise invalid("the broker has sent only a part of a batch")
+    aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
+    found = []
+    for header, batch, is_shown in with_visibility(data[:end], aborted):
+        state = None if is_shown else ABORTED
+        if header.control:
+            marker = parse_end_txn_marker(batch)
+            state = "marker" if marker is None else f"{marker.type.name.lower()} marker"
+        elif header.transactional and not decided:
+            state = UNDECIDED
+        found.append(Batch(header, batch, state))
+    return found
+
+
+def read(
+    partition: int,
+    batches: list[Batch],
+    offsets: range,
+    wanted: Wanted,
+    limit: int,
+    check: Callable[[], object],
+) -> Chunk:
+    """At most `limit` records with these offsets, of which the batches have all. `check` is called
+    often, and may raise. A batch that cannot be read is skipped, and named as the problem."""
+    found: list[Found] = []
+    timestamp_ms, problem, decoded = None, None, 0
+    for batch in reversed(batches) if wanted.backward else batches:
+        header = batch.header
+        if header.base_offset >= offsets.stop or header.next_offset <= offsets.start:
+            continue
+        if decoded > DECODED_BYTES:
+            edge = header.next_offset if wanted.backward else header.base_offset
+            return Chunk(found, edge, timestamp_ms, problem)
+        check()
+        try:
+            size, records = _wanted_in(batch, offsets, wanted, check)
+            cut = (_found(partition, record, batch, wanted.whole) for record in records)
+            room = limit - len(found)
+            found += reversed(deque(cut, room)) if wanted.backward else list(islice(cut, room))
+            decoded += size
+        except KafkaError as error:
+            problem = f"the batch at offset {header.base_offset} cannot be read: {error.message}"
+            decoded += DECODED_BYTES
+        if len(found) == limit:
+            return Chunk(found, found[-1].offset + (not wanted.backward), None, problem)
+        timestamp_ms = header.max_timestamp
+    return Chunk(found, offsets.start if wanted.backward else offsets.stop, timestamp_ms, problem)
+
+
+def _wanted_in(
+    batch: Batch, offsets: range, wanted: Wanted, check: Callable[[], object]
+) -> tuple[int, Iterator[Record]]:
+    """The size of a batch without compression, and its wanted records."""
+    if batch.state and not wanted.hidden:
+        return 0, iter(())
+    if not crc_matches(batch.data, batch.header):
+        raise invalid("its checksum is wrong")
+    body = bytes(decompress(batch.header.codec, batch.data[HEADER_BYTES:]))
+
+    def records() -> Iterator[Record]:
+        for count, record in enumerate(iter_records(batch.data, errors="surrogateescape"), 1):
+            if record.offset >= offsets.stop:
+                return
+            if count % _CHECK_EVERY == 0:
+                check()
+            if record.offset >= offsets.start and wanted.filter.wants(record):
+                yield record
+
+    return len(body), records() if wanted.filter.may_be_in(body) else iter(())
+
+
+def _found(partition: int, record: Record, batch: Batch, whole: bool) -> Found:
+    def field(data: bytes, most: int) -> Field:
+        return Field(data if whole else data[:most], len(data))
+
+    headers = [
+        (
+            field(name.encode(errors="surrogateescape"), HEADER_FIELD_BYTES),
+            None if value is None else field(value, HEADER_FIELD_BYTES),
+        )
+        for name, value in record.headers[: None if whole else HEADERS_MAX]
+    ]
+    return Found(
+        partition,
+        record.offset,
+        record.timestamp,
+        None if record.key is None else field(record.key, KEY_BYTES),
+        None if record.value is None else field(record.value, VALUE_BYTES),
+        headers,
+        len(record.headers),
+        batch.state,
+        batch.header,
+    )

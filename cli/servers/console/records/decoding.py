@@ -1,0 +1,111 @@
+"""Turns a key or a value into text for a page."""
+
+from __future__ import annotations
+
+import codecs
+import re
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+import msgspec
+
+from cli.servers.console.records.chunks import Field
+from cli.servers.console.records.schemas import by_schema
+from cli.servers.console.visit import Visit
+from metadata.input.text import LAYOUT, printable
+
+VIEWS: Final = ("auto", "text", "json", "hex")
+SHOWN_BYTES: Final = 128 * 1024
+"""What a page shows of a key or a value."""
+HEX_BYTES: Final = 16 * 1024
+DEPTH_MAX: Final = 32
+"""Deeper JSON is not indented: that would multiply its size."""
+_STRING: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"')
+_BRACKET: Final = re.compile(rb"[\[\]{}]")
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
+_ASCII: Final = bytes(byte if 32 <= byte < 127 else ord(".") for byte in range(256))
+
+
+class Shown(NamedTuple):
+    """A key or a value for people."""
+
+    kind: str
+    """How it was read, such as JSON."""
+    text: str
+    size: int
+    """The bytes of the whole key or value."""
+    is_cut: bool = False
+    note: str | None = None
+    """Why it is not shown as was asked for."""
+
+    def within(self, characters: int) -> Shown:
+        """Cut to this length."""
+        is_cut = self.is_cut or len(self.text) > characters
+        return self._replace(text=self.text[:characters], is_cut=is_cut)
+
+
+async def decode(
+    visit: Visit, topic: str, field: str, data: Field, view: str, header: bytes | None
+) -> Shown:
+    """The `field` "key" or "value" of a record, in one of VIEWS. Every record that a page shows
+    passes through here. `header` is the value of the header that may name its schema."""
+    if view not in ("auto", "json"):
+        return plain(data, view)
+    found = await by_schema(visit, topic, field, data, header)
+    if found.kind:
+        shown = plain(Field(found.json, len(found.json)), "json")
+        return shown._replace(kind=found.kind, size=data.size)
+    shown = plain(data, view)
+    return shown._replace(note=found.note or shown.note)
+
+
+def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
+    """By the first `most` bytes alone: as JSON, text or hex, whichever they are."""
+    data = field.data[:most]
+    is_cut = len(data) < field.size
+    text = None if view == "hex" else _text(data, is_cut)
+    if view == "hex" or (view == "auto" and text is None):
+        return Shown("hex", _dump(data[:HEX_BYTES]), field.size, is_cut or len(data) > HEX_BYTES)
+    wants_json = view == "json" or (view == "auto" and data.lstrip().startswith((b"{", b"[")))
+    if wants_json and text is not None and not is_cut and (indented := _indented(data)):
+        return Shown("JSON", printable(indented, LAYOUT), field.size)
+    note = None
+    if view == "json":
+        note = "It is too large to be indented." if is_cut else "It is not JSON."
+    return Shown(
+        "text", printable(data if text is None else text, LAYOUT), field.size, is_cut, note
+    )
+
+
+def integer(field: Field) -> str | None:
+    """What Java's serializers of Integer and Long would mean by it, if it looks like theirs."""
+    if field.size not in (4, 8) or not field.data.startswith((b"\0", b"\xff\xff")):
+        return None
+    return f"int{8 * field.size} {int.from_bytes(field.data, signed=True)}"
+
+
+def _text(data: bytes, is_cut: bool) -> str | None:
+    """None for binary data. A cut may go through a character."""
+    try:
+        text = codecs.getincrementaldecoder("utf-8")().decode(data, final=not is_cut)
+    except UnicodeDecodeError:
+        return None
+    return None if _CONTROL.search(text) else text
+
+
+def _indented(data: bytes) -> bytes | None:
+    """Numbers, escapes and the order of names stay as they were written."""
+    try:
+        compact = msgspec.json.format(data, indent=0)
+    except (msgspec.DecodeError, RecursionError):
+        return None
+    brackets = _BRACKET.findall(_STRING.sub(b"", compact))
+    depth = max(accumulate(1 if each in b"[{" else -1 for each in brackets), default=0)
+    return compact if depth > DEPTH_MAX else msgspec.json.format(compact, indent=2)
+
+
+def _dump(data: bytes) -> str:
+    lines = [(at, data[at : at + 16]) for at in range(0, len(data), 16)]
+    return "\n".join(
+        f"{at:04x}  {line.hex(' '):47}  {line.translate(_ASCII).decode()}" for at, line in lines
+    )

@@ -1,0 +1,186 @@
+"""One step of a search: reads partitions forward or backward, and merges their records by time.
+
+The partition that has come least far in time is fetched next, and only the best `limit` records
+are kept. So memory does not depend on the size of the topic, or on the number of its partitions.
+Within a partition the order is that of the offsets, whatever the timestamps say.
+
+Fetch only reads forward. To go backward, a window of offsets below the position is fetched. It is
+halved if the response ends before the position, and grows while it has few bytes, as in the gaps
+that compaction leaves.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from math import inf
+from typing import Final, NamedTuple
+
+import trio
+
+from cli.servers.console.records import chunks
+from cli.servers.console.records.chunks import Batch, Chunk, Found, Wanted
+from partitions import wire
+from partitions.client import ClientError
+from partitions.errors import KafkaError
+
+FETCH_BYTES: Final = 1024 * 1024
+FIRST_FETCH_BYTES: Final = 128 * 1024
+"""Enough for the first records of a partition."""
+WINDOW: Final = 64
+STEP_BYTES: Final = 64 * 1024 * 1024
+"""A step ends when it has fetched so much, however fast that was."""
+_RECORDS_AT_ONCE: Final = 20_000
+_THREADS: Final = 2
+_limiters: Final = trio.lowlevel.RunVar[dict[bool, trio.CapacityLimiter]]("threads of scans")
+
+Fetch = Callable[[int, int, int, bool], Awaitable[wire.fetch.PartitionData]]
+"""Takes a partition, an offset, the bytes, and whether to stop at the last stable offset."""
+
+
+class Span(NamedTuple):
+    """The offsets of a partition that are left to read: from `low` to before `high`."""
+
+    low: int
+    high: int
+    window: int = WINDOW
+
+    @property
+    def size(self) -> int:
+        """The number of offsets."""
+        return max(0, self.high - self.low)
+
+
+class Scan:
+    """Reads `spans`, which it updates. A partition that fails keeps its span, and is named in
+    `failures`."""
+
+    def __init__(
+        self, fetch: Fetch, wanted: Wanted, spans: Mapping[int, Span], stable: Mapping[int, int]
+    ) -> None:
+        """`stable` has the last stable offset of each partition."""
+        self._fetch = fetch
+        self._wanted = wanted
+        self._stable = stable
+        self._fetched: set[int] = set()
+        self.spans = dict(spans)
+        self.bytes = 0
+        self.failures: dict[int, ClientError] = {}
+        self.skipped: dict[int, str] = {}
+        """The last damage that was met in a partition."""
+
+    async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[Found]:
+        """The next `limit` records, or those that were found in this time. A partition with one of
+        `times` has no record that comes before that time, so it may not have to be fetched."""
+        sign = -1 if self._wanted.backward else 1
+        waiting = [
+            (sign * times[number] if number in times else -inf, -span.size, number)
+            for number, span in self.spans.items()
+            if span.size
+        ]
+        heapq.heapify(waiting)
+        best: list[tuple[float, int, int, Found]] = []
+        deadline = trio.current_time() + seconds
+        while waiting and (len(best) < limit or waiting[0][0] < best[-1][0]):
+            rank, _, number = heapq.heappop(waiting)
+            chunk = await self._advance(number, limit)
+            for found in chunk.found:
+                rank = max(rank, sign * found.timestamp_ms)
+                best.append((rank, number, sign * found.offset, found))
+            best.sort()
+            while len(best) > limit:
+                self._put_back(best.pop()[-1])
+            if chunk.timestamp_ms is not None:
+                rank = max(rank, sign * chunk.timestamp_ms)
+            if self.spans[number].size and number not in self.failures:
+                heapq.heappush(waiting, (rank, -self.spans[number].size, number))
+            if trio.current_time() >= deadline or self.bytes >= STEP_BYTES:
+                break
+        return [each[-1] for each in best]
+
+    async def everything(self) -> AsyncGenerator[list[Found], None]:
+        """All records, one partition after the other. Raises the first failure."""
+        for number in sorted(self.spans):
+            while self.spans[number].size:
+                chunk = await self._advance(number, _RECORDS_AT_ONCE)
+                if number in self.failures:
+                    raise self.failures[number]
+                if chunk.problem:
+                    raise ClientError(f"partition {number}: {chunk.problem}")
+                yield chunk.found
+
+    def _put_back(self, found: Found) -> None:
+        """A later step finds it again. Records come back in the reverse order of the search."""
+        span = self.spans[found.partition]
+        self.spans[found.partition] = (
+            span._replace(high=found.offset + 1)
+            if self._wanted.backward
+            else span._replace(low=found.offset)
+        )
+
+    async def _advance(self, number: int, limit: int) -> Chunk:
+        """One fetch."""
+        try:
+            move = self._backward if self._wanted.backward else self._forward
+            chunk = await move(number, self.spans[number], limit)
+        except (ClientError, KafkaError) as error:
+            self.failures[number] = (
+                error
+                if isinstance(error, ClientError)
+                else ClientError.of(error.code, error.message)
+            )
+            return Chunk([], 0, None, None)
+        if chunk.problem:
+            self.skipped[number] = chunk.problem
+        return chunk
+
+    async def _forward(self, number: int, span: Span, limit: int) -> Chunk:
+        size = FETCH_BYTES if number in self._fetched else FIRST_FETCH_BYTES
+        batches = await self._batches(number, span.low, size)
+        stable = self._stable[number]
+        end = batches[-1].header.next_offset if batches else span.high
+        if not batches and span.low < stable:
+            end = stable
+        end = min(span.high, max(end, span.low + 1))
+        chunk = await self._read(number, batches, range(span.low, end), limit)
+        self.spans[number] = span._replace(low=chunk.reached)
+        return chunk
+
+    async def _backward(self, number: int, span: Span, limit: int) -> Chunk:
+        stable = self._stable[number]
+        floor = max(span.low, stable) if span.high > stable else span.low
+        low = max(floor, span.high - span.window)
+        batches = await self._batches(number, low, FETCH_BYTES)
+        window = span.high - low
+        if batches and batches[-1].header.next_offset < span.high and window > 1:
+            self.spans[number] = span._replace(window=window // 2)
+            return Chunk([], span.high, None, None)
+        if batches:
+            low = max(floor, min(low, batches[0].header.base_offset))
+        chunk = await self._read(number, batches, range(low, span.high), limit)
+        used = sum(each.header.size for each in batches if each.header.base_offset < span.high)
+        factor = 4 if used < FETCH_BYTES // 8 else 2 if used < FETCH_BYTES // 2 else 1
+        self.spans[number] = Span(span.low, chunk.reached, min(window * factor, 2**62))
+        return chunk
+
+    async def _batches(self, number: int, offset: int, size: int) -> list[Batch]:
+        decided = offset < self._stable[number]
+        part = await self._fetch(number, offset, size, decided)
+        self._fetched.add(number)
+        self.bytes += len(part.records or b"")
+        return await trio.to_thread.run_sync(lambda: chunks.batches_of(part, decided=decided))
+
+    async def _read(self, number: int, batches: list[Batch], offsets: range, limit: int) -> Chunk:
+        return await trio.to_thread.run_sync(
+            chunks.read,
+            *(number, batches, offsets, self._wanted, limit, trio.from_thread.check_cancelled),
+            abandon_on_cancel=True,
+            limiter=_limiter(self._wanted.filter.is_empty),
+        )
+
+
+def _limiter(is_unfiltered: bool) -> trio.CapacityLimiter:
+    """Few batches are decompressed at once. Slow filters only make other filters wait."""
+    limiters = _limiters.get({})
+    _limiters.set(limiters)
+    return limiters.setdefault(is_unfiltered, trio.CapacityLimiter(_THREADS))

@@ -1,0 +1,81 @@
+"""Turns the data of a view into HTML or JSON."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+import jinja2
+import msgspec
+
+from cli.servers.console import advice, plots, words
+from cli.servers.console.routes import Data, url
+from cli.servers.console.visit import Visit
+from raftlog import __version__
+
+FOLDER: Final = Path(__file__).parent
+NAVIGATION: Final = {
+    "Cluster": {"/": "Overview", "/consensus": "Consensus", "/reassignments": "Reassignments"},
+    "Data": {
+        "/topics": "Topics",
+        "/groups": "Groups",
+        "/queues": "Queues",
+        "/transactions": "Transactions",
+        "/store": "Store",
+    },
+    "Access": {"/users": "Users", "/rules": "Rules", "/quotas": "Quotas"},
+}
+
+
+class Templates:
+    """The templates of a console that has pages at these paths."""
+
+    def __init__(self, paths: Collection[str]) -> None:
+        self._environment = environment = jinja2.Environment(
+            loader=jinja2.FileSystemLoader(FOLDER / "templates"),
+            autoescape=True,
+            undefined=jinja2.StrictUndefined,
+            trim_blocks=True,
+            lstrip_blocks=True,
+            auto_reload=False,
+        )
+        filters = (words.number, words.size, words.moment, words.duration, words.counted)
+        environment.filters.update({each.__name__: each for each in filters})
+        navigation = {
+            section: {path: title for path, title in links.items() if path in paths}
+            for section, links in NAVIGATION.items()
+        }
+        environment.globals.update(
+            url=url, drawn=plots.drawn, navigation=navigation, version=__version__
+        )
+
+    def html(self, template: str, data: Data, visit: Visit, path: str) -> bytes:
+        """The page at `path`, which is percent-encoded."""
+        path = "/" + path.lstrip("/\\")  # a link must not name another host
+        asked = {name: visit.query.getlist(name) for name in visit.query}
+        health, target = visit.known_health, visit.target
+        frame = {
+            "path": path,
+            "token": visit.session.token,
+            "user": None if visit.user.login is None else visit.user.name or "token",
+            "servers": target.servers,
+            "status": None if health is None else advice.status(health, target.servers),
+        }
+
+        def here(**changed: object) -> str:
+            return url(path, **(asked | changed))
+
+        common = {"frame": frame, "here": here, "query": visit.query, "read_only": visit.read_only}
+        ui = self._environment.get_template("ui.html").make_module(common)
+        text = self._environment.get_template(template).render({**common, "ui": ui, **data})
+        return text.encode(errors="replace")
+
+
+def as_json(data: Mapping[str, Any]) -> bytes:
+    """Dataclasses become objects, and bytes base64."""
+    try:
+        return msgspec.json.encode(data)
+    except UnicodeEncodeError:  # half a surrogate pair, which only JSON's escapes can have
+        return json.dumps(msgspec.to_builtins(data)).encode()

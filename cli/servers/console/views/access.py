@@ -1,0 +1,183 @@
+"""Who may do what, and how much: users, access rules and quotas."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import IntEnum
+from functools import partial
+from typing import Final
+
+from cli.security import access_rules, quotas, users
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.visit import Visit
+from metadata.cluster.access_rules import (
+    AclFilter,
+    Operation,
+    PatternType,
+    Permission,
+    ResourceType,
+)
+from metadata.cluster.records import Acl
+from metadata.cluster.scram_credentials import ITERATIONS_USUAL, Mechanism
+
+CLUSTER: Final = "kafka-cluster"
+DEFAULT: Final = "(default)"
+
+
+def _by_word(kind: type[IntEnum]) -> dict[str, int]:
+    return {each.name.lower().replace("_", "-"): each.value for each in kind}
+
+
+CHOICES: Final[Mapping[str, Mapping[str, int]]] = {
+    "resource": _by_word(ResourceType),
+    "pattern": _by_word(PatternType),
+    "operation": _by_word(Operation),
+    "permission": _by_word(Permission),
+}
+"""The numbers for the words of `access_rules.described`."""
+
+routes = Routes()
+
+
+# --- users
+
+
+@routes.page("/users", "users.html")
+async def list_users(visit: Visit) -> Data:
+    """The users who log in with SCRAM."""
+    known = await visit.shared(("users",), partial(users.credentials, visit.client))
+    names = forms.searched(visit, sorted(known), str)
+    return {"users": visit.paged([{"user": x, "mechanisms": sorted(known[x])} for x in names])}
+
+
+@routes.action("/users")
+async def create_user(visit: Visit) -> Done:
+    """With both mechanisms."""
+    name = forms.required(visit, "name", "the user a name")
+    password = forms.required(visit, "password", "a password")
+    if name in await users.credentials(visit.client):
+        raise Refused(f"There is a user {name} already.", 409)
+    wanted = {each.title: ITERATIONS_USUAL for each in Mechanism}
+    await users.set_password(visit.client, name, wanted, password)
+    return Done(f"User {name} is created.", url("/users"))
+
+
+async def _mechanisms(visit: Visit, user: str) -> dict[str, int]:
+    found = (await users.credentials(visit.client)).get(user)
+    if found is None:
+        raise Refused(f"There is no user {user}.", 404)
+    return found
+
+
+@routes.action("/users/{user}/password")
+async def change_password(visit: Visit, user: str) -> Done:
+    """For the mechanisms that the user has."""
+    password = forms.required(visit, "password", "a password")
+    wanted = dict.fromkeys(await _mechanisms(visit, user), ITERATIONS_USUAL)
+    await users.set_password(visit.client, user, wanted, password)
+    return Done(f"The password of {user} is changed.", url("/users"))
+
+
+@routes.action("/users/{user}/delete", confirm="user")
+async def delete_user(visit: Visit, user: str) -> Done:
+    """Its rules and quotas stay."""
+    await users.remove(visit.client, user, await _mechanisms(visit, user))
+    return Done(f"User {user} is deleted.", url("/users"))
+
+
+# --- access rules
+
+
+@routes.page("/rules", "rules.html")
+async def list_rules(visit: Visit) -> Data:
+    """All access rules, or why the cluster has none."""
+
+    async def listed() -> list[dict[str, str]] | None:
+        try:
+            found = await access_rules.listed(visit.client, AclFilter())
+        except access_rules.NotListed as error:
+            if not error.is_off:
+                raise Refused("You may not describe the cluster, so not its rules.", 403) from None
+            return None
+        return sorted(map(access_rules.described, found), key=lambda row: [*row.values()])
+
+    rows = await visit.shared(("rules",), listed)
+    return {
+        "is_on": rows is not None,
+        "rules": visit.paged(forms.searched(visit, rows or [], lambda x: " ".join(x.values()))),
+        "choices": {name: list(words) for name, words in CHOICES.items()},
+    }
+
+
+def _rule(visit: Visit) -> Acl:
+    numbers = {name: own[forms.choice(visit, name, own)] for name, own in CHOICES.items()}
+    principal = forms.required(visit, "principal", "a user, or * for everybody")
+    is_cluster = numbers["resource"] == ResourceType.CLUSTER
+    return Acl(
+        numbers["resource"],
+        CLUSTER if is_cluster else forms.required(visit, "name", "a name, or * for all"),
+        numbers["pattern"],
+        principal if ":" in principal else f"User:{principal}",
+        visit.text("host") or "*",
+        numbers["operation"],
+        numbers["permission"],
+    )
+
+
+@routes.action("/rules")
+async def add_rule(visit: Visit) -> Done:
+    """Add one rule."""
+    forms.required(visit, "operation", "an operation")
+    rule = _rule(visit)
+    await access_rules.add(visit.client, [rule])
+    return Done(f"The rule for {rule.principal} is added.", url("/rules"))
+
+
+@routes.action("/rules/delete", confirm="principal")
+async def delete_rule(visit: Visit) -> Done:
+    """Remove exactly one rule."""
+    rule = _rule(visit)
+    if not await access_rules.remove(visit.client, rule.principal, [AclFilter(*rule)]):
+        raise Refused(f"{rule.principal} has no such rule any more.", 404)
+    return Done(f"The rule for {rule.principal} is removed.", url("/rules"))
+
+
+# --- quotas
+
+
+@routes.page("/quotas", "quotas.html")
+async def list_quotas(visit: Visit) -> Data:
+    """All quotas. As in `quorate quota list`, an empty name stands for the default."""
+    everybody = quotas.Entity(None, None, None)
+    rows = await visit.shared(("quotas",), partial(quotas.describe, visit.client, everybody))
+
+    def words(row: Data) -> str:
+        return " ".join(str(row[key] or "") for key in (*quotas.KINDS, "quota"))
+
+    found = sorted(forms.searched(visit, rows, words), key=words)
+    return {"quotas": visit.paged(found), "names": list(quotas.UNITS)}
+
+
+def _entity(visit: Visit) -> quotas.Entity:
+    names = [visit.text(kind) for kind in quotas.KINDS]
+    if not any(names):
+        raise Refused(f"Give a user, a client id or an address, or {DEFAULT} for one.", 400)
+    return quotas.Entity(*["" if name == DEFAULT else name or None for name in names])
+
+
+@routes.action("/quotas")
+async def set_quota(visit: Visit) -> Done:
+    """Set one quota."""
+    name = forms.choice(visit, "quota", quotas.UNITS)
+    limit = quotas.parse(name, forms.required(visit, "limit", "a limit").strip())
+    await quotas.alter(visit.client, _entity(visit), {name: limit}, validate_only=False)
+    return Done(f"{name} is now {quotas.shown(name, limit)}.", url("/quotas"))
+
+
+@routes.action("/quotas/delete", confirm="quota")
+async def delete_quota(visit: Visit) -> Done:
+    """The next most specific quota applies then."""
+    name = forms.required(visit, "quota", "the quota")
+    await quotas.alter(visit.client, _entity(visit), {name: None}, validate_only=False)
+    return Done(f"The quota {name} is removed.", url("/quotas"))

@@ -1,0 +1,108 @@
+"""What is under way in the cluster: open transactions, and partitions that move."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from cli.kafka.connecting import silent
+from cli.kafka.reassignments import progress
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.visit import Visit
+from cli.servers.web.logins import User
+from metadata.cluster.decisions.balance import Place
+from partitions import wire
+from partitions.client import Client, topics, transactions
+from partitions.client.transactions import OPEN, Transaction
+
+PARTITIONS_SHOWN: Final = 100
+RATE_S: Final = 5.0
+"""The rate of a move is that since a look at least so long ago, if there was one."""
+
+routes = Routes()
+_samples: Final = WeakKeyDictionary[User, tuple[progress.Sample | None, progress.Sample]]()
+
+
+@routes.page("/transactions", "transactions.html")
+async def open_transactions(visit: Visit) -> Data:
+    """The oldest first. With `all`, also the ids without an open transaction."""
+    states = () if visit.flag("all") else OPEN
+    found, missing = await visit.shared(("txns", states), partial(_listed, visit.client, states))
+    page = visit.paged(forms.searched(visit, found, lambda each: each.transactional_id))
+    now_ms = visit.client.network.wall_ms()
+    rows = [
+        {
+            "transactional_id": each.transactional_id,
+            "state": each.state,
+            "producer_id": str(each.producer_id),
+            "coordinator": each.coordinator,
+            "open_ms": None if each.started_ms is None else max(0, now_ms - each.started_ms),
+            "timeout_ms": each.timeout_ms if each.timeout_ms >= 0 else None,
+            "partition_count": len(each.partitions),
+            "partitions": [place._asdict() for place in each.partitions[:PARTITIONS_SHOWN]],
+        }
+        for each in page.rows
+    ]
+    return {"transactions": forms.with_rows(page, rows), "missing": missing}
+
+
+async def _listed(client: Client, states: tuple[str, ...]) -> tuple[list[Transaction], list[str]]:
+    brokers = await client.brokers()
+    answers = await transactions.list_transactions(client, brokers, states)
+    found = [each for some in answers.values() if isinstance(some, list) for each in some]
+    found.sort(key=lambda x: (x.started_ms is None, x.started_ms, x.transactional_id))
+    return found, silent(brokers, answers)
+
+
+@routes.action("/transactions/{name}/abort", confirm="name")
+async def abort(visit: Visit, name: str) -> Done:
+    """Abort the open transaction of an id, which excludes its producer."""
+    brokers = await visit.client.brokers()
+    found = (await transactions.describe(visit.client, brokers, [name]))[name]
+    if not isinstance(found, Transaction):
+        for error in found.values():
+            raise error
+    if not isinstance(found, Transaction) or found.state != transactions.ONGOING:
+        raise Refused(f"{name} has no transaction to abort any more.", 409)
+    await transactions.fence_producer(visit.client, found)
+    return Done(f"The transaction of {name} is aborted.", url("/transactions"))
+
+
+@routes.page("/reassignments", "reassignments.html")
+async def reassignments(visit: Visit) -> Data:
+    """The partitions that move, and how far they are."""
+    moving = await visit.shared(("moving",), partial(topics.reassignments, visit.client))
+    page = visit.paged(forms.searched(visit, sorted(moving), lambda place: place.topic))
+    if not page.rows:
+        return {"reassignments": page}
+    adding: dict[Place, list[int]] = {x: list(moving[x].adding_replicas) for x in page.rows}
+    now = await visit.shared(("copied", *adding), partial(progress.sample, visit.client, adding))
+    older, newer = _samples.get(visit.user, (None, None))
+    if newer is None or now.at_s - newer.at_s >= RATE_S:
+        older, newer = newer, now
+    _samples[visit.user] = older, newer
+    rows = [_move(place, moving[place], older or newer, now) for place in page.rows]
+    return {"reassignments": forms.with_rows(page, rows)}
+
+
+def _move(
+    place: Place,
+    part: wire.list_partition_reassignments.OngoingPartitionReassignment,
+    before: progress.Sample,
+    now: progress.Sample,
+) -> Mapping[str, object]:
+    pace = progress.pace(before if place in before.left else None, now, [place])
+    return {
+        "topic": place[0],
+        "partition": place[1],
+        "replicas": list(part.replicas),
+        "adding": list(part.adding_replicas),
+        "removing": list(part.removing_replicas),
+        "bytes_copied": now.copied.get(place),
+        "bytes_left": now.left.get(place),
+        "bytes_per_s": pace.bytes_per_s if place in now.left else None,
+        "seconds_left": pace.seconds_left if place in now.left else None,
+    }

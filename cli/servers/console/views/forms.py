@@ -1,0 +1,85 @@
+"""What the forms and lists of several pages have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any, Final, TypeVar
+
+from cli.servers.console.paging import Paged
+from cli.servers.console.routes import Data, Refused
+from cli.servers.console.visit import Visit
+from metadata.input.dates import moment_ms
+
+T = TypeVar("T")
+
+OFFSET_MAX: Final = 2**63 - 1
+PARTITION_MAX: Final = 2**31 - 1
+
+
+def searched(visit: Visit, rows: Iterable[T], text_of: Callable[[T], str]) -> list[T]:
+    """The rows that have all words of the search field, in any case."""
+    words = visit.text("q").casefold().split()
+    return [row for row in rows if all(word in text_of(row).casefold() for word in words)]
+
+
+def with_rows(page: Paged[Any], rows: list[T]) -> Paged[T]:
+    """The page with what was found out about its rows."""
+    return Paged(rows, page.total, page.page, page.pages, page.size, page.parameter)
+
+
+@contextmanager
+def beside_form(data: Data) -> Iterator[None]:
+    """Wrong input in the block is refused on the page itself, with this data, so that its form can
+    be corrected."""
+    try:
+        yield
+    except Refused as error:
+        error.page = data if error.status == 400 else None
+        raise
+
+
+def choice(visit: Visit, name: str, choices: Collection[str]) -> str:
+    """One of `choices`, by default the first."""
+    given = visit.text(name) or next(iter(choices))
+    if given not in choices:
+        raise Refused(f"{name} must be one of {', '.join(filter(None, choices))}.", 400)
+    return given
+
+
+def required(visit: Visit, name: str, what: str) -> str:
+    """A field that must not be empty."""
+    if not (given := visit.text(name)):
+        raise Refused(f"Give {what}.", 400)
+    return given
+
+
+def whole(text: str, what: str, low: int, high: int) -> int:
+    """A number, which may be grouped as pages show it."""
+    try:
+        number = int(text.replace(",", "")) if len(text) < 40 else None
+    except ValueError:
+        number = None
+    if number is None or not low <= number <= high:
+        raise Refused(f"{what} must be a whole number from {low:,} to {high:,}.", 400)
+    return number
+
+
+def moment(visit: Visit, text: str) -> int:
+    """A time as the commands take it, in ms since 1970."""
+    try:
+        return moment_ms(text, visit.client.network.wall_ms())
+    except ValueError as error:
+        raise Refused(f"{text[:80]!r} is not a time: {error}.", 400) from None
+
+
+def pairs(visit: Visit, name: str) -> list[tuple[str, str]]:
+    """The lines `name=value` of a text area."""
+    found = []
+    for number, line in enumerate(visit.text(name).replace("\r\n", "\n").split("\n"), 1):
+        key, equals, value = line.partition("=")
+        if key.strip() and equals:
+            found.append((key.strip(), value))
+        elif line.strip():
+            raise Refused(f"Line {number} of the {name} is not name=value.", 400)
+    return found

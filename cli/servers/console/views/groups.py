@@ -1,0 +1,193 @@
+"""Groups of every kind: their members and their lag, resetting offsets, and deleting them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from cli.exits import CommandFailed, ExitCode
+from cli.kafka import groups
+from cli.kafka.connecting import told
+from cli.kafka.groups import LOCKED, REDELIVERED
+from cli.kafka.topic_partitions import PartitionSelection
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.visit import Visit
+from partitions.client import Client, ClientError, TopicPartition
+from partitions.client.groups import descriptions
+from partitions.client.groups.descriptions import Group, Kind, Listed
+from partitions.client.groups.progress import Progress, progress_of_all
+from partitions.client.groups.resets import Goal
+from partitions.errors import ErrorCode
+
+GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
+KINDS: Final = {kind.value: kind for kind in Kind}
+
+routes = Routes()
+
+
+@routes.page("/groups", "groups.html")
+async def listing(visit: Visit) -> Data:
+    """All groups that the user may describe. Only those of the page are asked for their lag."""
+    found, missing = await visit.shared(("groups",), partial(groups.listing, visit.client))
+    page = visit.paged(forms.searched(visit, found, lambda x: f"{x.group} {x.state} {x.type}"))
+    rows = await visit.shared(("lags", *page.rows), partial(_rows, visit.client, page.rows))
+    return {"groups": forms.with_rows(page, rows), "missing": missing}
+
+
+async def _rows(client: Client, listed: Sequence[Listed]) -> list[Data]:
+    kinds = {each.group: KINDS.get(each.type, Kind.CLASSIC) for each in listed}
+    progress = await progress_of_all(client, kinds)
+    active = [
+        x.group for x in listed if x.state != "Empty" and isinstance(progress[x.group], Progress)
+    ]
+    described = await client.gather(
+        {name: descriptions.describe(client, name, [kinds[name]]) for name in active}
+    )
+    rows: list[Data] = []
+    for each in listed:
+        own, group = progress[each.group], described.get(each.group)
+        members = len(group.members) if isinstance(group, Group) else None
+        read = [*own.partitions] if isinstance(own, Progress) else []
+        for member in group.members if isinstance(group, Group) else ():
+            read += member.assignment
+        rows.append(
+            {
+                "group": each.group,
+                "state": each.state,
+                "type": each.type,
+                "members": 0 if each.state == "Empty" else members,
+                "topics": sorted({place.topic for place in read}),
+                "lag": own.lag if isinstance(own, Progress) else None,
+                "problem": told(own) if isinstance(own, ClientError) else None,
+            }
+        )
+    return rows
+
+
+async def _described(visit: Visit, group: str) -> Data:
+    async def describe() -> Data:
+        try:
+            return await groups.describe(visit.client, group, with_locks=False)
+        except groups.NoSuchGroup:
+            raise Refused(f"There is no group {group}.", 404) from None
+
+    return await visit.shared(("group", group), describe)
+
+
+def _head(document: Data) -> Data:
+    """What all pages of a group show."""
+    head = {key: value for key, value in document.items() if key not in ("offsets", "members")}
+    return head | {
+        "members": len(document["members"]),
+        "topics": sorted({row["topic"] for row in document["offsets"]}),
+        "failures": document["failures"][:10],
+    }
+
+
+async def share_counts(visit: Visit, group: str) -> dict[TopicPartition, dict[str, int]]:
+    """Locked and redelivered records, as far as the leaders' metrics tell them."""
+    names = {f"quorate_share_group_{name}_records": name for name in (LOCKED, REDELIVERED)}
+    found: dict[TopicPartition, dict[str, int]] = {}
+    for samples in (await visit.metrics()).values():
+        for metric, labels, value in samples:
+            if metric in names and labels["group"] == group:
+                place = TopicPartition(labels["topic"], int(labels["partition"]))
+                found.setdefault(place, {})[names[metric]] = int(value)
+    return found
+
+
+@routes.page("/groups/{group}", "group.html")
+async def offsets(visit: Visit, group: str) -> Data:
+    """A group's lag: over time, and in each partition."""
+    document = await _described(visit, group)
+    page = visit.paged(document["offsets"])
+    if document["type"] == Kind.SHARE and document["members"]:
+        counts = await share_counts(visit, group)
+        rows = [x | counts.get(TopicPartition(x["topic"], x["partition"]), {}) for x in page.rows]
+        page = forms.with_rows(page, rows)
+    return {"group": _head(document), "offsets": page, "lag": await visit.lag_plot(group)}
+
+
+@routes.page("/groups/{group}/members", "group_members.html")
+async def members(visit: Visit, group: str) -> Data:
+    """A group's members, with their partitions or tasks."""
+    document = await _described(visit, group)
+    return {"group": _head(document), "members": visit.paged(document["members"])}
+
+
+@routes.page("/groups/{group}/reset", "group_reset.html")
+async def preview(visit: Visit, group: str) -> Data:
+    """What a reset would do. `fields` are those of the action that does it."""
+    head = _head(await _described(visit, group))
+    if not visit.text("to") or head["state"] != "Empty":
+        return {"group": head, "moves": None}
+    with forms.beside_form({"group": head}):
+        goal, chosen = _goal(visit), _selection(visit)
+        plan = partial(groups.reset, visit.client, group, chosen, goal, execute=False)
+        try:
+            rows = await visit.shared(("preview", group, goal, *chosen), plan)
+        except CommandFailed as error:
+            is_wrong = error.exit_code in (ExitCode.FAILED, ExitCode.USAGE)
+            if not is_wrong or isinstance(error.__cause__, ClientError):
+                raise
+            raise Refused(f"This cannot be reset: {error.message}.", 400) from None
+    shifts = [row["new"] - row["old"] for row in rows if row["old"] is not None]
+    fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
+    return {
+        "group": head,
+        "moves": visit.paged(rows),
+        "fields": fields | {"at": str(goal.number)},  # "1h" would be another time later
+        "again": -sum(each for each in shifts if each < 0),
+        "skipped": sum(each for each in shifts if each > 0),
+    }
+
+
+@routes.action("/groups/{group}/reset", confirm="group")
+async def reset(visit: Visit, group: str) -> Done:
+    """Move the offsets of a group without members."""
+    forms.required(visit, "to", "the new place of the offsets")
+    rows = await groups.reset(visit.client, group, _selection(visit), _goal(visit), execute=True)
+    if failed := [row for row in rows if row["error"]]:
+        first: Mapping[str, object] = failed[0]
+        raise Refused(
+            f"{len(failed):,} of {len(rows):,} offsets were not reset, such as that of "
+            f"{first['topic']} {first['partition']}: {first['error']}.",
+            409,
+        )
+    return Done(f"The offsets of {group} are reset.", url("/groups/{}", group))
+
+
+def _goal(visit: Visit) -> Goal:
+    at, most = visit.text("at").strip(), forms.OFFSET_MAX
+    match forms.choice(visit, "to", GOALS):
+        case "earliest":
+            return Goal("earliest")
+        case "latest":
+            return Goal("latest")
+        case "time":
+            return Goal("time", forms.moment(visit, at))
+        case "offset":
+            return Goal("offset", forms.whole(at, "The offset", 0, most))
+        case _:
+            return Goal("shift", forms.whole(at, "The shift", -most, most))
+
+
+def _selection(visit: Visit) -> list[PartitionSelection]:
+    """Empty for all topics of the group."""
+    words = visit.text("partitions").replace(",", " ").split()
+    numbers = tuple(forms.whole(word, "A partition", 0, forms.PARTITION_MAX) for word in words)
+    if numbers:
+        forms.required(visit, "topic", "the topic of these partitions")
+    return [PartitionSelection(topic, numbers)] if (topic := visit.text("topic")) else []
+
+
+@routes.action("/groups/{group}/delete", confirm="group")
+async def delete(visit: Visit, group: str) -> Done:
+    """Delete a group without members, with its offsets."""
+    if error := (await descriptions.delete(visit.client, [group]))[group]:
+        if error.code is ErrorCode.NON_EMPTY_GROUP:
+            raise Refused(f"Group {group} still has members. Stop its consumers first.", 409)
+        raise error
+    return Done(f"Group {group} is deleted.", url("/groups"))

@@ -1,0 +1,115 @@
+"""The first page: health, brokers and plots."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import trio
+
+from cli.kafka import log_dirs
+from cli.servers.console import advice, history, plots
+from cli.servers.console.health import Health
+from cli.servers.console.plots import Plot
+from cli.servers.console.routes import Data, Routes
+from cli.servers.console.visit import Visit
+from metadata.cluster.access_rules import Operation
+from partitions.client import Address, Client
+
+routes = Routes()
+DISKS_S: Final = 10.0
+"""How long sizes are kept: a broker lists all its replicas for them."""
+LINES_MAX: Final = 5
+
+
+@routes.page("/status", "layout.html", when_down=True)
+async def status(visit: Visit) -> Data:
+    """Only what every page says about the cluster."""
+    return {"status": advice.status(await visit.health(), visit.target.servers)}
+
+
+@routes.page("/", "overview.html", when_down=True)
+async def overview(visit: Visit) -> Data:
+    """Users who may not describe the cluster see the sums of their own topics."""
+    health, disks = await visit.health(), dict[int, dict[str, Any]]()
+    summary, sees_all = health.summary, Operation.DESCRIBE in health.rights
+
+    async def ask_for_disks() -> None:
+        up = {row["id"]: health.addresses[row["id"]] for row in brokers(health) if row["up"]}
+        with trio.move_on_after(visit.site.patience_s):
+            key = ("disks", *up)
+            disks.update(await visit.shared(key, lambda: _disks(visit.client, up), DISKS_S))
+
+    async def draw() -> None:
+        drawn.extend(await _plots(visit, sees_all))
+
+    drawn: list[Plot] = []
+    await visit.client.network.gather([draw(), *([ask_for_disks()] if sees_all else [])])
+    nothing = dict.fromkeys(("bytes", "free_bytes", "total_bytes"))
+    return {
+        "status": advice.status(health, visit.target.servers),
+        "cluster": {
+            **{name: summary.get(name) for name in ("cluster_id", "controller", "voters")},
+            **{name: summary.get(name) for name in ("topics", "partitions")},
+            **{n: len(summary[n]) if summary else None for n in ("leaderless", "under_replicated")},
+        },
+        "brokers": [row | disks.get(row["id"], nothing) for row in brokers(health)],
+        "sees_all": sees_all,
+        "is_dev": visit.site.dev is not None,
+        "plots": drawn,
+    }
+
+
+def brokers(health: Health) -> list[dict[str, Any]]:
+    """A row for each broker. While none responds, for those that were known."""
+    summary = health.summary
+    rows = {row["id"]: row for row in summary.get("brokers", ()) if row["id"] is not None}
+    return [
+        {
+            "id": node,
+            "address": str(health.addresses.get(node, "")) or None,
+            "up": bool(row) and not row["reason"] and node in health.addresses,
+            "controller": bool(row.get("controller")),
+            "voter": node in summary["voters"] if summary.get("voters") else None,
+            **{name: row.get(name) for name in ("draining", "leads", "replicas")},
+        }
+        for node in sorted(rows or health.addresses)
+        for row in [rows.get(node, {})]
+    ]
+
+
+async def _disks(client: Client, up: dict[int, Address]) -> dict[int, dict[str, Any]]:
+    answers = await client.gather({node: log_dirs.ask(client, at) for node, at in up.items()})
+    rows = {node: log_dirs.row(node, up[node], answer, set()) for node, answer in answers.items()}
+    names = ("bytes", "free_bytes", "total_bytes")
+    return {node: {name: row[name] for name in names} for node, row in rows.items()}
+
+
+async def _plots(visit: Visit, sees_all: bool) -> list[Plot]:
+    lag, past = await visit.lag_plot(), visit.site.metrics.history
+    topics = {""} if sees_all else await visit.topics()
+
+    def total(kind: str) -> list[float | None]:
+        return past.total(kind, lambda _, topic: topic in topics)
+
+    flow = {"in": total(history.IN), "out": total(history.OUT)}
+    found = [visit.plot("Throughput", plots.BYTES_PER_SECOND, flow), lag]
+    if sees_all:
+        times = {kind: total(kind) for kind in (history.MEDIAN, history.SLOWEST)}
+        lines = {name: _without_zeros(values) for name, values in times.items()}
+        found.insert(1, visit.plot("Latency of writes", plots.SECONDS, lines))
+        found.append(visit.plot("Disk", plots.BYTES, _fullest(past)))
+    return found
+
+
+def _without_zeros(values: Sequence[float | None]) -> list[float | None]:
+    return [value or None for value in values]
+
+
+def _fullest(past: history.History) -> dict[str, list[float | None]]:
+    def of(broker: str) -> list[float | None]:
+        return _without_zeros(past.total(history.DISK, lambda owner, _: owner == broker))
+
+    lines = {int(broker): of(broker) for _, broker, _ in past.keys(history.DISK)}
+    fullest = sorted(lines, key=lambda broker: -(lines[broker][-1] or 0))[:LINES_MAX]
+    return {f"broker {broker}": lines[broker] for broker in sorted(fullest)}

@@ -1,0 +1,447 @@
+"""The records of a topic: searches, the live tail, single records, downloads, and sending."""
+
+from __future__ import annotations
+
+import base64
+import json
+import random
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from functools import partial
+from typing import Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+import trio
+from starlette.responses import Response, StreamingResponse
+
+from cli.kafka.connecting import told
+from cli.records.rendering import json_value
+from cli.schemas import serdes
+from cli.servers.console.records import cursors, decoding, sending
+from cli.servers.console.records.chunks import Field, Found, Wanted
+from cli.servers.console.records.cursors import Cursor
+from cli.servers.console.records.filters import Filter, InvalidPattern
+from cli.servers.console.records.scan import Scan, Span
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.views.topics import leader_of, partitions_of, summary
+from cli.servers.console.visit import Visit
+from cli.servers.web.logins import User
+from partitions import wire
+from partitions.client import Client, ClientError, TopicPartition, records
+from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
+from partitions.errors import ErrorCode
+from partitions.records import Codec, Record
+
+STARTS: Final = ("newest", "oldest", "offset", "time", "live")
+FILTERS: Final = ("q", "key", "value", "header")
+LIMIT: Final = 50
+LIMIT_MAX: Final = 200
+SEARCH_STEP_S: Final = 0.5
+STEP_S: Final = 5.0
+"""Without a filter, a step rather takes longer than shows records out of order."""
+STEP_MAX_S: Final = 30.0
+LISTED_CHARACTERS: Final = 2000
+FEW_PARTITIONS: Final = 16
+"""Of more, only those are fetched whose timestamps can be on the page."""
+OFFSETS_AGE_S: Final = 1.0
+HEADERS_SHOWN: Final = 500
+HEADER_BYTES: Final = 1024
+"""Few headers get more: one may have the stack trace of a dead letter."""
+ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
+    "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF
+    "hex": bytes.fromhex,
+    "base64": lambda text: base64.b64decode("".join(text.split()), validate=True),
+}
+
+routes = Routes()
+_cursors: Final = WeakKeyDictionary[User, dict[str, str]]()
+"""Those that are too long for an address."""
+
+
+class Search:
+    """What the address of a page asks for, and where the topic's partitions begin and end."""
+
+    def __init__(self, visit: Visit, topic: str) -> None:
+        self.visit, self.topic = visit, topic
+        self.start = forms.choice(visit, "start", STARTS)
+        self.limit = visit.number("room", visit.number("limit", LIMIT, 1, LIMIT_MAX), 1, LIMIT_MAX)
+        """`room` is what a page still lacks after its earlier steps."""
+        try:
+            wanted = Filter(*map(visit.text, FILTERS), regex=visit.flag("regex"))
+        except InvalidPattern as error:
+            raise Refused(str(error), 400) from None
+        self.wanted = Wanted(wanted, visit.flag("aborted"), backward=self.start == "newest")
+        self.failures: dict[int, ClientError] = {}
+        self.firsts: dict[int, int] = {}
+        self.stable: dict[int, int] = {}
+        self.ends: dict[int, int] = {}
+
+    async def look(self, only: str) -> None:
+        """Ask for the offsets of all partitions, or of the one with this number."""
+        parts = await partitions_of(self.visit, self.topic)
+        if only:
+            parts = [parts[forms.whole(only, "The partition", 0, len(parts) - 1)]]
+        leaderless = ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, "it has no leader")
+        self.failures = {x.partition_index: leaderless for x in parts if leader_of(x) is None}
+        numbers = [each.partition_index for each in parts]
+        self.firsts = _offsets(await self._at(numbers, EARLIEST))
+        self.stable = _offsets(await self._at(numbers, LATEST, committed=True))
+        self.ends = _offsets(await self._at(numbers, LATEST))
+
+    async def _at(
+        self, numbers: Iterable[int], time: int, *, committed: bool = False
+    ) -> dict[int, Offset]:
+        """Of the partitions that have not failed."""
+        asked = [number for number in numbers if number not in self.failures]
+        found = await self._ask(asked, time, committed=committed)
+        self.failures |= {n: said for n, said in found.items() if isinstance(said, ClientError)}
+        return {number: said for number, said in found.items() if isinstance(said, Offset)}
+
+    async def _ask(
+        self, numbers: list[int], time: int, *, committed: bool = False
+    ) -> dict[int, Offset | ClientError]:
+        times = {TopicPartition(self.topic, number): time for number in numbers}
+        found = await self.visit.shared(
+            ("offsets", self.topic, time, committed, *numbers),
+            partial(list_offsets, self.visit.client, times, committed=committed),
+            OFFSETS_AGE_S,
+        )
+        return {place.partition: said for place, said in found.items()}
+
+    def _end(self, number: int) -> int:
+        return (self.ends if self.wanted.hidden else self.stable)[number]
+
+    async def cursor(self) -> Cursor:
+        """What is left to read. Records that retention has deleted meanwhile are not."""
+        cursor: Cursor | None = Cursor(0, {}, frozenset([*self.ends, *self.failures]))
+        if text := self.visit.text("cursor"):
+            cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
+        if cursor is None:
+            raise Refused("This search has expired. Start it again.", 410)
+        lows = await self._lows([number for number in self.ends if number in cursor.unknown])
+        spans = {number: Span(low, self._end(number)) for number, low in lows.items()}
+        total = cursor.total + sum(span.size for span in spans.values())
+        spans |= {n: span for n, span in cursor.spans.items() if n in self.failures}
+        for number in sorted(self.ends.keys() - cursor.unknown):
+            span = cursor.spans.get(number)
+            if self.start == "live":  # a partition that is new to it is read from its start
+                span = Span(min(span.low if span else 0, self.ends[number]), self._end(number))
+            if span is not None:
+                low, high = max(span.low, self.firsts[number]), min(span.high, self._end(number))
+                spans[number] = Span(low, high, span.window)
+        return Cursor(total, spans, cursor.unknown.intersection(self.failures))
+
+    async def _lows(self, numbers: list[int]) -> dict[int, int]:
+        at = self.visit.text("at").strip()
+        if self.start == "live":
+            return {number: self._end(number) for number in numbers}
+        if self.start == "time":
+            found = _offsets(await self._at(numbers, forms.moment(self.visit, at)))
+            return {number: offset for number, offset in found.items() if offset >= 0}
+        low = forms.whole(at, "The offset", 0, forms.OFFSET_MAX) if self.start == "offset" else 0
+        return {number: max(low, self.firsts[number]) for number in numbers}
+
+    def scan(self, spans: Mapping[int, Span], wanted: Wanted, client: Client | None = None) -> Scan:
+        """Without the partitions that have failed. By default with the visit's client."""
+        own = {number: span for number, span in spans.items() if number not in self.failures}
+        return Scan(
+            partial(fetch, client or self.visit.client, self.topic), wanted, own, self.stable
+        )
+
+    async def step(self, spans: Mapping[int, Span]) -> Step:
+        """Tabs that are at the same place share it."""
+        asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted")]
+        key = ("step", self.topic, self.start, self.limit, *asked, *spans.items())
+        return await self.visit.shared(key, partial(self._step, spans))
+
+    async def _step(self, spans: Mapping[int, Span]) -> Step:
+        scan = self.scan(spans, self.wanted)
+        numbers = [number for number, span in scan.spans.items() if span.size]
+        times = {}
+        if len(numbers) > FEW_PARTITIONS and self.start in ("newest", "oldest"):
+            said = await self._ask(numbers, MAX_TIMESTAMP if self.wanted.backward else 0)
+            times = {n: x.timestamp for n, x in said.items() if isinstance(x, Offset)}
+        seconds = STEP_S if self.wanted.filter.is_empty else SEARCH_STEP_S
+        with trio.move_on_after(STEP_MAX_S):
+            return Step(await scan.step(self.limit, seconds, times), scan)
+        raise Refused(
+            f"One batch took more than {STEP_MAX_S:g} s to fetch and search. Is a broker slow, or "
+            "would a simpler pattern do?",
+            504,
+        )
+
+
+class Step(NamedTuple):
+    """The records of one page, and the scan that has found them."""
+
+    found: list[Found]
+    scan: Scan
+
+
+def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
+    return {number: each.offset for number, each in found.items()}
+
+
+async def fetch(
+    client: Client, topic: str, number: int, offset: int, size: int, committed: bool
+) -> wire.fetch.PartitionData:
+    """A `Fetch` of scans, once it has a client and a topic."""
+    place = TopicPartition(topic, number)
+    return await records.fetch(client, place, offset, max_bytes=size, committed=committed)
+
+
+def _refuse_without_right(topic: str, failures: Mapping[int, ClientError]) -> None:
+    if any(each.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in failures.values()):
+        raise Refused(f"You may not read the topic {topic}.", 403)
+
+
+# --- lists
+
+
+@routes.page("/topics/{topic}/records", "records.html")
+async def listing(visit: Visit, topic: str) -> Data:
+    """One step of a search. `cursor` continues it, and is None at its end."""
+    about = {"topic": topic, "summary": summary(await partitions_of(visit, topic))}
+    with forms.beside_form(about):
+        return {**about, **await _listing(visit, topic)}
+
+
+async def _listing(visit: Visit, topic: str) -> Data:
+    view = forms.choice(visit, "view", decoding.VIEWS)
+    search = Search(visit, topic)
+    await search.look(visit.text("partition").strip())
+    total, spans, unknown = await search.cursor()
+    is_live, passed = search.start == "live", 0
+    if is_live and search.wanted.filter.is_empty:  # it stays live on a topic of any speed
+        recent = {n: Span(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
+        passed, spans = sum(recent[n].low - spans[n].low for n in spans), recent
+    found, scan = await search.step(spans)
+    failures = search.failures | scan.failures
+    _refuse_without_right(topic, failures)
+    spans = {n: span for n, span in (spans | scan.spans).items() if span.size or is_live}
+    kept, left = _cursors.setdefault(visit.user, {}), Cursor(total, spans, unknown)
+    return {
+        "start": search.start,
+        "limit": search.limit,
+        "is_filtered": not search.wanted.filter.is_empty,
+        "records": [await shown(visit, topic, each, view, LISTED_CHARACTERS) for each in found],
+        "cursor": cursors.encode(left, kept) if spans or unknown or is_live else None,
+        "offsets": total,
+        "offsets_left": sum(span.size for span in spans.values()),
+        "offsets_passed_over": passed,
+        "offsets_undecided": sum(end - search.stable[n] for n, end in search.ends.items()),
+        "bytes_read": scan.bytes,
+        "is_stalled": bool(failures) and all(n in failures for n in spans if spans[n].size),
+        "problems": _problems({n: told(e) for n, e in failures.items()} | scan.skipped),
+    }
+
+
+def _problems(reasons: Mapping[int, str]) -> list[str]:
+    """A sentence for each reason."""
+    by_reason: dict[str, list[int]] = {}
+    for number, reason in sorted(reasons.items()):
+        by_reason.setdefault(reason, []).append(number)
+    return [
+        f"Records of partition {numbers[0]}"
+        + (f" and {len(numbers) - 1:,} more" if len(numbers) > 1 else "")
+        + f" are missing: {reason}."
+        for reason, numbers in list(by_reason.items())[:10]
+    ]
+
+
+async def shown(visit: Visit, topic: str, found: Found, view: str, characters: int) -> Data:
+    """A record as pages show it."""
+
+    async def decoded(name: str, field: Field | None) -> Data | None:
+        if field is None:
+            return None
+        headers = {key.data: value.data for key, value in found.headers if value is not None}
+        header = headers.get(serdes.HEADERS[name].encode())
+        text = await decoding.decode(visit, topic, name, field, view, header)
+        integer = decoding.integer(field) if view == "auto" and text.kind == "hex" else None
+        return text.within(characters)._asdict() | {"integer": integer}
+
+    def short(field: Field) -> str:
+        most = max(HEADER_BYTES, decoding.SHOWN_BYTES // found.header_count)
+        text = decoding.plain(field, "text", most)
+        if integer := decoding.integer(field):
+            return f"{text.text} ({integer})"
+        return f"{text.text}…" if text.is_cut else text.text
+
+    await trio.lowlevel.checkpoint()
+    return {
+        "partition": found.partition,
+        "offset": found.offset,
+        "timestamp_ms": found.timestamp_ms,
+        "state": found.state,
+        "key": await decoded("key", found.key),
+        "value": await decoded("value", found.value),
+        "headers": [
+            (short(name), None if value is None else short(value))
+            for name, value in found.headers[:HEADERS_SHOWN]
+        ],
+        "header_count": found.header_count,
+    }
+
+
+# --- one record
+
+
+async def _one(visit: Visit, topic: str, partition: str, offset: str) -> Found:
+    at = forms.whole(offset, "The offset", 0, forms.OFFSET_MAX)
+    if not partition:
+        raise Refused("The address of a record needs its partition.", 404)
+    search = Search(visit, topic)
+    await search.look(partition)
+    for error in search.failures.values():
+        raise error
+    ((number, end),) = search.ends.items()
+    span = Span(max(at, search.firsts[number]), min(at + 1, end))
+    scan = search.scan({number: span}, Wanted(Filter(), hidden=True, whole=True))
+    for found in await scan.step(1, STEP_S, {}):
+        return found
+    _refuse_without_right(topic, scan.failures)
+    for error in scan.failures.values():
+        raise error
+    why = "it is not written yet" if at >= end else "retention or compaction has removed it"
+    text = f"Partition {number} of {topic} has no record at offset {at}"
+    raise Refused(f"{text}: {scan.skipped.get(number, why)}.", 404)
+
+
+@routes.page("/topics/{topic}/records/{partition}/{offset}", "record.html")
+async def record(visit: Visit, topic: str, partition: str, offset: str) -> Data:
+    """One record, and what its batch says."""
+    view = forms.choice(visit, "view", decoding.VIEWS)
+    found = await _one(visit, topic, partition, offset)
+    batch = found.batch
+    return {
+        "topic": topic,
+        "record": await shown(visit, topic, found, view, 4 * decoding.SHOWN_BYTES),
+        "batch": {
+            "compression": Codec(batch.codec).name.lower(),
+            "records": batch.records_count,
+            "bytes": batch.size,
+            "term": batch.leader_epoch,
+            "producer_id": str(batch.producer_id) if batch.producer_id >= 0 else None,
+            "transactional": batch.transactional,
+            "timestamp_type": "LogAppendTime" if batch.append_time else "CreateTime",
+        },
+    }
+
+
+@routes.raw("/topics/{topic}/records/{partition}/{offset}/{field}")
+async def field(visit: Visit, topic: str, partition: str, offset: str, field: str) -> Response:
+    """The exact bytes of a key or a value, or the whole record as JSON."""
+    found = await _one(visit, topic, partition, offset)
+    name = f"{topic}-{found.partition}-{found.offset}"
+    if field == "json":
+        line = await trio.to_thread.run_sync(_lines, topic, [found])
+        return Response(line, headers=attachment(f"{name}.json"))
+    data = {"key": found.key, "value": found.value}.get(field)
+    if data is None:
+        raise Refused(f"This record has no {field}.", 404)
+    return Response(data.data, headers=attachment(f"{name}.{field}"))
+
+
+def attachment(name: str) -> dict[str, str]:
+    """The headers of a file that browsers save, and never show."""
+    safe = "".join(x if x.isascii() and (x.isalnum() or x in "._-") else "_" for x in name[-200:])
+    return {
+        "content-type": "application/octet-stream",
+        "content-disposition": f'attachment; filename="{safe}"',
+    }
+
+
+# --- downloads
+
+
+@routes.raw("/topics/{topic}/download")
+async def download(visit: Visit, topic: str) -> Response:
+    """All records of a search, whole, by partition and offset. Each `range`, such as `0:5-9`,
+    limits it to these offsets of a partition."""
+    search = Search(visit, topic)
+    await search.look(visit.text("partition").strip())
+    spans = (await search.cursor()).spans
+    if ranges := dict(map(_range, visit.texts("range"))):
+        spans = {
+            number: Span(max(span.low, search.firsts[number]), min(span.high, search.ends[number]))
+            for number, span in ranges.items()
+            if number in search.ends
+        }
+    for number, error in search.failures.items():
+        if not ranges or number in ranges:
+            raise error
+    wanted = search.wanted._replace(whole=True, backward=False)
+    chunks = search.scan(spans, wanted, visit.account.writer).everything()  # it outlasts elections
+    first = await anext(chunks, None)  # a refusal can still be a page
+
+    async def lines() -> AsyncIterator[bytes]:
+        found = first
+        while found is not None:
+            if found:
+                yield await trio.to_thread.run_sync(_lines, topic, found)
+            found = await anext(chunks, None)
+
+    return StreamingResponse(lines(), headers=attachment(f"{topic}.jsonl"))
+
+
+def _range(text: str) -> tuple[int, Span]:
+    number, _, offsets = text.partition(":")
+    first, _, last = offsets.partition("-")
+    found = [
+        forms.whole(x, "Each part of a range", 0, forms.OFFSET_MAX) for x in (number, first, last)
+    ]
+    return found[0], Span(found[1], found[2] + 1)
+
+
+def _lines(topic: str, some: Iterable[Found]) -> bytes:
+    """As `quorate consume --output json` prints them, and `quorate produce` takes them."""
+
+    def value(field: Field | None) -> object:
+        return json_value(None if field is None else field.data)
+
+    documents = (
+        {
+            "topic": topic,
+            "partition": each.partition,
+            "offset": each.offset,
+            "timestamp_ms": each.timestamp_ms,
+            "key": value(each.key),
+            "value": value(each.value),
+            "headers": [[value(name), value(data)] for name, data in each.headers],
+            **({"state": each.state} if each.state else {}),
+        }
+        for each in some
+    )
+    return "".join(json.dumps(each, ensure_ascii=False) + "\n" for each in documents).encode()
+
+
+# --- sending
+
+
+@routes.action("/topics/{topic}/records")
+async def send(visit: Visit, topic: str) -> Done:
+    """Send one record. An empty key is null, and so is the value of a `tombstone`."""
+    count = len(await partitions_of(visit, topic))
+    key = _bytes(visit, "key") or None
+    value = None if visit.flag("tombstone") else _bytes(visit, "value")
+    headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
+    if given := visit.text("partition").strip():
+        number = forms.whole(given, "The partition", 0, count - 1)
+    elif key is None:
+        number = random.randrange(count)
+    else:
+        hashed = sending.PARTITIONERS[forms.choice(visit, "partitioner", sending.PARTITIONERS)]
+        number = await trio.to_thread.run_sync(hashed, key) % count
+    one = Record(key=key, value=value, headers=headers)
+    offset = await sending.send(visit.client, TopicPartition(topic, number), [one])
+    text = f"The record is at offset {offset} of partition {number}."
+    return Done(text, url("/topics/{}/records", topic))
+
+
+def _bytes(visit: Visit, name: str) -> bytes:
+    encoding = forms.choice(visit, f"{name}_encoding", ENCODINGS)
+    try:
+        return ENCODINGS[encoding](visit.text(name))
+    except ValueError as error:
+        raise Refused(f"The {name} is not {encoding}: {error}.", 400) from None

@@ -1,0 +1,332 @@
+"""The brokers' store: keys, their history, leases and locks. These pages change nothing.
+
+The store has users of its own. Each session gives its own login and secret, and the console has
+none. Keys are any bytes, so pages and addresses have them `spelled`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Hashable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from functools import partial
+from tempfile import NamedTemporaryFile
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+
+import trio
+from starlette.responses import Response
+
+from cli.debug_bundle.locations import address_of
+from cli.kafka.broker_metrics import ANYWHERE
+from cli.servers.console.records import decoding
+from cli.servers.console.records.chunks import Field
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.views.records import attachment
+from cli.servers.console.visit import Visit
+from metadata.input.text import printable
+from metadata.store import errors
+from metadata.store.locks import key_of
+from metadata.store.operations import prefix_end
+from metadata.store.tls import Tls
+from metadata.store.values import KeyValue
+from partitions.client import Address, Client, ClientError, configs
+from partitions.errors import ErrorCode
+from raftlog.errors import Misconfigured
+
+if TYPE_CHECKING:
+    from metadata import Store
+
+T = TypeVar("T")
+
+LISTENER: Final = "store.listener"
+PROTOCOLS: Final = "listener.security.protocol.map"
+TIMEOUT_S: Final = 5.0
+KEYS: Final = 50
+VERSIONS: Final = 20
+LOCK_KEYS: Final = 20_000
+"""So many keys are searched for locks at once."""
+_ESCAPE: Final = re.compile(rb"\\(\\|x[0-9a-fA-F]{2})")
+
+routes = Routes()
+
+
+@dataclass(frozen=True)
+class Login:
+    """What a session has given for the store."""
+
+    user: str = ""
+    password: str = field(default="", repr=False)
+    secret: str = field(default="", repr=False)
+
+
+class Ports(NamedTuple):
+    """Where the running brokers serve the store."""
+
+    addresses: list[str]
+    has_tls: bool
+
+
+class NoAccess(Exception):
+    """The store is off, or needs another login."""
+
+    def __init__(self, state: str, reason: str = "") -> None:
+        super().__init__(reason)
+        self.state = state
+
+
+def spelled(key: bytes) -> str:
+    r"""The key as text. A backslash is `\\`, and a byte that is not printable is like `\xff`."""
+    return "".join(
+        each
+        if each.isprintable()
+        else "".join(f"\\x{byte:02x}" for byte in each.encode(errors="surrogateescape"))
+        for each in key.decode(errors="surrogateescape").replace("\\", "\\\\")
+    )
+
+
+def unspelled(text: str) -> bytes:
+    """The reverse. Any other backslash stands for itself."""
+    return _ESCAPE.sub(
+        lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1][1:], 16)]),
+        text.encode(errors="surrogateescape"),
+    )
+
+
+# --- connecting
+
+
+async def _ports(client: Client) -> Ports:
+    kind, brokers = configs.ResourceType.BROKER, await client.brokers()
+    asked = {
+        node: configs.describe(client, kind, [str(node)], [LISTENER, PROTOCOLS], address)
+        for node, address in brokers.items()
+    }
+    addresses, has_tls, failures = [], False, []
+    for node, answer in (await client.gather(asked)).items():
+        if isinstance(answer, ClientError):
+            failures.append(answer)
+            continue
+        values = {name: each.value or "" for name, each in answer[str(node)].items()}
+        if (port := address_of(values.get(LISTENER))) is not None:
+            host = brokers[node].host if port.host in ANYWHERE else port.host
+            addresses.append(str(Address(host, port.port)))
+            has_tls |= "STORE:SSL" in values.get(PROTOCOLS, "").upper().replace(" ", "").split(",")
+    if failures and not addresses:
+        if failures[0].code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise Refused("You may not read the brokers' settings, which locate the store.", 403)
+        raise failures[0]
+    return Ports(addresses, has_tls)
+
+
+def _tls(visit: Visit, stack: ExitStack) -> Tls:
+    """The CAs that the console trusts for the brokers, without a certificate of its own."""
+    settings = dict(visit.target.client_settings)
+    if pem := settings.get("ssl.ca.pem"):
+        file = stack.enter_context(NamedTemporaryFile("w", suffix=".pem"))  # noqa: SIM115
+        file.write(pem)
+        file.flush()
+        return Tls(trusted_ca_file=file.name)
+    return Tls(trusted_ca_file=settings.get("ssl.ca.location", ""))
+
+
+async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:
+    """Raises NoAccess and Refused."""
+    from metadata.host.client import connect
+
+    ports = await visit.shared(("store",), partial(_ports, visit.client))
+    if not ports.addresses:
+        raise NoAccess("off")
+    try:
+        with ExitStack() as stack:
+            async with connect(
+                *ports.addresses,
+                timeout=TIMEOUT_S,
+                tls=_tls(visit, stack) if ports.has_tls else None,
+                **vars(login),
+            ) as store:
+                with trio.CancelScope() as scope:
+                    store.on_unreachable = scope.cancel
+                    return await work(store)
+                problem = store.problem
+    except (errors.LoginRequired, errors.LoginFailed) as error:
+        raise NoAccess("login", str(error)) from None
+    except errors.PermissionDenied as error:
+        raise NoAccess("denied", str(error)) from None
+    except errors.StoreError as error:
+        status = 400 if isinstance(error, errors.Refused) else 503
+        raise Refused(f"The store: {error}.", status) from None
+    except Misconfigured as error:
+        raise Refused(f"The store: {error}.", 400) from None
+    if "secret" in problem:
+        raise NoAccess(
+            "login", "the store needs its secret" + (", not this one" if login.secret else "")
+        )
+    raise Refused(f"No member of the store responds: {problem}.", 503)
+
+
+async def _page(visit: Visit, key: Hashable, work: Callable[[Store], Awaitable[Data]]) -> Data:
+    """`access` is ok, or why there is no data: off, login or denied."""
+    login = visit.state.get("store", Login())
+    about = {"access": "ok", "reason": "", "store_user": login.user, "has_login": login != Login()}
+
+    async def read() -> Data:
+        try:
+            return await _with_store(visit, login, work)
+        except NoAccess as error:
+            return {"access": error.state, "reason": str(error)}
+
+    return {**about, **await visit.shared(("store", login, key), read)}
+
+
+@routes.action("/store/login", changes=False)
+async def log_in(visit: Visit) -> Done:
+    """The login is tried, and kept until the session ends."""
+    login = Login(visit.text("user"), visit.text("password"), visit.text("secret"))
+    if bool(login.user) != bool(login.password):
+        raise Refused("Give both a user and a password, or neither.", 400)
+    try:
+        await _with_store(visit, login, lambda store: store.members())
+    except NoAccess as error:
+        raise Refused(f"Not logged in: {str(error) or 'the store is off'}.", 403) from None
+    visit.state["store"] = login
+    return Done("You are logged in to the store.", url("/store"))
+
+
+@routes.action("/store/logout", changes=False)
+async def log_out(visit: Visit) -> Done:
+    """Forget the login."""
+    visit.state.pop("store", None)
+    return Done("You are logged out of the store.", url("/store"))
+
+
+# --- keys
+
+
+def _row(found: KeyValue, view: str, most: int) -> Data:
+    return {
+        "key": spelled(found.key),
+        "value": decoding.plain(Field(found.value, len(found.value)), view, most)._asdict(),
+        "created": found.created,
+        "modified": found.modified,
+        "version": found.version,
+        "lease": str(found.lease) if found.lease else None,  # JavaScript would round it
+    }
+
+
+async def _keys(
+    store: Store, prefix: bytes, start: bytes, most: int, values: bool
+) -> list[KeyValue]:
+    """Those with a prefix, from `start` on. One more than `most` shows that there are more."""
+    return await store.range(
+        start=max(prefix, start), end=prefix_end(prefix), limit=most + 1, keys_only=not values
+    )
+
+
+@routes.page("/store", "store.html")
+async def keys(visit: Visit) -> Data:
+    """The keys with a `prefix`. `next` is the value of `from` for the next page."""
+    prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
+
+    async def read(store: Store) -> Data:
+        found = await _keys(store, prefix, start, KEYS, values=True)
+        return {
+            "status": (await store.status())._asdict(),
+            "count": await store.count(prefix=prefix),
+            "entries": [_row(each, "text", 200) for each in found[:KEYS]],
+            "next": spelled(found[KEYS].key) if len(found) > KEYS else None,
+        }
+
+    return await _page(visit, ("keys", prefix, start), read)
+
+
+@routes.page("/store/keys/{key}", "store_key.html")
+async def history(visit: Visit, key: str) -> Data:
+    """A key's versions, from `revision` or from now back to its creation, or as far as the store
+    keeps them. `older` is the revision for the next page."""
+    revision = visit.number("revision", 0, 0, forms.OFFSET_MAX)
+    view = forms.choice(visit, "view", decoding.VIEWS)
+
+    async def read(store: Store) -> Data:
+        rows: list[Data] = []
+        at, end = revision, None
+        while end is None and len(rows) < VERSIONS:
+            try:
+                found = await store.get(unspelled(key), revision=at)
+            except errors.Compacted:
+                end = "compacted"
+                break
+            if found is not None:
+                row = _row(found, view, 8192 if rows else decoding.SHOWN_BYTES)
+                rows.append({**row, "revision": at})  # one at which it can be read
+                at = found.modified - 1
+            end = "missing" if found is None else "created" if found.version == 1 else None
+        return {"versions": rows, "end": end, "older": None if end else at}
+
+    return {"key": key, **await _page(visit, ("history", key, revision, view), read)}
+
+
+@routes.raw("/store/keys/{key}/value")
+async def value(visit: Visit, key: str) -> Response:
+    """The exact bytes, now or at `revision`."""
+    revision = visit.number("revision", 0, 0, forms.OFFSET_MAX)
+    login = visit.state.get("store", Login())
+    try:
+        found = await _with_store(visit, login, lambda x: x.get(unspelled(key), revision=revision))
+    except NoAccess as error:
+        raise Refused(f"No access: {str(error) or 'the store is off'}.", 403) from None
+    if found is None:
+        raise Refused(f"There is no key {printable(key)}.", 404)
+    return Response(found.value, headers=attachment(key))
+
+
+# --- leases and locks
+
+
+@routes.page("/store/leases", "store_leases.html")
+async def leases(visit: Visit) -> Data:
+    """All leases."""
+
+    async def read(store: Store) -> Data:
+        return {"leases": await store.leases()}
+
+    data = await _page(visit, "leases", read)
+    page = visit.paged(forms.searched(visit, data.get("leases", []), lambda x: f"{x.id} {x.id:x}"))
+    rows = [
+        {"lease": str(each.id), "ttl": each.ttl, "left_s": each.left_s, "key_count": each.keys}
+        for each in page.rows
+    ]
+    return {**data, "leases": forms.with_rows(page, rows)}
+
+
+@routes.page("/store/locks", "store_locks.html")
+async def locks(visit: Visit) -> Data:
+    """Locks and elections, by the form of their keys. The oldest key holds each."""
+    prefix, start = unspelled(visit.text("prefix")), unspelled(visit.text("from"))
+
+    async def read(store: Store) -> Data:
+        found = await _keys(store, prefix, start, LOCK_KEYS, values=False)
+        queues: dict[bytes, list[KeyValue]] = {}
+        after = found[LOCK_KEYS].key if len(found) > LOCK_KEYS else None
+        for each in found[:LOCK_KEYS]:
+            name = each.key.rpartition(b"/")[0]
+            if each.lease and each.key == key_of(name, each.lease):
+                if name not in queues and len(queues) == KEYS:
+                    after = each.key
+                    break
+                queues.setdefault(name, []).append(each)
+        rows = [await _lock(store, name) for name in queues]
+        return {"locks": list(filter(None, rows)), "next": after and spelled(after)}
+
+    return await _page(visit, ("locks", prefix, start), read)
+
+
+async def _lock(store: Store, name: bytes) -> Data | None:
+    """None if it was released meanwhile. A page of keys may have only some of a lock's."""
+    own = await store.range(prefix=name + b"/", limit=LOCK_KEYS, keys_only=True)
+    queue = sorted((x for x in own if x.key == key_of(name, x.lease)), key=lambda x: x.created)
+    holder = await store.get(queue[0].key) if queue else None
+    if holder is None:
+        return None
+    return {"name": spelled(name), "holder": _row(holder, "text", 200), "waiting": len(queue) - 1}

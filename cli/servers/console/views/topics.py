@@ -1,0 +1,277 @@
+"""Topics: the list, the partitions and the settings of one, and all changes of them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from itertools import accumulate
+from typing import Any, Final, NamedTuple
+
+from cli.kafka import configs, log_dirs
+from cli.kafka.configs import TOPIC, Change, Owner, plain_value
+from cli.kafka.connecting import told
+from cli.kafka.tiers.states import State, states, tiered
+from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.views import forms
+from cli.servers.console.views.overview import brokers
+from cli.servers.console.visit import Visit
+from metadata.input.units import unit_of
+from partitions import wire
+from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, topics
+from partitions.client.configs import describe
+from partitions.client.offsets import EARLIEST, LATEST, list_offsets
+from partitions.errors import ErrorCode
+
+Partition = wire.metadata.MetadataResponsePartition
+
+COUNTED_MAX: Final = 1000
+"""Partitions whose offsets and sizes one page of the list asks for."""
+PARTITIONS_MAX: Final = 100_000
+POLICY: Final = "cleanup.policy"
+
+routes = Routes()
+
+
+class Usage(NamedTuple):
+    """What a partition holds. None: its leader does not tell it to this user."""
+
+    first: int | None
+    end: int | None
+    sizes: dict[int, int]
+    """Bytes by broker."""
+    problem: str | None
+
+    @property
+    def offsets(self) -> int | None:
+        """The number of records, if compaction and markers have left no gaps."""
+        return None if self.first is None or self.end is None else self.end - self.first
+
+
+async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
+    """In order. Refused if the topic does not exist, or the user may not know."""
+    metadata = await visit.shared(("topic", topic), partial(visit.client.metadata, [topic]))
+    code = metadata.topics[0].error_code if metadata.topics else 0
+    if code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        raise Refused(f"You may not describe the topic {topic}.", 403)
+    if not metadata.topics or not metadata.topics[0].partitions:
+        if code == ErrorCode.LEADER_NOT_AVAILABLE:
+            raise ClientError.of(code, f"topic {topic} is being created")
+        raise Refused(f"There is no topic {topic}.", 404)
+    return sorted(metadata.topics[0].partitions, key=lambda each: each.partition_index)
+
+
+def leader_of(part: Partition) -> int | None:
+    """None without one, and for a broker's guess."""
+    return part.leader_id if part.leader_id in part.isr_nodes else None
+
+
+def summary(parts: Sequence[Partition]) -> Data:
+    """The size and the health of a topic."""
+    return {
+        "partitions": len(parts),
+        "replication_factor": max((len(each.replica_nodes) for each in parts), default=0),
+        "without_leader": sum(leader_of(each) is None for each in parts),
+        "under_replicated": sum(len(each.isr_nodes) < len(each.replica_nodes) for each in parts),
+    }
+
+
+async def _usage(
+    client: Client, parts: Mapping[TopicPartition, Partition]
+) -> dict[TopicPartition, Usage]:
+    """Partitions without a leader are not waited for."""
+    led = [place for place, part in parts.items() if leader_of(part) is not None]
+    firsts = await list_offsets(client, dict.fromkeys(led, EARLIEST))
+    answering = [place for place in led if not isinstance(firsts[place], ClientError)]
+    ends = await list_offsets(client, dict.fromkeys(answering, LATEST))
+    held: dict[int, list[TopicPartition]] = {}
+    for place, part in parts.items():
+        for node in client.routes.brokers.keys() & part.replica_nodes:
+            held.setdefault(node, []).append(place)
+    asked = {n: log_dirs.ask(client, client.routes.brokers[n], own) for n, own in held.items()}
+    sizes = {node: log_dirs.sizes(said) for node, said in (await client.gather(asked)).items()}
+    found = {}
+    for place in parts:
+        both = firsts.get(place), ends.get(place)
+        first, end = [None if x is None or isinstance(x, ClientError) else x.offset for x in both]
+        problem = next((told(each) for each in both if isinstance(each, ClientError)), None)
+        own = {node: some[place] for node, some in sizes.items() if place in some}
+        found[place] = Usage(first, end, own, problem)
+    return found
+
+
+# --- the list
+
+
+@routes.page("/topics", "topics.html")
+async def listing(visit: Visit) -> Data:
+    """All topics that the user may describe."""
+    everything = {each.name or "": each.partitions for each in (await visit.metadata()).topics}
+    own = [name for name in everything if visit.flag("internal") or not name.startswith("__")]
+    page = visit.paged(forms.searched(visit, sorted(own), str))
+    shown = {name: everything[name] for name in page.rows}
+    rows = await visit.shared(("topics", *shown), partial(_rows, visit.client, shown))
+    return {
+        "topics": forms.with_rows(page, rows),
+        "has_uncounted": sum(map(len, shown.values())) > COUNTED_MAX,
+    }
+
+
+async def _rows(client: Client, shown: Mapping[str, Sequence[Partition]]) -> list[Data]:
+    """The smallest topics are counted first, as far as COUNTED_MAX allows."""
+    if not shown:
+        return []
+    by_size = sorted(shown, key=lambda name: len(shown[name]))
+    sums = accumulate(len(shown[name]) for name in by_size)
+    counted = {name for name, total in zip(by_size, sums, strict=True) if total <= COUNTED_MAX}
+    parts = {TopicPartition(t, each.partition_index): each for t in counted for each in shown[t]}
+    usage = await _usage(client, parts)
+    settings = await describe(client, TOPIC, shown, [POLICY], accept=ALL_ERRORS)
+    rows: list[Data] = []
+    for name, own in shown.items():
+        used = [usage[TopicPartition(name, x.partition_index)] for x in own if name in counted]
+        policy = settings.get(name, {}).get(POLICY)
+        rows.append(
+            {
+                "name": name,
+                **summary(own),
+                "cleanup_policy": None if policy is None else policy.value,
+                "offsets": _sum([each.offsets for each in used]),
+                "bytes": _sum([max(each.sizes.values(), default=None) for each in used]),
+            }
+        )
+    return rows
+
+
+def _sum(numbers: Sequence[int | None]) -> int | None:
+    return None if not numbers or None in numbers else sum(filter(None, numbers))
+
+
+# --- one topic
+
+
+@routes.page("/topics/{topic}", "topic.html")
+async def partitions(visit: Visit, topic: str) -> Data:
+    """The partitions of a topic, with their replicas."""
+    parts = await partitions_of(visit, topic)
+    page = visit.paged(parts)
+    shown = {TopicPartition(topic, each.partition_index): each for each in page.rows}
+    usage = await visit.shared(("usage", *shown), partial(_usage, visit.client, shown))
+    behind = {
+        (node, int(labels["partition"]), int(labels["replica"])): int(value)
+        for node, samples in (await visit.metrics()).items()
+        for metric, labels, value in samples
+        if metric == "quorate_replica_lag_entries" and labels["topic"] == topic
+    }
+    down = {row["id"] for row in brokers(await visit.health()) if not row["up"]}
+    tiers = await visit.shared(("tiers", *shown), partial(_tiers, visit.client, topic, shown))
+    rows = [
+        {**_partition(part, usage[place], behind, down), "tiers": tiers.get(place)}
+        for place, part in shown.items()
+    ]
+    return {"topic": topic, "summary": summary(parts), "partitions": forms.with_rows(page, rows)}
+
+
+async def _tiers(
+    client: Client, topic: str, parts: Mapping[TopicPartition, Partition]
+) -> dict[TopicPartition, State]:
+    if not await tiered(client, [topic]):
+        return {}
+    return await states(client, {place: leader_of(part) for place, part in parts.items()})
+
+
+def _partition(
+    part: Partition, usage: Usage, behind: Mapping[tuple[int, int, int], int], down: set[int]
+) -> Data:
+    """`behind` has entries by leader, partition and replica. Apache Kafka has only the sizes."""
+    leader, number, sizes = leader_of(part), part.partition_index, usage.sizes
+    whole = None if leader is None else sizes.get(leader)
+    return {
+        "partition": number,
+        "leader": leader,
+        "term": part.leader_epoch if part.leader_epoch >= 0 else None,
+        "first_offset": usage.first,
+        "next_offset": usage.end,
+        "bytes": whole,
+        "problem": usage.problem,
+        "replicas": [
+            {
+                "broker": node,
+                "in_sync": node in part.isr_nodes,
+                "down": node in down,  # it counts as in sync for a while
+                "offline": node in part.offline_replicas,
+                "entries_behind": None if leader is None else behind.get((leader, number, node)),
+                "bytes_behind": (
+                    None if whole is None or node not in sizes else max(0, whole - sizes[node])
+                ),
+            }
+            for node in part.replica_nodes
+        ],
+    }
+
+
+@routes.page("/topics/{topic}/settings", "topic_settings.html")
+async def settings(visit: Visit, topic: str) -> Data:
+    """Those that the topic has of its own come first, then those of the brokers."""
+    parts = await partitions_of(visit, topic)
+    rows = await visit.shared(
+        ("settings", topic), partial(configs.describe, visit.client, Owner(TOPIC, topic))
+    )
+    found = [_setting(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
+    found.sort(key=lambda row: (row["source"] != "topic", row["source"] == "default"))
+    return {"topic": topic, "summary": summary(parts), "settings": found}
+
+
+def _setting(row: Mapping[str, Any]) -> Data:
+    others = [each["value"] for each in row["given"] if each["source"] == "default"]
+    unit = unit_of(row["name"])
+    return {
+        **{key: row[key] for key in ("name", "value", "source", "read_only", "documentation")},
+        "default": others[0] if others else None,
+        "unit": None if unit is None else unit.name,
+    }
+
+
+# --- changes
+
+
+@routes.action("/topics")
+async def create(visit: Visit) -> Done:
+    """Empty numbers are the cluster's defaults."""
+    name = forms.required(visit, "name", "the topic a name").strip()
+    count, factor = visit.text("partitions"), visit.text("replication_factor")
+    await topics.create(
+        visit.client,
+        name,
+        forms.whole(count, "The number of partitions", 1, PARTITIONS_MAX) if count else -1,
+        forms.whole(factor, "The number of replicas", 1, 32767) if factor else -1,
+        {k: plain_value(TOPIC, k, text.strip()) for k, text in forms.pairs(visit, "settings")},
+    )
+    return Done(f"Topic {name} is created.", url("/topics/{}", name))
+
+
+@routes.action("/topics/{topic}/settings")
+async def change(visit: Visit, topic: str) -> Done:
+    """Set one value, or with `unset` go back to that of the brokers."""
+    name = forms.required(visit, "name", "the name of a setting")
+    if visit.flag("unset"):
+        edit, outcome = Change("unset", name), "no longer has a value of its own"
+    else:
+        value = plain_value(TOPIC, name, visit.text("value").strip())
+        edit, outcome = Change("set", name, value), f"is now {value or 'empty'}"
+    await configs.alter(visit.client, Owner(TOPIC, topic), [edit])
+    return Done(f"{name} {outcome}.", url("/topics/{}/settings", topic))
+
+
+@routes.action("/topics/{topic}/partitions")
+async def grow(visit: Visit, topic: str) -> Done:
+    """Add partitions."""
+    total = forms.whole(visit.text("total"), "The number of partitions", 1, PARTITIONS_MAX)
+    await topics.grow(visit.client, topic, total)
+    return Done(f"Topic {topic} has {total:,} partitions.", url("/topics/{}", topic))
+
+
+@routes.action("/topics/{topic}/delete", confirm="topic")
+async def delete(visit: Visit, topic: str) -> Done:
+    """Delete a topic with all its records."""
+    await topics.delete(visit.client, topic)
+    return Done(f"Topic {topic} is deleted.", url("/topics"))

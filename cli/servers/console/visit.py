@@ -1,0 +1,184 @@
+"""What a view gets: the request, the user's client, and what is shared, as the user may see it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from typing import Any, Final, TypeVar
+
+from starlette.datastructures import QueryParams
+
+from cli.kafka import cluster_description
+from cli.servers.console import history, paging
+from cli.servers.console.accounts import Account
+from cli.servers.console.cache import FRESH_S
+from cli.servers.console.health import Health
+from cli.servers.console.paging import Paged
+from cli.servers.console.plots import Plot
+from cli.servers.console.routes import Refused
+from cli.servers.console.sessions import Session
+from cli.servers.console.site import Site
+from cli.servers.web.logins import User
+from cli.shared_options import Target
+from metadata.cluster.access_rules import Operation
+from partitions import wire
+from partitions.client import ANY, Client, ClientError, Retry
+from partitions.client.groups.descriptions import list_groups
+from partitions.errors import ErrorCode
+from raftlog.metrics.parsing import Sample
+
+T = TypeVar("T")
+LARGEST: Final = 2**63 - 1
+_KEYS_MAX: Final = 5000
+"""Of one FindCoordinator request."""
+
+
+class Visit:
+    """One request."""
+
+    def __init__(
+        self, site: Site, session: Session, query: QueryParams, form: QueryParams | None = None
+    ) -> None:
+        """Only actions have a `form`."""
+        self.site, self.session, self.query, self._form = site, session, query, form
+        self.known_health: Health | None = None
+        """As it was when it was last asked for."""
+
+    @property
+    def user(self) -> User:
+        """Without logins, everybody is the same one."""
+        return self.session.user
+
+    @property
+    def state(self) -> dict[str, Any]:
+        """Whatever views keep until the session ends."""
+        return self.session.state
+
+    @property
+    def read_only(self) -> bool:
+        """Whether changes are refused."""
+        return self.site.read_only
+
+    @property
+    def target(self) -> Target:
+        """The cluster's addresses, and the settings of the command."""
+        return self.site.logins.target
+
+    @property
+    def account(self) -> Account:
+        """What the user's tabs share."""
+        return self.site.account(self.user)
+
+    @property
+    def client(self) -> Client:
+        """The user's. That of a page retries only for a moment."""
+        return self.account.reader if self._form is None else self.account.writer
+
+    def new_client(self) -> Client:
+        """For long requests, which would delay other pages. The caller closes it."""
+        return self.account.new_client(Retry(FRESH_S))
+
+    # --- parameters
+
+    def texts(self, name: str) -> list[str]:
+        """All values of a field of the form, or else of the query."""
+        return (self._form.getlist(name) if self._form else []) or self.query.getlist(name)
+
+    def text(self, name: str, default: str = "") -> str:
+        """The first value."""
+        return next(iter(self.texts(name)), default)
+
+    def flag(self, name: str) -> bool:
+        """Whether a box is ticked."""
+        return self.text(name).lower() not in ("", "0", "false", "off", "no")
+
+    def number(self, name: str, default: int, low: int = 0, high: int = LARGEST) -> int:
+        """A whole number, or the default for an empty field. Raises Refused."""
+        if not (text := self.text(name).strip()):
+            return default
+        if not re.fullmatch("-?[0-9]{1,19}", text) or not low <= int(text) <= high:
+            within = f"from {low:,}" + ("" if high == LARGEST else f" to {high:,}")
+            raise Refused(f"“{name}” must be a whole number {within}, not “{text[:40]}”.")
+        return int(text)
+
+    def paged(
+        self, rows: Sequence[T], size: int = paging.ROWS, parameter: str = "page"
+    ) -> Paged[T]:
+        """The page that the query asks for."""
+        return paging.paged(rows, self.number(parameter, 1, 1), size, parameter)
+
+    # --- what is shared
+
+    async def shared(
+        self, key: Hashable, work: Callable[[], Awaitable[T]], max_age_s: float = FRESH_S
+    ) -> T:
+        """The result of `work`, which all tabs of this user get. Nobody may change it."""
+        return await self.account.cache.get(key, work, max_age_s)
+
+    async def metadata(self) -> wire.metadata.MetadataResponse:
+        """The running brokers, and all topics that the user may describe."""
+        return await self.shared("metadata", lambda: cluster_description.metadata(self.client))
+
+    async def health(self, max_age_s: float | None = None) -> Health:
+        """See `Health`. Without `max_age_s`, a visit asks once."""
+        if self.known_health is None or max_age_s is not None:
+            self.known_health = await self.account.watch.health(max_age_s or FRESH_S)
+        return self.known_health
+
+    async def topics(self) -> set[str]:
+        """The names of those that the user may describe."""
+        views = (await self.health()).views
+        return {topic.name or "" for view in views for topic in view.topics}
+
+    async def groups(self) -> frozenset[str]:
+        """The names of those that the user may describe; none while that cannot be known."""
+        try:
+            return await self.shared("described groups", lambda: _described(self.client))
+        except ClientError:
+            return frozenset()
+
+    async def metrics(self) -> Mapping[int, list[Sample]]:
+        """By broker, the latest samples of `metrics.FOR_PAGES` that the user may see."""
+        await self.site.scrape(self.account, await self.health())
+        latest, topics = self.site.metrics.latest, await self.topics()
+        has_groups = any("group" in each.labels for own in latest.values() for each in own)
+        groups = {None, *(await self.groups() if has_groups else ())}
+        return {
+            broker: [
+                s for s in own if s.labels["topic"] in topics and s.labels.get("group") in groups
+            ]
+            for broker, own in latest.items()
+        }
+
+    async def lag_plot(self, group: str | None = None) -> Plot:
+        """Of one group of any kind, or of all together, as far as the user may see them."""
+        await self.site.scrape(self.account, await self.health())
+        topics, past = await self.topics(), self.site.metrics.history
+        groups = await self.groups() if past.keys(history.LAG) else frozenset()
+        wanted = groups if group is None else groups & {group}
+        lag = past.total(history.LAG, lambda name, topic: name in wanted and topic in topics)
+        return self.plot("Lag", "records", {"all groups" if group is None else "lag": lag})
+
+    def plot(self, title: str, unit: str, lines: Mapping[str, Sequence[float | None]]) -> Plot:
+        """Lines of the history, with a note if they are incomplete."""
+        metrics, note = self.site.metrics, ""
+        if not metrics.has_ports:
+            note = "Plots need the metrics of quorate's admin ports, and none is known."
+        elif metrics.problems:
+            rights = self.known_health.rights if self.known_health else ()
+            shown = metrics.problems[:3] if Operation.DESCRIBE in rights else ["some brokers"]
+            note = f"No metrics from {', '.join(shown)}."
+        return Plot(title, unit, list(metrics.history.times_ms), lines, note)
+
+
+async def _described(client: Client) -> frozenset[str]:
+    """Who may describe the cluster gets all groups listed. A coordinator is only named to those who
+    may describe the group."""
+    names, allowed = [each.group for each in (await list_groups(client))[0]], set[str]()
+    for start in range(0, len(names), _KEYS_MAX):
+        keys = names[start : start + _KEYS_MAX]
+        request = wire.find_coordinator.FindCoordinatorRequest(coordinator_keys=keys)
+        found = (await client.send(ANY, request, version=range(4, 7))).coordinators
+        known = (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        allowed.update(each.key for each in found if each.error_code in known)
+    return frozenset(allowed)

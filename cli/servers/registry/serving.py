@@ -1,0 +1,142 @@
+"""Runs one instance of the registry on trio: loads the topic, serves, and follows the topic."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+from typing import Final, TypeVar
+
+import trio
+
+from cli.exits import CommandFailed
+from cli.kafka.connecting import failure
+from cli.servers.registry import app
+from cli.servers.web import server
+from cli.servers.web.logins import Logins
+from cli.servers.web.running import Port
+from partitions.client import TRANSIENT, ClientError, Retry
+from partitions.errors import ErrorCode
+from partitions.registry import topic as own_topic
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.reader import Reader, explained
+from partitions.registry.registry import TIMEOUT_S, Registry
+from partitions.registry.state import QUESTIONS, State
+from partitions.registry.writer import Writer
+from raftlog.host.faults import keep_running
+from raftlog.logs import get_logger
+
+T = TypeVar("T")
+
+log = get_logger()
+
+FOLLOW_S: Final = 1.0
+"""Without requests, the topic is read so often: then the state is recent when the brokers fail."""
+THREADS: Final = 2
+"""For checks, and as many for look-ups."""
+WAIT_S: Final = 30.0
+"""For a free thread."""
+_AT_THE_START: Final = TRANSIENT | {
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,  # another instance is creating it
+    ErrorCode.INVALID_REPLICATION_FACTOR,  # brokers are still starting
+}
+
+
+class TrioHost:
+    """See `partitions.registry.registry.Host`."""
+
+    def __init__(self) -> None:
+        self._limiters = {kind: trio.CapacityLimiter(THREADS) for kind in (False, True)}
+
+    def lock(self) -> trio.Lock:
+        """A new lock."""
+        return trio.Lock()
+
+    async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
+        """Run a function in a thread."""
+        limiter = self._limiters[is_check]
+        try:
+            with trio.fail_after(WAIT_S):
+                await limiter.acquire()
+        except trio.TooSlowError:
+            text = "Nothing is changed. The registry is busy with other schemas; try again."
+            raise Refusal(Code.TIMEOUT, text) from None
+        try:
+            return await trio.to_thread.run_sync(work, abandon_on_cancel=True)
+        finally:
+            limiter.release()
+
+
+async def opened(logins: Logins, topic: str, replicas: int | None = None) -> Registry:
+    """An instance that has read the topic, which is created if need be. Raises CommandFailed.
+
+    It waits for brokers as long as `--timeout` says: they may be starting at the same time.
+    """
+    limit_s = logins.target.timeout_s
+    try:
+        with closing(logins.own()) as client:
+            client.retry = Retry(limit_s, 0.25, _AT_THE_START, wait_for_cluster=True)
+            client.timeout_s = min(limit_s, 2 * TIMEOUT_S)
+            tombstones_s = await own_topic.prepare(client, topic, replicas)
+        registry = Registry(logins.own, TrioHost(), topic, tombstones_s)
+        await registry.reader.current(limit_s)
+    except ClientError as error:
+        raise failure(error) from error
+    except Refusal as error:
+        raise CommandFailed(str(error)) from error
+    return registry
+
+
+async def serve(
+    logins: Logins, port: Port, topic: str, replicas: int | None, on_ready: Callable[[State], None]
+) -> None:
+    """Serve until cancelled."""
+    gc.disable()  # it would walk the growing state again and again
+    try:
+        registry = await opened(logins, topic, replicas)
+        gc.freeze()
+    finally:
+        gc.enable()
+    with closing(registry), closing(logins):
+        port.boundary.protect(State.__module__, but=QUESTIONS)
+        on_ready(registry.reader.state)
+        async with trio.open_nursery() as nursery:
+            follow, prepare = partial(_follow, registry.reader), partial(_prepare, registry.writer)
+            nursery.start_soon(keep_running, port.boundary, "reading the topic", follow)
+            nursery.start_soon(keep_running, port.boundary, "finding the coordinator", prepare)
+            await server.serve(
+                app.Api(registry, logins),
+                port,
+                body_bytes_max=app.BODY_BYTES_MAX,
+                refusal=app.refusal,
+                any_host=True,
+            )
+
+
+async def _prepare(writer: Writer) -> None:
+    try:
+        await writer.prepare()
+    except ClientError as error:
+        if not error.retriable:
+            log.warning("changes are going to fail", reason=str(error))
+
+
+async def _follow(reader: Reader) -> None:
+    """Keep up with the topic, and log what an operator has to know about it."""
+    topic, was_failing = reader.partition.topic, False
+    while True:
+        while reader.state.reasons:
+            reason, total = reader.state.reasons.popleft(), reader.state.skipped
+            log.warning("a record is skipped", topic=topic, reason=reason, total=total)
+        await trio.sleep(FOLLOW_S)
+        try:
+            await reader.catch_up()
+        except ClientError as error:
+            if not was_failing:
+                log.warning("the topic cannot be read", topic=topic, reason=explained(error))
+            was_failing = True
+        else:
+            if was_failing:
+                log.info("the topic is read again", topic=topic)
+            was_failing = False

@@ -1,0 +1,155 @@
+"""The routes under /config and /mode, for all subjects or for one, and those about the server."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from msgspec import UNSET, Struct, UnsetType, to_builtins
+
+from cli.servers.registry.calls import Call, Document, Routes, unqualified, unsupported
+from cli.servers.registry.rights import Need
+from partitions.registry import changes, formats
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.records import Config
+from partitions.registry.registry import UNSUPPORTED_SETTINGS
+from raftlog import __version__
+
+_LEVEL: Final = "compatibilityLevel"
+"""In a change, and in the response to it, its name is `compatibility`."""
+_POLICIES: Final = (None, "STRICT", "LENIENT")
+
+routes = Routes()
+
+
+class _Settings(Struct, rename="camel"):
+    """None removes a setting."""
+
+    compatibility: str | UnsetType | None = UNSET
+    normalize: bool | UnsetType | None = UNSET
+    validate_new_schemas: bool | UnsetType | None = UNSET
+    compatibility_group: str | UnsetType | None = UNSET
+    compatibility_policy: str | UnsetType | None = UNSET
+
+
+class _Mode(Struct):
+    mode: str | None = None
+
+
+async def _subject(call: Call, given: str, need: Need) -> str | None:
+    """None stands for all subjects. Every user may read their settings."""
+    if unqualified(given):
+        return await call.subject(given, need)
+    if need is not Need.READ:
+        await call.rights.require(call.user, need, None)
+    return None
+
+
+def _given_settings(call: Call) -> Config:
+    everything = call.decoded(dict[str, Any])
+    settings: Config = to_builtins(call.decoded(_Settings))
+    for name, value in everything.items():
+        if name in UNSUPPORTED_SETTINGS and not value:
+            settings[name] = None  # a mirrored topic may have it
+        elif name == _LEVEL and "compatibility" not in settings:
+            text = f"The level is set with `compatibility`, not with `{_LEVEL}`."
+            raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
+        elif name not in (*settings, _LEVEL) and value is not None:
+            if (name, value) != ("validateRules", False):
+                raise unsupported(f"the setting {name[:40]}")
+    if settings.get("compatibilityPolicy") not in _POLICIES:
+        raise unsupported(f"the compatibilityPolicy {settings['compatibilityPolicy'][:40]}")
+    if "compatibility" in settings:
+        level = settings.pop("compatibility")
+        settings[_LEVEL] = level and level.upper()
+        if settings[_LEVEL] not in (None, *formats.LEVELS):
+            text = f"Invalid compatibility level. Valid values are {', '.join(formats.LEVELS)}"
+            raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
+    return settings
+
+
+@routes.add("GET", "/config", "/config/{}")
+async def config(call: Call, given: str = "") -> Config:
+    """With `defaultToGlobal`, those that are in effect."""
+    subject, state = await _subject(call, given, Need.READ), await call.current()
+    if call.flag("defaultToGlobal"):
+        return state.config(subject)
+    if (own := changes.own_config(state, subject)) is None:
+        text = f"Subject '{subject}' does not have subject-level compatibility configured"
+        raise Refusal(Code.NO_SUBJECT_CONFIG, text)
+    return own
+
+
+@routes.add("PUT", "/config", "/config/{}")
+async def update_config(call: Call, given: str = "") -> Config:
+    """Settings that are not named stay."""
+    subject, settings = await _subject(call, given, Need.CONFIGURE), _given_settings(call)
+    now = await call.registry.writer.write(
+        lambda state: changes.update_config(state, subject, settings)
+    )
+    return {"compatibility" if name == _LEVEL else name: value for name, value in now.items()}
+
+
+@routes.add("DELETE", "/config", "/config/{}")
+async def delete_config(call: Call, given: str = "") -> Config:
+    """Answers with the settings before."""
+    subject = await _subject(call, given, Need.CONFIGURE)
+    return await call.registry.writer.write(lambda state: changes.delete_config(state, subject))
+
+
+@routes.add("GET", "/mode", "/mode/{}")
+async def mode(call: Call, given: str = "") -> Document:
+    """With `defaultToGlobal`, the one that is in effect."""
+    subject, state = await _subject(call, given, Need.READ), await call.current()
+    found = (
+        state.mode(subject) if call.flag("defaultToGlobal") else changes.own_mode(state, subject)
+    )
+    if found is None:
+        text = f"Subject '{subject}' does not have subject-level mode configured"
+        raise Refusal(Code.NO_SUBJECT_MODE, text)
+    return {"mode": found}
+
+
+@routes.add("PUT", "/mode", "/mode/{}")
+async def set_mode(call: Call, given: str = "") -> Document:
+    """An import chooses ids, which all subjects share: it also needs the right for all."""
+    subject = await _subject(call, given, Need.CONFIGURE)
+    name = (call.decoded(_Mode).mode or "").upper()
+    if name not in changes.MODES:
+        text = f"Invalid mode. Valid values are {', '.join(changes.MODES)}."
+        raise Refusal(Code.INVALID_MODE, text)
+    if name == "IMPORT":
+        await call.rights.require(call.user, Need.CONFIGURE, None)
+    await call.registry.writer.write(
+        lambda state: changes.set_mode(state, subject, name, call.flag("force"))
+    )
+    return {"mode": name}
+
+
+@routes.add("DELETE", "/mode", "/mode/{}")
+async def delete_mode(call: Call, given: str = "") -> Document:
+    """Answers with the mode before."""
+    subject = await _subject(call, given, Need.CONFIGURE)
+    if call.flag("recursive"):
+        raise unsupported("recursive=true")
+    before = await call.registry.writer.write(lambda state: changes.delete_mode(state, subject))
+    return {"mode": before}
+
+
+@routes.add("GET", "/contexts")
+async def contexts(call: Call) -> list[str]:
+    """There is only the default one."""
+    return call.page(["."])
+
+
+@routes.add("GET", "/v1/metadata/id")
+async def cluster_id(call: Call) -> Document:
+    """Which brokers have the schemas."""
+    cluster = (await call.user.client.metadata([])).cluster_id
+    clusters = {"kafka-cluster": cluster, "schema-registry-cluster": "schema-registry"}
+    return {"scope": {"path": [], "clusters": clusters}, "id": ""}
+
+
+@routes.add("GET", "/v1/metadata/version")
+async def version(call: Call) -> Document:
+    """The release of quorate."""
+    return {"version": __version__, "commitId": ""}

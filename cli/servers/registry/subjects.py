@@ -1,0 +1,204 @@
+"""The routes under /subjects and /compatibility: versions, registration, look-up, deletion."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from msgspec import Meta, Struct
+
+from cli.servers.registry.calls import (
+    Call,
+    Document,
+    Routes,
+    Verbatim,
+    content,
+    unqualified,
+    unsupported,
+    version_number,
+)
+from cli.servers.registry.rights import Need
+from partitions.registry import changes, formats
+from partitions.registry.checks import Draft, too_many_references
+from partitions.registry.codes import Code, Refusal
+from partitions.registry.formats.limits import REFERENCES_MAX
+from partitions.registry.records import NUMBER_MAX, Metadata, Reference
+from partitions.registry.state import Version
+
+routes = Routes()
+
+_Number = Annotated[int, Meta(ge=-1, le=NUMBER_MAX)]
+
+
+class _Body(Struct, rename="camel"):
+    schema: str | None = None
+    schema_type: str | None = None
+    references: list[Reference] | None = None
+    metadata: Metadata | None = None
+    id: _Number | None = None
+    version: _Number | None = None
+    rule_set: dict[str, Any] | None = None
+    schema_tags_to_add: list[Any] | None = None
+    schema_tags_to_remove: list[Any] | None = None
+    propagate_schema_tags: bool | None = None
+
+
+async def _draft(call: Call) -> Draft:
+    """The schema in the body. The user must be allowed to read what it refers to."""
+    body = call.decoded(_Body)
+    if body.rule_set and any(body.rule_set.values()):
+        raise unsupported("rules (ruleSet)", Code.INVALID_RULE_SET)
+    if body.schema_tags_to_add or body.schema_tags_to_remove or body.propagate_schema_tags:
+        raise unsupported("changing the tags in a schema")
+    if not body.schema or body.schema.isspace():
+        raise Refusal(Code.INVALID_SCHEMA, "Empty schema")
+    if (kind := body.schema_type or "AVRO") not in formats.TYPES:
+        text = f"Invalid schema type {kind[:40]}: it is one of {', '.join(formats.TYPES)}"
+        raise Refusal(Code.INVALID_SCHEMA, text)
+    if len(body.references or ()) > REFERENCES_MAX:
+        raise too_many_references()
+    references = [
+        Reference(each.name, await call.subject(each.subject, Need.READ), each.version)
+        for each in body.references or ()
+    ]
+    given_id, normalize = -1 if body.id is None else body.id, call.flag("normalize")
+    return Draft(
+        body.schema, kind, tuple(references), body.metadata, given_id, body.version or 0, normalize
+    )
+
+
+async def _version(call: Call, given: str, text: str) -> Version:
+    """Deserializers also need the versions that a schema refers to, even without brokers."""
+    subject, number = await call.subject(given, Need.READ), version_number(text)
+    if (subject, number) in call.registry.reader.state.referrers:
+        state = await call.recent()
+        found = state.version(subject, number)
+        if found is not None and not found.is_deleted and state.is_referred_to(found):
+            return found
+    return changes.version_of(await call.current(), subject, number, deleted=call.flag("deleted"))
+
+
+@routes.add("GET", "/subjects")
+async def subjects(call: Call) -> list[str]:
+    """Those that the user may read."""
+    state, prefix = await call.current(), unqualified(call.text("subjectPrefix"))
+    is_only_deleted = call.flag("deletedOnly")
+    is_any = call.flag("deleted") and not is_only_deleted
+    found = [
+        name
+        for name, versions in state.subjects.items()
+        if name.startswith(prefix)
+        and (is_any or all(each.is_deleted for each in versions.values()) == is_only_deleted)
+    ]
+    return call.page(await call.readable(sorted(found)))
+
+
+@routes.add("GET", "/subjects/{}/versions")
+async def versions(call: Call, given: str) -> list[int]:
+    """Their numbers."""
+    subject = await call.subject(given, Need.READ)
+    is_only_deleted, has_signs = call.flag("deletedOnly"), call.flag("deletedAsNegative")
+    deleted = call.flag("deleted") or is_only_deleted or has_signs
+    found = changes.versions_of(await call.current(), subject, deleted=deleted)
+    return call.page(
+        -each.number if has_signs and each.is_deleted else each.number
+        for each in found
+        if each.is_deleted or not is_only_deleted
+    )
+
+
+@routes.add("GET", "/subjects/{}/versions/{}")
+async def version(call: Call, given: str, text: str) -> Document:
+    """By its number, or `latest`."""
+    return await call.described(await _version(call, given, text))
+
+
+@routes.add("GET", "/subjects/{}/versions/{}/schema")
+async def version_text(call: Call, given: str, text: str) -> Verbatim:
+    """Only the schema's text."""
+    return Verbatim(await call.schema_text((await _version(call, given, text)).schema))
+
+
+@routes.add("GET", "/subjects/{}/versions/{}/referencedby")
+async def referenced_by(call: Call, given: str, text: str) -> list[int]:
+    """The ids of the schemas that refer to a version."""
+    subject, number = await call.subject(given, Need.READ), version_number(text)
+    state = await call.current()
+    found = changes.version_of(state, subject, number, deleted=True)
+    users = list(state.referring(found, deleted=call.flag("deleted")))
+    readable = set(await call.readable(each.subject for each in users))
+    return call.page(dict.fromkeys(each.schema.id for each in users if each.subject in readable))
+
+
+@routes.add("GET", "/subjects/{}/metadata")
+async def latest_with_metadata(call: Call, given: str) -> Document:
+    """The latest version with these properties."""
+    subject = await call.subject(given, Need.READ)
+    wanted = set(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
+    found = changes.versions_of(await call.current(), subject, deleted=call.flag("deleted"))
+    for each in reversed(found):
+        metadata = each.schema.value.metadata
+        if metadata and metadata.properties and wanted <= metadata.properties.items():
+            return await call.described(each)
+    raise Refusal(Code.SCHEMA_NOT_FOUND, "Schema not found")
+
+
+@routes.add("POST", "/subjects/{}/versions")
+async def register(call: Call, given: str) -> Document:
+    """The request of a serializer that registers its schema."""
+    subject = await call.subject(given, Need.REGISTER)
+    if call.flag("force"):
+        raise unsupported("force=true when registering; set the compatibility level NONE instead")
+    draft = await _draft(call)
+    number, schema = await call.registry.register(subject, draft)
+    document = {"id": schema.id, "version": number} | content(schema.value, schema.guid)
+    if draft.is_descriptor and not call.text("format"):
+        # Python's client keeps this text for the id, and its deserializer reads only descriptors.
+        return document | {"schema": draft.text}
+    return document | {"schema": await call.schema_text(schema)}
+
+
+@routes.add("POST", "/subjects/{}")
+async def look_up(call: Call, given: str) -> Document:
+    """The request of a serializer that does not."""
+    subject, deleted = await call.subject(given, Need.READ), call.flag("deleted")
+    found = await call.registry.look_up(subject, await _draft(call), deleted=deleted)
+    return await call.described(found)
+
+
+@routes.add("POST", "/compatibility/subjects/{}/versions", "/compatibility/subjects/{}/versions/{}")
+async def check(call: Call, given: str, text: str | None = None) -> Document:
+    """With `verbose`, also an invalid schema is an answer, and not an error."""
+    subject = await call.subject(given, Need.READ)
+    number = None if text is None else version_number(text)
+    try:
+        messages = await call.registry.check(subject, await _draft(call), number)
+    except Refusal as refusal:
+        if refusal.code is not Code.INVALID_SCHEMA or not call.flag("verbose"):
+            raise
+        messages = [str(refusal)]
+    verdict: Document = {"is_compatible": not messages}
+    return verdict | {"messages": messages} if call.flag("verbose") else verdict
+
+
+@routes.add("DELETE", "/subjects/{}")
+async def delete_subject(call: Call, given: str) -> list[int]:
+    """Answers with the numbers of its versions."""
+    subject, permanent = await call.subject(given, Need.DELETE), call.flag("permanent")
+    return await call.registry.writer.write(
+        lambda state: changes.delete_subject(state, subject, permanent)
+    )
+
+
+@routes.add("DELETE", "/subjects/{}/versions/{}")
+async def delete_version(call: Call, given: str, text: str) -> int:
+    """Answers with its number."""
+    subject, number = await call.subject(given, Need.DELETE), version_number(text)
+    return await call.registry.writer.write(
+        lambda state: changes.delete_version(state, subject, number, call.flag("permanent"))
+    )
+
+
+@routes.add("POST", "/subjects/{}/versions/{}/tags")
+async def tags(call: Call, given: str, text: str) -> None:
+    """Refused."""
+    raise unsupported("changing the tags in a schema")

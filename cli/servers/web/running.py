@@ -1,0 +1,131 @@
+"""Opens the port of a command that serves HTTP, and runs the command until a signal."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Final
+
+import trio
+
+from cli import parent_exit
+from cli.exits import CommandFailed, ExitCode
+from cli.servers.web.options import Listener
+from metadata.input.certificates import read_pem
+from raftlog.addresses import Address, is_loopback
+from raftlog.boundary import Boundary
+from raftlog.errors import Misconfigured
+from raftlog.host.faults import plain_boundary
+from raftlog.host.tls_context import Pem, TlsContext, TlsOptions
+
+BACKLOG: Final = 1024
+
+
+@dataclass(frozen=True, slots=True)
+class Port:
+    """A socket that listens."""
+
+    socket: socket.socket
+    address: Address
+    tls: TlsContext | None = None
+    hosts: tuple[str, ...] = ()
+    """Those of `--allow-host`."""
+    boundary: Boundary = field(default_factory=plain_boundary)
+    """Of its requests, and of the periodic duties of its process."""
+
+    @property
+    def is_tls(self) -> bool:
+        """Whether it serves HTTPS."""
+        return self.tls is not None
+
+    @property
+    def url(self) -> str:
+        """Without a slash at the end."""
+        return f"{'https' if self.tls else 'http'}://{self.address}"
+
+
+@contextmanager
+def listening(listener: Listener, *, has_login: bool) -> Iterator[Port]:
+    """The open port. Raises CommandFailed, also if it would serve other machines unprotected."""
+    tls = _tls(listener)
+    if listener.descriptor is None:
+        _check_protection(listener, has_login)
+    with _listen(listener) as opened:
+        host, port = opened.getsockname()[:2]
+        host = listener.address.host if listener.descriptor is None else host
+        if listener.descriptor is not None and not is_loopback(host):
+            raise CommandFailed("--listen-fd is only for sockets on loopback", ExitCode.USAGE)
+        if listener.stop_with_stdin:
+            parent_exit.stop_with_stdin()
+        yield Port(opened, Address(host, port), tls, listener.hosts)
+
+
+def _check_protection(listener: Listener, has_login: bool) -> None:
+    needs = []
+    if listener.tls_cert is None and not listener.unsafe_no_tls:
+        needs.append("TLS (--tls-cert, or else --unsafe-no-tls)")
+    if not has_login and not listener.unsafe_no_login:
+        needs.append(
+            "a login (a cluster with security.protocol SASL_SSL, or else --unsafe-no-login)"
+        )
+    if needs and not is_loopback(listener.address.host):
+        text = f"other machines can reach {listener.address}, so it needs {' and '.join(needs)}"
+        raise CommandFailed(text, ExitCode.USAGE)
+
+
+def _tls(listener: Listener) -> TlsContext | None:
+    if listener.tls_cert is None:
+        if listener.tls_key is not None:
+            raise CommandFailed("--tls-key needs --tls-cert", ExitCode.USAGE)
+        return None
+    files = {"--tls-cert": listener.tls_cert, "--tls-key": listener.tls_key}
+    own = tuple([Pem(name, os.fspath(file)) for name, file in files.items() if file])
+    options = TlsOptions("", own, Pem(""), read_pem, password_name="to be without a password")
+    try:
+        return TlsContext(options, ssl.CERT_NONE, alpn=["http/1.1"])
+    except Misconfigured as error:
+        raise CommandFailed(str(error), ExitCode.USAGE) from error
+
+
+def _listen(listener: Listener) -> socket.socket:
+    address = listener.address
+    try:
+        if listener.descriptor is not None:
+            return socket.socket(fileno=listener.descriptor)
+        family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+        return socket.create_server(address, family=family, backlog=BACKLOG)
+    except OSError as error:
+        reason = (error.strerror or str(error)).partition(" (while")[0].lower()
+        text = f"cannot listen on {address}: {reason}; give another --listen"
+        raise CommandFailed(text, ExitCode.PRECONDITION) from error
+
+
+def run(main: Callable[[], Awaitable[object]]) -> None:
+    """Run `main` until it ends, or until SIGINT or SIGTERM. Raises a task's CommandFailed."""
+
+    async def until_signal() -> None:
+        with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+            async with trio.open_nursery() as nursery:
+
+                async def listen() -> None:
+                    await anext(signals)
+                    nursery.cancel_scope.cancel()
+
+                nursery.start_soon(listen)
+                await main()
+                nursery.cancel_scope.cancel()
+
+    try:
+        trio.run(until_signal)
+    except BaseExceptionGroup as group:
+        first: BaseException = group
+        while isinstance(first, BaseExceptionGroup):
+            first = first.exceptions[0]
+        if isinstance(first, CommandFailed):
+            raise first from None
+        raise

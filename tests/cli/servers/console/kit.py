@@ -1,0 +1,145 @@
+"""A console in this process, for simulated brokers; and one of `quorate dev`."""
+
+from __future__ import annotations
+
+import html
+import json
+import math
+import re
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, closing, contextmanager
+from pathlib import Path
+from typing import Any, NamedTuple
+from urllib.parse import urlencode
+
+import trio
+
+from cli.security import access_rules
+from cli.servers.console import views
+from cli.servers.console.app import Console
+from cli.servers.console.metrics import Metrics, parsed
+from cli.servers.console.routes import Routes
+from cli.servers.console.site import Site
+from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
+from metadata.cluster.records import Acl
+from partitions.client import Address, Client, TopicPartition, records
+from partitions.ops.collector import scrape
+from partitions.records import Record, build_batch
+from partitions.testing import SimCluster
+from partitions.testing.world import node_of
+from tests.cli.servers.web.kit import PASSWORDS, Reply, call, logins_of
+from tests.live.cluster import Cluster, running
+from tests.partitions.sim.test_operations import sources
+
+
+class Tab:
+    """A browser without scripts. It has its own cookies."""
+
+    def __init__(self, cluster: SimCluster, site: Site, app: Console) -> None:
+        self.cluster, self.site, self.app = cluster, site, app
+        self.client = site.logins.own()
+        """For the test itself; with logins, admin's."""
+        self.cookie = ""
+
+    def another(self) -> Tab:
+        """Another browser."""
+        return Tab(self.cluster, self.site, self.app)
+
+    async def request(self, method: str, path: str, body: str = "", **headers: str) -> Reply:
+        given = {name.replace("_", "-"): text for name, text in headers.items()}
+        reply = await call(self.app, method, path, {"cookie": self.cookie, **given}, body.encode())
+        self.cookie = reply.headers.get("set-cookie", self.cookie).partition(";")[0]
+        return reply
+
+    async def get(self, path: str, *, cached: bool = False, **headers: str) -> Reply:
+        """Unless `cached`, the brokers are asked again."""
+        for account in () if cached else self.site.accounts.values():
+            account.forget()
+        return await self.request("GET", path, **headers)
+
+    async def data(self, path: str) -> Any:
+        """The JSON of a page that does not fail."""
+        reply = await self.get(path, accept="application/json")
+        assert reply.status == 200, reply.text
+        return reply.json()
+
+    async def token(self) -> str:
+        """That of the forms of this session."""
+        if self.site.logins.required:
+            page = await self.request("GET", "/status")
+            if found := re.search(r'name="token" value="([^"]*)"', page.text):
+                return html.unescape(found[1])
+        return self.site.token
+
+    async def post(self, path: str, /, **fields: Any) -> Reply:
+        """Send a form, as the script does. The reply is JSON."""
+        body = urlencode({"token": await self.token(), **fields}, doseq=True)
+        return await self.request("POST", path, body, accept="application/json")
+
+    async def log_in(self, name: str, password: str | None = None) -> Reply:
+        """By default with the right password."""
+        fields = {"token": self.site.token, "name": name, "password": password or PASSWORDS[name]}
+        return await self.request("POST", "/login", urlencode(fields), accept="application/json")
+
+    async def wait(self, seconds: float) -> None:
+        """Let virtual time pass."""
+        await self.client.network.sleep(seconds)
+
+
+@asynccontextmanager
+async def opened(
+    cluster: SimCluster, *, read_only: bool = False, subjects: Sequence[Routes] = views.ALL
+) -> AsyncIterator[Tab]:
+    """Its pages wait for everything, so that tests do not depend on the speed of the machine."""
+
+    async def read(port: Address):
+        broker = cluster.brokers[node_of(port.host)]
+        if not broker.running:
+            raise ConnectionRefusedError("connection refused")
+        return parsed(b"".join(scrape(sources(broker), openmetrics=False)))
+
+    logins = logins_of(cluster)
+    metrics = Metrics(logins.anonymous.network, read, cluster.bootstrap)
+    async with trio.open_nursery() as nursery:
+        with closing(Site(logins, nursery, metrics, read_only, patience_s=math.inf)) as site:
+            yield Tab(cluster, site, Console(site, subjects))
+        nursery.cancel_scope.cancel()
+
+
+async def produce(client: Client, topic: str, count: int, partition: int = 0) -> None:
+    """Records of 100 bytes."""
+    batch = build_batch([Record(value=bytes(100))] * count, base_timestamp=client.network.wall_ms())
+    await records.produce(client, TopicPartition(topic, partition), bytes(batch))
+
+
+async def allow(
+    client: Client, user: str, operation: Operation, kind: ResourceType, name: str
+) -> None:
+    """Add an access rule."""
+    about = (int(kind), name, int(PatternType.LITERAL), f"User:{user}", WILDCARD)
+    await access_rules.add(client, [Acl(*about, int(operation), int(Permission.ALLOW))])
+
+
+class Dev(NamedTuple):
+    """`quorate dev` with three brokers."""
+
+    cluster: Cluster
+
+    @property
+    def ready(self) -> dict[str, Any]:
+        """The ready file, as it is now."""
+        return json.loads((self.cluster.root / "ready.json").read_text(encoding="utf-8"))
+
+    @property
+    def url(self) -> str:
+        return self.ready["console"]
+
+
+@contextmanager
+def running_dev(root: Path, **options: Any) -> Iterator[Dev]:
+    """No request may fail in its console."""
+    with running(root, **options) as cluster:
+        yield Dev(cluster)
+    log = root / "data" / "console.log"
+    said = log.read_text(encoding="utf-8") if log.exists() else ""
+    assert "Traceback" not in said, said

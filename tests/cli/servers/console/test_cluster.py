@@ -1,0 +1,129 @@
+"""The overview and the picture of consensus, with simulated brokers."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+
+from cli.servers.console.cache import FRESH_S
+from cli.servers.console.metrics import WATCHED_S
+from metadata.cluster.access_rules import Operation, ResourceType
+from partitions.client import TopicPartition, offsets, topics
+from tests.cli.servers.console.kit import allow, produce
+
+
+def latest(page, title: str) -> dict[str, float | None]:
+    (plot,) = [each for each in page["plots"] if each["title"] == title]
+    return {name: values[-1] for name, values in plot["lines"].items()}
+
+
+async def test_brokers_fail_and_come_back(console) -> None:
+    cluster = console.cluster
+    await topics.create(console.client, "words", 3, 3)
+    await produce(console.client, "words", 1)
+    page, before = await console.data("/"), await console.data("/consensus")
+    assert (page["status"]["verdict"], page["cluster"]["voters"]) == ("ok", [1, 2, 3])
+    assert [row["id"] for row in page["brokers"] if row["controller"]] == [
+        cluster.controller().node
+    ]
+    assert all(row["bytes"] > 100 for row in page["brokers"])
+
+    victim = cluster.leader("words", 0)
+    victim.kill()
+    await console.wait(3)
+    status, after = (await console.data("/"))["status"], await console.data("/consensus")
+    assert status["sentence"].startswith(f"Broker {victim.node} is down; everything can still")
+    assert status["command"].startswith("quorate broker start")
+    (old,), (new,) = (
+        [g for g in p["groups"]["rows"] if g["name"] == "words-0"] for p in (before, after)
+    )
+    assert (old["leader"], new["leader"]) == (victim.node, cluster.leader("words", 0).node)
+    assert new["term"] > old["term"]
+    assert any("words-0" in e["names"] and e["former"] == victim.node for e in after["elections"])
+    assert status["sentence"] in (await console.get("/none")).text, "every page says it"
+
+    for verdict in ("unavailable", "down"):
+        cluster.running()[0].kill()
+        await console.wait(3)
+        assert (await console.data("/"))["status"]["verdict"] == verdict
+        assert [(await console.get(path)).status for path in ("/", "/consensus")] == [200, 200]
+    assert [row["up"] for row in (await console.data("/"))["brokers"]] == [False] * 3
+
+    cluster.start()
+    await console.wait(5)
+    assert (await console.get("/status?format=json", cached=True)).json()["status"][
+        "verdict"
+    ] == "ok"
+
+
+async def test_a_broker_that_hangs_costs_one_wait(console) -> None:
+    await topics.create(console.client, "words", 1, 3)
+    await console.get("/")
+    console.cluster.brokers[1].crash()  # its connections stay open
+    await console.get("/")
+    (account,) = console.site.accounts.values()
+    began_s = console.site.now_s()
+    account.reader.routes._turn = 0
+    assert 2 in await account.reader.brokers()
+    assert console.site.now_s() - began_s < 1, "in virtual time"
+
+
+@pytest.mark.soak
+async def test_ten_tabs_ask_as_much_as_one(console) -> None:
+    await topics.create(console.client, "words", 3, 3)
+    sent, counts = console.site.logins.anonymous.network.requests, []
+    for tabs in (1, 1, 10):
+        await console.wait(11)
+        sent.clear()
+        async with trio.open_nursery() as nursery:
+            for path in ["/", "/consensus"] * tabs:
+                nursery.start_soon(console.request, "GET", path)
+        counts.append(len(sent))
+    assert counts[2] == counts[1] > 0
+    await console.request("GET", "/")
+    assert len(sent) == counts[2]
+    await console.wait(FRESH_S)
+    await console.request("GET", "/")
+    assert len(sent) > counts[2]
+
+
+async def test_users_see_the_metrics_of_their_own_topics_and_groups(secure) -> None:
+    client, tabs = secure.client, {name: secure.another() for name in ("admin", "alice", "nobody")}
+    for name in ("mine", "other"):
+        await topics.create(client, name, 1, 1)
+        await produce(client, name, 1)
+    for group in ("hers", "theirs"):
+        await offsets.commit(client, group, {TopicPartition(t, 0): 1 for t in ("mine", "other")})
+    await allow(client, "alice", Operation.DESCRIBE, ResourceType.TOPIC, "mine")
+    await allow(client, "alice", Operation.DESCRIBE, ResourceType.GROUP, "hers")
+    for name, tab in tabs.items():
+        await tab.log_in(name)
+    await tabs["admin"].get("/")
+    await produce(client, "mine", 10)
+    await produce(client, "other", 90)
+    await secure.wait(WATCHED_S)
+    pages = {name: await tab.data("/") for name, tab in tabs.items()}
+
+    lags = {name: latest(page, "Lag")["all groups"] for name, page in pages.items()}
+    assert lags == {"admin": 200, "alice": 10, "nobody": 0}
+    rates = {name: latest(page, "Throughput")["in"] for name, page in pages.items()}
+    assert (rates["alice"], rates["nobody"]) == (pytest.approx(rates["admin"] / 10, rel=0.1), 0)
+    assert latest(pages["admin"], "Disk")["broker 1"] > 10_000
+    for name in ("alice", "nobody"):
+        assert [plot["title"] for plot in pages[name]["plots"]] == ["Throughput", "Lag"]
+        assert (pages[name]["status"]["verdict"], pages[name]["brokers"][0]["bytes"]) == (
+            "ok",
+            None,
+        )
+        assert "other" not in (await tabs[name].get("/consensus?internal=1")).text
+        assert "your own topics" in (await tabs[name].get("/")).text
+
+    await allow(client, "nobody", Operation.DESCRIBE, ResourceType.CLUSTER, "kafka-cluster")
+    await allow(client, "nobody", Operation.DESCRIBE, ResourceType.TOPIC, "*")
+    assert latest(await tabs["nobody"].data("/"), "Lag")["all groups"] == 0, "listed, not described"
+
+
+async def test_only_dev_has_buttons(secure) -> None:
+    await secure.log_in("admin")
+    assert "Kill" not in (await secure.get("/consensus")).text
+    assert (await secure.post("/consensus/brokers/1/kill")).status == 404

@@ -1,0 +1,373 @@
+"""The pages of topics, records, groups and access, against simulated brokers."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+import pytest
+
+from cli.records.parsing import _record
+from cli.servers.console.records import decoding
+from cli.servers.console.records.chunks import Field
+from cli.servers.console.routes import url
+from cli.servers.console.views import ALL
+from metadata.cluster.access_rules import Operation, ResourceType
+from partitions.client import TopicPartition, offsets, topics
+from partitions.records import Record
+from partitions.testing.network import SimConnection
+from partitions.wire import ApiKey
+from tests.cli.servers.console.kit import allow, opened
+from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
+from tests.cli.servers.web.kit import started
+
+SMALL = {
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+    "share.coordinator.state.topic.num.partitions": "1",
+}
+RECORDS = "/topics/t/records"
+
+
+@pytest.fixture
+async def tab(quiet):
+    """One broker, and a topic `t` with two partitions."""
+    async with opened(started(SMALL, nodes=1)) as own:
+        await topics.create(own.client, "t", 2, 1)
+        yield own
+
+
+@pytest.fixture
+def asked(monkeypatch):
+    """The requests that are sent, by API."""
+    counts, original = Counter(), SimConnection.request
+
+    def request(connection, message, *more):
+        counts[message.API_KEY] += 1
+        return original(connection, message, *more)
+
+    monkeypatch.setattr(SimConnection, "request", request)
+    return counts
+
+
+async def done(tab, path, /, **fields):
+    reply = await tab.post(path, **fields)
+    assert reply.status == 200, reply.text
+    return reply.json()["message"]
+
+
+async def refused(tab, path, /, **fields):
+    reply = await tab.post(path, **fields)
+    assert 400 <= reply.status < 500, reply.text
+    return reply.json()["error"]
+
+
+def values(page):
+    return [each["value"]["text"] for each in page["records"]]
+
+
+def test_whatever_destroys_asks_for_a_name():
+    actions = [each for routes in ALL for each in routes.all if each.method == "POST"]
+    endings = ("/delete", "/reset", "/abort", "/replay")
+    destroying = [each for each in actions if each.path.endswith(endings)]
+    assert len(destroying) >= 8 and all(each.confirm and each.changes for each in destroying)
+    assert {each.path for each in actions if not each.changes} == {"/store/login", "/store/logout"}
+
+
+# --- topics
+
+
+@pytest.mark.guard
+async def test_a_topic_from_creation_to_deletion(tab):
+    await done(tab, "/topics", name="orders", partitions="2", settings="retention.ms = 2d\r\n")
+    assert "already exists" in await refused(tab, "/topics", name="orders")
+    assert "Line 1" in await refused(tab, "/topics", name="other", settings="what")
+    await done(tab, "/topics/orders/partitions", total="3")
+    await write(tab.client, "orders", b"a", b"b", partition=2)
+    (row,) = (await tab.data("/topics?q=ORD"))["topics"]["rows"]
+    assert (row["partitions"], row["offsets"], row["cleanup_policy"]) == (3, 2, "delete")
+    assert row["bytes"] > 0
+
+    async def own():
+        rows = (await tab.data("/topics/orders/settings"))["settings"]
+        return {x["name"]: x["value"] for x in rows if x["source"] == "topic"}
+
+    assert await own() == {"retention.ms": "172800000"}
+    await done(tab, "/topics/orders/settings", name="segment.bytes", value="8MiB")
+    await done(tab, "/topics/orders/settings", name="retention.ms", unset="1")
+    assert await own() == {"segment.bytes": "8388608"}
+    assert (await tab.get("/topics/orders/settings?q=segment.bytes")).text.count("this topic") == 1
+    await refused(tab, "/topics/orders/delete", confirm="t")
+    await done(tab, "/topics/orders/delete", confirm="orders")
+    assert (await tab.get("/topics/orders")).status == 404
+
+
+@pytest.mark.parametrize("console", [{"admin.listener": "0.0.0.0:9644"}], indirect=True)
+@pytest.mark.soak
+async def test_a_replica_that_is_behind_and_a_move_that_waits_for_it(console):
+    await topics.create(console.client, "t", 1, 3)
+    await topics.create(console.client, "single", 1, 1)
+    busy = {console.cluster.leader(name, 0).node for name in ("t", "single")}
+    lost = min({1, 2, 3} - busy)
+    await write(console.client, "single", bytes(1000))
+    console.cluster.brokers[lost].crash()
+    await topics.reassign(console.client, {TopicPartition("single", 0): [lost]})
+    for _ in range(3):
+        await write(console.client, "t", b"v")
+    await console.wait(15)
+    (row,) = (await console.data("/topics/t"))["partitions"]["rows"]
+    (replica,) = [each for each in row["replicas"] if not each["in_sync"]]
+    assert replica["broker"] == lost and replica["down"] and replica["entries_behind"] >= 3
+    assert row["next_offset"] == 3 and row["term"] >= 1
+    assert "entries behind" in (await console.get("/topics/t")).text
+    (move,) = (await console.data("/reassignments"))["reassignments"]["rows"]
+    assert (move["adding"], move["bytes_copied"]) == ([lost], 0) and move["bytes_left"] > 1000
+    assert f"{lost} joins" in (await console.get("/reassignments")).text
+
+
+@pytest.mark.parametrize("console", [{"remote.log.storage.url": "file:///b"}], indirect=True)
+@pytest.mark.soak
+async def test_a_tiered_topic_shows_both_tiers(console):
+    await topics.create(console.client, "t", 1, 3, {"remote.storage.enable": "true"})
+    await write(console.client, "t", b"v")
+    (row,) = (await console.data("/topics/t"))["partitions"]["rows"]
+    assert row["tiers"]["local_bytes"] > row["tiers"]["remote_bytes"] == 0
+    assert "Upload lag" in (await console.get("/topics/t")).text
+
+
+# --- records
+
+
+async def test_records_from_every_start(tab):
+    for number in range(6):
+        await tab.wait(0.01)
+        await write(tab.client, "t", b"v%d" % number, partition=number % 2)
+    newest = await tab.data(f"{RECORDS}?limit=4")
+    assert values(newest) == ["v5", "v4", "v3", "v2"]
+    older = await tab.data(url(RECORDS, cursor=newest["cursor"]))
+    assert (values(older), older["cursor"]) == (["v1", "v0"], None)
+    assert values(await tab.data(f"{RECORDS}?start=oldest&limit=2")) == ["v0", "v1"]
+    assert values(await tab.data(f"{RECORDS}?start=offset&at=1&partition=1")) == ["v3", "v5"]
+    time = newest["records"][1]["timestamp_ms"]
+    assert values(await tab.data(f"{RECORDS}?start=time&at={time}")) == ["v4", "v5"]
+
+    tail = await tab.data(f"{RECORDS}?start=live")
+    await write(tab.client, "t", b"a", b"b", b"c")
+    more = await tab.data(url(RECORDS, start="live", limit=2, cursor=tail["cursor"]))
+    assert (values(tail), values(more), more["offsets_passed_over"]) == ([], ["b", "c"], 1)
+
+    await topics.trim(tab.client, {TopicPartition("t", 0): 1})
+    assert values(await tab.data(url(RECORDS, cursor=newest["cursor"]))) == ["v1"]
+    for wrong in ("start=time&at=soon", "q=(&regex=1", "partition=2", "view=xml"):
+        page = await tab.get(f"{RECORDS}?{wrong}")
+        assert page.status == 400 and 'id="query"' in page.text
+
+
+async def test_a_sent_record_is_downloaded_exactly(tab):
+    fields = {"key": "ff00", "key_encoding": "hex", "value": "a\r\nb", "headers": "h= 1=2"}
+    assert "offset 0 of partition 1" in await done(tab, RECORDS, partition="1", **fields)
+    await done(tab, RECORDS, partition="1", key="gone", tombstone="1")
+    assert "not hex" in await refused(tab, RECORDS, value="xy", value_encoding="hex")
+    assert (await tab.get(f"{RECORDS}/1/0/key")).body == b"\xff\x00"
+    lines = (await tab.get("/topics/t/download")).text.splitlines()
+    read = [_record(json.loads(line), line, "strict") for line in lines]
+    assert [(x.key, x.value) for x in read] == [(b"\xff\x00", b"a\nb"), (b"gone", None)]
+    assert list(read[0].headers) == [("h", b" 1=2")]
+    assert (await tab.get("/topics/t/download?range=1:1-1")).text.splitlines() == lines[1:]
+    assert (await tab.get("/topics/t/download?key=GONE")).text.splitlines() == lines[1:]
+    assert (await tab.get(f"{RECORDS}/1/2")).status == 404
+
+
+async def test_numbers_and_long_headers_can_be_read(tab):
+    trace, minus = "at a.b\n" * 1000, (-2).to_bytes(4, signed=True)
+    headers = (("attempt", minus), ("trace", trace.encode()))
+    await write(tab.client, "t", Record(key=(42).to_bytes(8), value=b"text", headers=headers))
+    assert "int64</span> 42" in (await tab.get(RECORDS)).text
+    assert "int64" not in (await tab.get(f"{RECORDS}?view=hex")).text
+    record = (await tab.data(f"{RECORDS}/0/0"))["record"]
+    assert record["value"]["integer"] is None
+    assert record["headers"] == [["attempt", r"\xff\xff\xff\xfe (int32 -2)"], ["trace", trace]]
+    assert (await tab.get(f"{RECORDS}/~/0")).status == 404
+
+
+async def test_a_partition_that_is_down_when_a_search_begins_is_read_later(tab, monkeypatch):
+    await write(tab.client, "t", b"needle", partition=1)
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            "cli.servers.console.views.records.leader_of", lambda x: [1, None][x.partition_index]
+        )
+        search = await tab.data(f"{RECORDS}?q=needle")
+        tail = await tab.data(f"{RECORDS}?start=live")
+    assert search["is_stalled"] and "partition 1 are missing" in search["problems"][0]
+    rest = await tab.data(url(RECORDS, q="needle", cursor=search["cursor"]))
+    assert (values(rest), rest["offsets"], rest["cursor"]) == (["needle"], 1, None)
+    assert values(await tab.data(url(RECORDS, start="live", cursor=tail["cursor"]))) == []
+
+
+async def test_ten_tabs_fetch_once(tab, asked):
+    await write(tab.client, "t", b"v")
+    await tab.get(RECORDS)
+    once = asked.copy()
+    for _ in range(9):
+        assert (await tab.another().get(RECORDS, cached=True)).status == 200
+    assert asked == once and once[ApiKey.FETCH] == 1
+
+
+async def test_a_transaction_is_listed_and_aborted(tab):
+    await begin_transaction(tab.client, "a/b", "t")
+    (row,) = (await tab.data("/transactions"))["transactions"]["rows"]
+    assert (row["state"], row["partitions"]) == ("Ongoing", [{"topic": "t", "partition": 0}])
+    assert "holds back 1 offset" in (await tab.get(RECORDS)).text
+    await done(tab, url("/transactions/{}/abort", "a/b"), confirm="a/b")
+    assert (await tab.data("/transactions"))["transactions"]["rows"] == []
+    assert values(await tab.data(RECORDS)) == []
+    hidden = (await tab.data(f"{RECORDS}?aborted=1"))["records"]
+    assert [each["state"] for each in hidden] == ["abort marker", "aborted"]
+
+
+@pytest.mark.parametrize(
+    ("data", "view", "kind", "text"),
+    [
+        (b'{"a":12345678901234567890.10}', "auto", "JSON", '{\n  "a": 12345678901234567890.10\n}'),
+        (b"[" * 40 + b"]" * 40, "auto", "JSON", "[" * 40 + "]" * 40),
+        (b"[" * 100_000, "json", "text", "[" * 100_000),
+        (b"{a\n\xe2\x80\xae", "auto", "text", "{a\n\\u202e"),
+        (b"a\xff", "text", "text", "a\\xff"),
+        (b"a\x00", "auto", "hex", f"0000  {'61 00':47}  a."),
+    ],
+    ids=range(6),
+)
+def test_views(data, view, kind, text):
+    assert decoding.plain(Field(data, len(data)), view)[:2] == (kind, text)
+
+
+def test_a_cut_through_a_character_leaves_text():
+    assert decoding.plain(Field("éé".encode()[:3], 4)) == ("text", "é", 4, True, None)
+
+
+# --- groups and queues
+
+
+@pytest.mark.parametrize("name", ["a/b", "..", ""])
+async def test_offsets_are_reset_after_a_preview(tab, name):
+    page, place = url("/groups/{}", name), TopicPartition("t", 0)
+    await write(tab.client, "t", *[b"v"] * 5)
+    await offsets.commit(tab.client, name, {place: 4})
+    preview = await tab.data(f"{page}/reset?to=shift&at=-3")
+    assert [(x["old"], x["new"]) for x in preview["moves"]["rows"]] == [(4, 1)]
+    wrong = await tab.get(f"{page}/reset?to=latest&topic=t&partitions=7")
+    assert wrong.status == 400 and "no partition 7" in wrong.text and 'id="query"' in wrong.text
+    assert (await tab.data(page))["group"]["lag"] == 1
+    await done(tab, f"{page}/reset", confirm=name, **preview["fields"])
+    (row,) = (await tab.data("/groups"))["groups"]["rows"]
+    assert (row["group"], row["lag"], row["members"], row["topics"]) == (name, 4, 0, ["t"])
+    await done(tab, f"{page}/delete", confirm=name)
+    assert (await tab.get(page)).status == 404
+
+
+async def test_a_name_that_ends_with_a_space_shows_it_and_can_be_confirmed(tab):
+    await join(tab.client, "billing ", {"t": [0]})
+    assert ">billing </bdi>”" in (await tab.get("/groups")).text
+    said = await refused(tab, url("/groups/{}/delete", "billing "), confirm="billing")
+    assert "still has members" in said
+
+
+@pytest.mark.soak
+async def test_without_a_majority_pages_say_all_that_is_missing(console):
+    await topics.create(console.client, "t", 3, 3)
+    for node in (1, 2):
+        console.cluster.brokers[node].crash()
+    for path in ("/groups", "/transactions"):
+        assert "was found on the brokers that respond" in (await console.get(path)).text
+    await console.wait(10)
+    assert "3 partitions cannot be read" in (await console.data("/status"))["status"]["sentence"]
+
+
+@pytest.mark.soak
+async def test_a_page_of_groups_asks_only_for_its_own(tab, asked):
+    for number in range(52):
+        await offsets.commit(tab.client, f"g{number:02}", {TopicPartition("t", 0): 0})
+    rows = (await tab.data("/groups?page=2"))["groups"]["rows"]
+    assert [row["group"] for row in rows] == ["g50", "g51"]
+    assert (asked[ApiKey.OFFSET_FETCH], asked[ApiKey.LIST_OFFSETS]) == (2, 1)
+
+
+@pytest.mark.parametrize("console", [SMALL | {"admin.listener": "0.0.0.0:9644"}], indirect=True)
+@pytest.mark.soak
+async def test_dead_letters_are_replayed(console):
+    first = Record(key=b"k", value=b"bad", headers=(("own", b"1"),))
+    await busy_queue(console.client, "jobs", first)
+    page = await console.data("/queues/jobs")
+    counts = [page["queue"][name] for name in ("waiting", "locked", "dead", "workers")]
+    assert counts == [2, 1, 1, 1]
+    assert [(x["reason"], x["message"]) for x in page["dead_letters"]] == [("rejected", "0:0")]
+    assert (await console.data("/groups/jobs"))["offsets"]["rows"][0]["locked"] == 1
+    assert "1 dead letter is" in await done(console, "/queues/jobs/replay", confirm="jobs")
+    (row,) = (await console.data("/queues"))["queues"]["rows"]
+    assert (row["waiting"], row["dead"]) == (3, 0)
+    again = (await console.data("/topics/jobs/records/0/4"))["record"]
+    assert (again["key"]["text"], again["value"]["text"]) == ("k", "bad")
+    assert again["headers"] == [["own", "1"]]
+
+
+# --- access, and markup
+
+
+@pytest.mark.soak
+async def test_users_rules_and_quotas(secure):
+    await secure.log_in("admin")
+    rule = {"principal": "User:a/b", "operation": "read", "resource": "topic", "name": MARKUP}
+    rule |= {"permission": "allow", "pattern": "prefixed", "host": "*"}
+    quota = {"user": "(default)", "client_id": MARKUP, "quota": "producer_byte_rate"}
+    await done(secure, "/users", name=MARKUP, password="secret")
+    assert "already" in await refused(secure, "/users", name=MARKUP, password="other")
+    await done(secure, url("/users/{}/password", MARKUP), password="other")
+    await done(secure, "/rules", **rule | {"principal": "a/b"})
+    await done(secure, "/quotas", **quota, limit="10MB/s")
+    assert (await secure.data("/rules"))["rules"]["rows"] == [rule]
+    (row,) = (await secure.data("/quotas"))["quotas"]["rows"]
+    assert (row["user"], row["client_id"], row["value"]) == ("", MARKUP, 10**7)
+    for name in ("users", "rules", "quotas"):
+        text = (await secure.get(f"/{name}")).text
+        assert "&lt;img" in text and "<img src=x" not in text
+    await done(secure, url("/users/{}/delete", MARKUP), confirm=MARKUP)
+    await done(secure, "/rules/delete", **rule, confirm="User:a/b")
+    await done(secure, "/quotas/delete", **quota, confirm="producer_byte_rate")
+    for name in ("users", "rules", "quotas"):
+        assert (await secure.data(f"/{name}"))[name]["rows"] == []
+
+
+async def test_everything_is_done_as_the_user(secure):
+    for name in ("t", "secret"):
+        await topics.create(secure.client, name, 1, 1)
+        await write(secure.client, name, b"private")
+    await allow(secure.client, "alice", Operation.DESCRIBE, ResourceType.TOPIC, "t")
+    admin = secure.another()
+    await admin.log_in("admin")
+    await secure.log_in("alice")
+    assert [row["name"] for row in (await secure.data("/topics"))["topics"]["rows"]] == ["t"]
+    assert (await secure.data("/topics/t"))["partitions"]["rows"][0]["next_offset"] == 1
+    paths = [RECORDS, f"{RECORDS}/0/0", f"{RECORDS}/0/0/value", "/topics/t/download"]
+    for path in [*paths, "/topics/secret", "/topics/t/settings", "/users", "/rules", "/quotas"]:
+        assert (await admin.get(path)).status == 200  # now it is cached
+        assert (await secure.get(path, cached=True)).status == 403, path
+    for path in ("/topics", RECORDS, "/topics/t/delete", "/users"):
+        reply = await secure.post(path, name="new", password="x", confirm="t")
+        assert reply.status == 403, path
+
+
+@pytest.mark.guard
+async def test_markup_is_text_and_a_read_only_console_has_no_forms(tab):
+    data = MARKUP.encode()
+    await write(tab.client, "t", Record(key=data, value=data, headers=((MARKUP, data),)))
+    await join(tab.client, MARKUP, {MARKUP: [0], "t": [0]}, MARKUP)
+    await begin_transaction(tab.client, MARKUP, "t")
+    group = url("/groups/{}", MARKUP)
+    paths = [url(RECORDS, q=MARKUP), f"{RECORDS}/0/0", "/transactions", "/groups", group]
+    async with opened(tab.cluster, read_only=True) as reader:
+        for path in [*paths, f"{group}/members", f"{group}/reset", url("/topics", q=MARKUP)]:
+            for own in (tab, reader):
+                page = await own.get(path)
+                assert page.status == 200 and "&lt;img" in page.text, path
+                assert "<img src=x" not in page.text and "<script>" not in page.text
+            assert 'method="post"' not in page.text

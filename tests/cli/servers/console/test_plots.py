@@ -1,0 +1,75 @@
+"""From samples to lines."""
+
+from __future__ import annotations
+
+import pytest
+
+from cli.servers.console import history, plots, words
+from cli.servers.console.elections import APART_MS, Elections, Lead
+from cli.servers.console.history import History
+from cli.servers.console.plots import Plot
+from raftlog.metrics.parsing import Sample
+
+BYTES_IN = "quorate_batch_bytes_in_total"
+
+
+def everything(owner: str, topic: str) -> bool:
+    return True
+
+
+def test_rates_outlast_restarts_and_gaps() -> None:
+    past = History()
+    for n, counts in enumerate(
+        [{1: 0, 2: 500}, {1: 100, 2: 600}, {1: 10}, {}, {1: 20}, {1: 40, 2: 9}]
+    ):
+        past.add(n * 10_000, {b: [Sample(BYTES_IN, {}, count)] for b, count in counts.items()})
+    assert past.total(history.IN, everything) == [None, 20, 0, None, None, 2]
+
+
+def test_quantiles_are_of_the_requests_between_two_scrapes() -> None:
+    past, name = History(), "quorate_request_duration_seconds_bucket"
+    for n, counts in enumerate([(0, 0, 1000, 1000), (0, 100, 1100, 1100), (0, 100, 1100, 1101)]):
+        buckets = zip(("0.001", "0.002", "0.004", "+Inf"), counts, strict=True)
+        past.add(n + 1, {1: [Sample(name, {"api": "Produce", "le": le}, c) for le, c in buckets]})
+    assert past.total(history.MEDIAN, everything)[1:] == [pytest.approx(0.0015), 0.004]
+
+
+def test_lag_is_known_where_the_coordinator_has_no_replica() -> None:
+    past, place = History(), {"topic": "t", "partition": "0"}
+    committed = Sample("quorate_group_committed_offset", {"group": "g", **place}, 3)
+    past.add(1, {1: [committed], 2: [Sample("kafka_topic_partition_current_offset", place, 10)]})
+    assert past.total(history.LAG, everything) == [7]
+
+
+def test_only_an_hour_is_kept() -> None:
+    past = History()
+    past.add(0, {1: [Sample("quorate_partitions_size_bytes", {}, 5)]})
+    past.add(history.KEPT_MS, {1: []})
+    assert past.total(history.DISK, everything) == [5, 0]
+    past.add(history.KEPT_MS + 1, {1: []})
+    assert (len(past.times_ms), past.keys(history.DISK)) == (2, [])
+
+
+def test_a_long_line_keeps_its_peak_and_its_gap() -> None:
+    values = [3.0] * 300 + [None] * 20 + [3.0] * 401
+    values[7] = 950.0
+    drawing = plots.drawn(Plot("", "records", range(0, 3_605_000, 5000), {"lag": values}))
+    (line,) = drawing.lines
+    assert (drawing.levels, drawing.minutes, line.latest) == (["1,000", "500", "0"], 60, "3")
+    assert line.path.count("M") == 2 and " 5.0L" in line.path
+    assert len(drawing.tips) <= plots.POINTS_MAX
+    assert plots.drawn(Plot("", "records", [1], {"lag": [None]})) is None
+
+
+def test_an_election_is_told_once_and_only_when_it_was_seen() -> None:
+    seen = Elections()
+    for now_ms, lead in enumerate([Lead(1, 1), None, Lead(2, 2), Lead(1, 1), Lead(2, 2)]):
+        seen.look(now_ms, {"t-0": lead})
+    seen.look(APART_MS + 5, {"t-0": Lead(3, 3)})
+    assert [(each.at_ms, each.former, each.leader) for each in seen.recent] == [(2, 1, 2)]
+
+
+def test_words() -> None:
+    assert [words.size(n) for n in (0, 1023, 1536, 2**63)] == ["0 B", "1023 B", "1.5 KiB", "8 EiB"]
+    assert [words.duration(ms) for ms in (0.25, 90_000)] == ["0.2 ms", "1.5 min"]
+    assert [words.moment(ms) for ms in (0, 2**62)] == ["1970-01-01 00:00:00 UTC", f"{2**62} ms"]

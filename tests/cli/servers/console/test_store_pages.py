@@ -1,0 +1,125 @@
+"""The pages of the store, for a store in this process."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+import trustme
+
+import metadata
+from cli.servers.console.routes import url
+from cli.servers.console.views import store as pages
+from raftlog import free_ports
+from tests.cli.servers.console.kit import opened
+from tests.cli.servers.console.subjects import MARKUP
+from tests.cli.servers.web.kit import started
+
+ODD_KEYS = [b"a/b", b"..", b"~", b"\xff\x00\\x41", MARKUP.encode(), "é\u202e\n".encode()]
+
+
+@pytest.fixture
+async def tab(quiet):
+    async with opened(started(nodes=1)) as own:
+        yield own
+
+
+@pytest.fixture
+async def store(tmp_path, monkeypatch):
+    """With a secret. The brokers seem to name its address."""
+    address = f"127.0.0.1:{free_ports.pick(1)[0]}"
+
+    async def ports(client):
+        return pages.Ports([address], has_tls=False)
+
+    monkeypatch.setattr(pages, "_ports", ports)
+    monkeypatch.setattr(pages, "TIMEOUT_S", 120.0)
+    async with metadata.open(tmp_path, address, secret="open", sync=False, timeout=120) as own:
+        yield own
+
+
+async def test_without_a_store_the_page_says_how_to_get_one(tab):
+    assert "store.listener" in (await tab.get("/store")).text
+
+
+@pytest.mark.soak
+async def test_keys_their_history_leases_and_locks(tab, store, monkeypatch):
+    monkeypatch.setattr(pages, "KEYS", 4)
+    monkeypatch.setattr(pages, "VERSIONS", 2)
+    for key in ODD_KEYS:
+        await store.put(key, key)
+    assert (await tab.post("/store/login", secret="open")).status == 200
+    first = await tab.data("/store")
+    rest = await tab.data(url("/store", **{"from": first["next"]}))
+    names = [each["key"] for each in first["entries"] + rest["entries"]]
+    found = [(await tab.get(url("/store/keys/{}/value", name))).body for name in names]
+    assert found == sorted(ODD_KEYS) and rest["next"] is None
+    assert (await tab.data(url("/store", prefix=r"\xff")))["count"] == 1
+    for path in ("/store", url("/store/keys/{}", MARKUP)):
+        text = (await tab.get(path)).text
+        assert "&lt;img" in text and "<img src=x" not in text
+
+    revisions = [await store.put("counter", str(number)) for number in range(3)]
+    page = await tab.data("/store/keys/counter")
+    assert [each["value"]["text"] for each in page["versions"]] == ["2", "1"]
+    older = f"/store/keys/counter?revision={page['older']}"
+    assert (await tab.data(older))["end"] == "created"
+    await store.compact(revisions[1])
+    assert (await tab.data(older))["end"] == "compacted"
+
+    async with store.elect("jobs/leader", "host-1", ttl=600) as held:
+        await store.put("jobs/leader/1", "not a waiter")
+        waiter = await store.grant(600)
+        await store.put(f"jobs/leader/{waiter:x}", "host-2", lease=waiter)
+        (lock,) = (await tab.data("/store/locks"))["locks"]
+        holder = lock["holder"]
+        assert (lock["name"], lock["waiting"]) == ("jobs/leader", 1)
+        assert (holder["value"]["text"], holder["created"]) == ("host-1", held.token)
+        (lease,) = (await tab.data(f"/store/leases?q={holder['lease']}"))["leases"]["rows"]
+        assert (lease["lease"], lease["key_count"]) == (str(held.lease.id), 1)
+        for path in ("/store/locks", "/store/leases"):
+            assert holder["lease"] in (await tab.get(path)).text
+
+
+@pytest.mark.soak
+async def test_each_session_needs_the_stores_own_login(tab, store):
+    await store.put("jobs/1", "mine")
+    await store.put("private", "theirs")
+    for name in ("root", "alice"):
+        await store.add_user(name, f"{name}-password")
+        await store.add_role(name)
+        await store.grant_role(name, name)
+    await store.grant_permission("alice", "read", prefix="jobs/")
+    await store.enable_auth()
+    right = {"secret": "open", "user": "alice", "password": "alice-password"}
+    for wrong in ({"secret": "shut"}, {"password": "guess"}, {"user": "", "password": ""}):
+        assert (await tab.post("/store/login", **right | wrong)).status == 403
+    assert (await tab.post("/store/login", **right)).status == 200
+    assert (await tab.data("/store"))["access"] == "denied"
+    assert (await tab.get("/store/keys/private/value")).status == 403
+    assert "mine" in (await tab.get("/store?prefix=jobs/")).text
+    other = (await tab.another().get("/store?prefix=jobs/", cached=True)).text
+    assert "Log in to the store" in other and "mine" not in other
+    await tab.post("/store/logout")
+    assert (await tab.data("/store?prefix=jobs/"))["access"] == "login"
+
+
+@pytest.mark.soak
+async def test_a_store_with_tls_is_trusted_as_the_brokers_are(tab, tmp_path, monkeypatch):
+    address, authority = f"127.0.0.1:{free_ports.pick(1)[0]}", trustme.CA()
+    own = tmp_path / "own.pem"
+    certificate = authority.issue_cert("127.0.0.1", common_name="member")
+    certificate.private_key_and_cert_chain_pem.write_to_path(own)
+
+    async def ports(client):
+        return pages.Ports([address], has_tls=True)
+
+    monkeypatch.setattr(pages, "_ports", ports)
+    monkeypatch.setattr(pages, "TIMEOUT_S", 120.0)
+    tls = metadata.Tls(cert_file=own, peer_cert_allowed_cn=["member"])
+    async with metadata.open(tmp_path / "store", address, tls=tls, sync=False, timeout=120):
+        page = await tab.get("/store")
+        assert page.status == 503 and "certificate" in page.text
+        trusting = (("ssl.ca.pem", authority.cert_pem.bytes().decode()),)
+        tab.site.logins.target = replace(tab.site.logins.target, client_settings=trusting)
+        assert (await tab.data("/store"))["count"] == 0
