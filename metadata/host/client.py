@@ -155,8 +155,9 @@ class RemoteStore(Store):
         """Connect, and return when the connection ends: the reason why there was none, or ""."""
         address, connections = join(host, port), self._connections
         try:
-            how = connections.protection, patience.factor
-            sock, _ = await dial(connections.connector, host, port, *how)
+            sock, _ = await dial(
+                connections.connector, host, port, connections.protection, patience.factor
+            )
         except PeerFault as error:
             return str(error)
         patience.succeeded()

@@ -211,8 +211,10 @@ async def ask_once(
     answers = list[Answer]()
     patience, began = connections.patience[address], trio.current_time()
     try:
-        how = connections.protection, patience.factor
-        sock, hello = await dial(connections.connector, *split(address), *how)
+        host, port = split(address)
+        sock, hello = await dial(
+            connections.connector, host, port, connections.protection, patience.factor
+        )
     except PeerFault as error:
         patience.failed(trio.current_time() - began)
         return Answer(error=UNREACHABLE, message=str(error))

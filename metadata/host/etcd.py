@@ -152,8 +152,18 @@ async def start(
     cluster_id = host.properties.cluster_id
     complaints = Complaints(member.reactor)
     url = advertise or url_of(listener, member, name, context)
-    about = member, cluster_id, url, mesh.run_pass, complaints, context
-    nursery.start_soon(serve_etcd, listener, *about)
+    nursery.start_soon(
+        partial(
+            serve_etcd,
+            listener,
+            member,
+            cluster_id=cluster_id,
+            url=url,
+            run_pass=mesh.run_pass,
+            complaints=complaints,
+            tls=context,
+        )
+    )
     nursery.start_soon(follow_files, [context])
     return url
 
@@ -262,10 +272,12 @@ class EtcdPort:
 
     def connection(self, client: _Client, first: bytes) -> Connection:
         """The transport for a client that begins with these bytes."""
-        api, ways = self._api, (client.write, partial(self._soon, client), client.finish)
+        api, soon = self._api, partial(self._soon, client)
         if first == HTTP2:
-            return GrpcConnection(api.paths, *ways)
-        return GatewayConnection(api.routes, api.pages, *ways, api.probes)
+            return GrpcConnection(api.paths, client.write, soon, client.finish)
+        return GatewayConnection(
+            api.routes, api.pages, client.write, soon, client.finish, api.probes
+        )
 
     def _soon(self, client: _Client, callback: Callable[[], None]) -> None:
         self._reactor.call_soon(partial(self._attempt, client, callback))

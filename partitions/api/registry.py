@@ -307,7 +307,7 @@ def bind(apis: list[Api[S]], services: S) -> dict[int, Handler]:
     return {int(api.key): MethodType(api.handle, services) for api in apis}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SessionServices:
     """What client connections use of the broker."""
 

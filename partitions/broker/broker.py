@@ -6,7 +6,9 @@ clients. Simulations run several brokers in one process.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from metadata.cluster.decisions import Capacity
@@ -63,6 +65,7 @@ from raftlog.types import (
     Configuration,
     ReplicaId,
 )
+from raftlog.wal.references import RunAll, in_order
 from raftlog.wal.wal import Recovered
 
 if TYPE_CHECKING:
@@ -83,37 +86,56 @@ class Fail(Protocol):
         """`cause`: an unexpected exception, logged with its traceback."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Host:
+    """What a broker gets from the process or the simulation that runs it."""
+
+    fs: FileSystem
+    reactor: Reactor
+    transport: Peers
+    peers_changed: OnPeers
+    addresses: Addresses
+    compactor: Compactor
+    open_store: OpenStore
+    fail: Fail
+    file_limits: FileLimits
+    capacity: Capacity | None = None
+    """The number of replicas that the machine has memory for; None if there is no limit."""
+    budget_bytes: int = sys.maxsize
+    """The most memory for unsent responses, and as much again for waiting Fetches."""
+    run_syncs: RunAll = in_order
+    """Syncs the write-ahead log and the segments that it refers to, in parallel if it can."""
+
+
 class Broker:
     """One broker: created, then `start`ed. Everything runs on the reactor's loop thread."""
 
-    def __init__(
-        self,
-        settings: BrokerSettings,
-        properties: Properties,
-        addresses: Addresses,
-        fs: FileSystem,
-        reactor: Reactor,
-        transport: Peers,
-        peers_changed: OnPeers,
-        compactor: Compactor,
-        fail: Fail,
-        file_limits: FileLimits,
-        open_store: OpenStore,
-        capacity: Capacity | None = None,
-    ) -> None:
+    def __init__(self, settings: BrokerSettings, properties: Properties, host: Host) -> None:
         """Recover the data directory (blocking)."""
         me = self.me = properties.replica
+        fs, fail, image = host.fs, host.fail, self._image
         self.properties, self._settings, self._fail = properties, settings, fail
         self._applied_quotas: Quotas = {}
         self._when_ready: list[Callable[[], None]] = []
         self._is_stranded = self._recovered = False
-        own = join(addresses.peer_host, addresses.peer_port)
-        peers = self.peers = PeerAddresses(fs, properties, own, peers_changed)
-        wal, recovered = open_wal(settings, properties, peers, fs, reactor.random)
-        parts = me, reactor, wal, transport, timing(settings), self._engine_failed
-        engine = self.engine = Engine(*parts, inline_sync_below_us=INLINE_BELOW_US)
+        own = join(host.addresses.peer_host, host.addresses.peer_port)
+        peers = self.peers = PeerAddresses(fs, properties, own, host.peers_changed)
+        wal, recovered = open_wal(
+            settings, properties, peers, fs, random=host.reactor.random, run_syncs=host.run_syncs
+        )
+        engine = self.engine = Engine(
+            me,
+            host.reactor,
+            wal,
+            host.transport,
+            timing(settings),
+            self._engine_failed,
+            inline_sync_below_us=INLINE_BELOW_US,
+        )
         protect_state(engine.boundary)
-        self.watchdog = Watchdog(reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail)
+        self.watchdog = Watchdog(
+            host.reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail
+        )
         reactor = engine.reactor  # its failed callbacks end the process
         self._stranded = Duty(reactor, "waiting for a controller", self._check_stranded)
         rpc = self.rpc = Rpc(reactor, me, engine.send_app_frame)
@@ -122,34 +144,104 @@ class Broker:
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
         self._mark = LevelMark(fs, properties, engine, rpc)
         metadata.before_level(self._mark.use)
-        live = self.live = LiveSettings(live_static(settings, properties), me.node, self._image)
-        self.objects = ClusterObjects(reactor, live, properties.cluster_id, open_store)
-        notices = self.leader_notices = LeaderNotices(reactor, rpc, me, self._image)
+        live = self.live = LiveSettings(live_static(settings, properties), me.node, image)
+        self.objects = ClusterObjects(reactor, live, properties.cluster_id, host.open_store)
+        notices = self.leader_notices = LeaderNotices(reactor, rpc, me, image)
         self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._drain_if_wanted)
         self.draining = Draining(reactor, rpc, engine, me)
-        node = settings, properties, fs, engine, rpc, metadata
-        control = self.control = ControlPlane(*node, live, addresses, notices, fail, capacity)
-        self.store_copy = BrokerStore(*node, control.client, peers.address_of)
-        follows = self._image, live.layers, notices.local, control.has_caught_up
-        manager = self.manager = ReplicaManager(
-            engine, fs, reactor, me, *follows, replica_settings(settings, live), fail, file_limits
+        control = self.control = ControlPlane(
+            settings=settings,
+            properties=properties,
+            fs=fs,
+            engine=engine,
+            rpc=rpc,
+            metadata=metadata,
+            live=live,
+            addresses=host.addresses,
+            leader_notices=notices,
+            fail=fail,
+            capacity=host.capacity,
         )
-        manager.remote.store = self.objects
+        self.store_copy = BrokerStore(
+            settings=settings,
+            properties=properties,
+            fs=fs,
+            engine=engine,
+            rpc=rpc,
+            metadata=metadata,
+            client=control.client,
+            address_of=peers.address_of,
+        )
+        manager = self.manager = ReplicaManager(
+            engine=engine,
+            fs=fs,
+            settings=replica_settings(settings, live),
+            file_limits=host.file_limits,
+            objects=self.objects,
+            image=image,
+            layers=live.layers,
+            is_current=control.has_caught_up,
+            led=notices.local,
+            on_leadership=self._leadership,
+            fail=fail,
+        )
         self._reassignments = Reassignments(reactor, rpc, engine, manager, control.client)
-        logs = fs, compactor, manager, self.objects
-        self.upkeep = LogUpkeep(settings, live, reactor, *logs, control, self._image)
+        self.upkeep = LogUpkeep(
+            settings=settings,
+            live=live,
+            reactor=reactor,
+            fs=fs,
+            compactor=host.compactor,
+            manager=manager,
+            objects=self.objects,
+            control=control,
+            image=image,
+        )
         self._when_ready.append(self.upkeep.tier_soon)
         newest = self.upkeep.tiering.newest_segments
         serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, newest)
-        configs = ConfigAccess(live, self._image, self.upkeep.tiering, self.objects)
         self.partitions = PartitionAccess(
-            engine, rpc, notices, manager, transport.refuses, image=self._image
+            engine=engine,
+            rpc=rpc,
+            leader_notices=notices,
+            manager=manager,
+            refuses=host.transport.refuses,
+            image=image,
         )
-        local = self.partitions, self.store_copy, configs
-        self.services = _services(settings, live, reactor, rpc, self._image, control, *local)
+        self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
-        manager.on_leadership = self._leadership
         self._recover(fs, properties, recovered)
+
+    def _make_services(self, budget_bytes: int) -> BrokerServices:
+        reactor, live, image, control = self.engine.reactor, self.live, self._image, self.control
+        group_settings = coordinator_settings(live, image)
+        coordinators = BrokerCoordinators(
+            reactor=reactor,
+            rpc=self.rpc,
+            live=live,
+            image=image,
+            catch_up=control.catch_up,
+            controller=control.access,
+            partitions=self.partitions,
+            group_settings=lambda: group_settings,
+        )
+        return BrokerServices(
+            node_id=control.node_id,
+            cluster_id=control.cluster_id,
+            reactor=reactor,
+            rpc=self.rpc,
+            live=live,
+            image=image,
+            catch_up=control.catch_up,
+            controller=control.access,
+            partitions=self.partitions,
+            configs=ConfigAccess(live, image, self.upkeep.tiering, self.objects),
+            coordinators=coordinators,
+            quotas=control.quotas,
+            listeners=login_rules(self._settings, reactor, image),
+            store_view=self.store_copy.view,
+            budget_bytes=budget_bytes,
+        )
 
     def _image(self) -> MetadataImage:
         return self.metadata.image
@@ -329,28 +421,3 @@ class Broker:
     def close(self) -> None:
         """Make everything durable and mark the shutdown as clean. The loop has ended."""
         self.engine.close()
-
-
-def _services(
-    settings: BrokerSettings,
-    live: LiveSettings,
-    reactor: Reactor,
-    rpc: Rpc,
-    image: Callable[[], MetadataImage],
-    control: ControlPlane,
-    partitions: PartitionAccess,
-    store: BrokerStore,
-    configs: ConfigAccess,
-) -> BrokerServices:
-    parts = reactor, rpc, live, image, control.catch_up, control.access, partitions
-    for_groups = coordinator_settings(live, image)
-    return BrokerServices(
-        control.node_id,
-        control.cluster_id,
-        *parts,
-        configs,
-        BrokerCoordinators(*parts, lambda: for_groups),
-        control.quotas,
-        login_rules(settings, reactor, image),
-        store.view,
-    )

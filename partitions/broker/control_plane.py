@@ -48,6 +48,7 @@ class ControlPlane:
 
     def __init__(
         self,
+        *,
         settings: BrokerSettings,
         properties: Properties,
         fs: FileSystem,
@@ -71,7 +72,14 @@ class ControlPlane:
             client,
             metadata,
             me,
-            Registration(reactor.random.randbytes(16), *addresses, rack, features),
+            Registration(
+                reactor.random.randbytes(16),
+                listeners=addresses.listeners,
+                peer_host=addresses.peer_host,
+                peer_port=addresses.peer_port,
+                rack=rack,
+                features=features,
+            ),
             interval_us=settings.integer("broker.heartbeat.interval.ms") * 1000,
             timeout_us=session_us,
             on_fatal=fail,

@@ -20,6 +20,7 @@ from raftlog.disk.segment_log import SegmentLog
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP
+from raftlog.wal.references import RunAll
 from raftlog.wal.wal import Recovered, Wal
 
 log = structlog.get_logger()
@@ -67,11 +68,15 @@ def open_wal(
     properties: Properties,
     peers: PeerAddresses,
     fs: FileSystem,
+    *,
     random: Random,
+    run_syncs: RunAll,
 ) -> tuple[Wal, Recovered]:
     """Preallocates before the first round: a sync that also grows its file takes twice as long."""
     part_bytes = settings.integer("wal.part.bytes")
-    wal, recovered = Wal.open(fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random)
+    wal, recovered = Wal.open(
+        fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random, run_all=run_syncs
+    )
     if not recovered.last_round:
         _refuse_lost_log(fs)
     allocate = wal.prepare_spare_job()

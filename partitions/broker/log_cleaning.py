@@ -98,6 +98,7 @@ class LogUpkeep:
 
     def __init__(
         self,
+        *,
         settings: BrokerSettings,
         live: LiveSettings,
         reactor: Reactor,

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import TypedDict
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
@@ -86,12 +88,12 @@ class PartitionAccess:
 
     def __init__(
         self,
+        *,
         engine: Engine,
         rpc: Rpc,
         leader_notices: LeaderNotices,
         manager: ReplicaManager,
         refuses: Callable[[int], bool],
-        *,
         image: Callable[[], MetadataImage],
     ) -> None:
         """`refuses(node)`: does its machine refuse connections to its peer listener?"""
@@ -204,6 +206,7 @@ class BrokerCoordinators:
 
     def __init__(
         self,
+        *,
         reactor: Reactor,
         rpc: Rpc,
         live: LiveSettings,
@@ -240,11 +243,31 @@ class BrokerCoordinators:
             coordinators.start()
 
 
+class _Base(TypedDict):
+    """The fields of `BaseServices`, which every family of handlers has."""
+
+    reactor: Reactor
+    timeouts: Timeouts
+    image: Callable[[], MetadataImage]
+    settings: ApiSettings
+    access: Access
+
+
+class _ForGroups(_Base):
+    """The fields of `GroupServices`, which every kind of group has."""
+
+    groups: GroupCoordinators
+    catch_up: CatchUp
+    admission: Admission
+    share_groups: ShareLeader
+
+
 class BrokerServices:
     """Builds the services of each family of handlers. No handler gets this object itself."""
 
     def __init__(
         self,
+        *,
         node_id: int,
         cluster_id: str,
         reactor: Reactor,
@@ -259,47 +282,97 @@ class BrokerServices:
         quotas: ClientQuotas,
         listeners: Mapping[str, LoginRules],
         store_view: Callable[[], StoreView | None],
+        budget_bytes: int = sys.maxsize,
     ) -> None:
-        """`listeners`: those whose clients have to log in."""
+        """`listeners`: those whose clients have to log in. `budget_bytes`: the most memory for
+        unsent responses, and for waiting Fetches."""
         self.settings = settings = ApiSettings(live)
         authorizer = _authorizer(live, lambda: image().acls)
         self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
         self.coordinators = coordinators
         self._own_share_rules = OwnSettings(live, image, share_rules)
         timeouts = Timeouts(reactor)
-        base = reactor, timeouts, image, settings, access
+        base = _Base(
+            reactor=reactor, timeouts=timeouts, image=image, settings=settings, access=access
+        )
         leadership = Leadership(node_id, image, partitions)
         calls = ControllerCalls(reactor, timeouts, controller, configs, quotas, access.audit)
         topics = CoordinatorTopics.of(live, image, calls)
-        letters = DeadLetterAccess(BaseServices(*base), leadership, calls, rpc)
+        letters = DeadLetterAccess(BaseServices(**base), leadership, calls, rpc)
         self.dead_letters = DeadLetterWriter(reactor, self._share_rules, letters)
         self.share_leader = _share_leader(
             reactor, rpc, catch_up, partitions, coordinators, self._share_rules, self.dead_letters
         )
-        responses, polls = ByteBudget(RESPONSE_BUDGET_BYTES), ByteBudget(POLL_BUDGET_BYTES)
-        reads = partitions, leadership, partitions.readers, responses, polls
-        cluster = node_id, cluster_id, partitions, leadership, controller
-        groups, admission = coordinators.groups, coordinators.admission
-        for_groups = *base, groups, catch_up, admission, self.share_leader
+        responses = ByteBudget(min(RESPONSE_BUDGET_BYTES, budget_bytes))
+        polls = ByteBudget(min(POLL_BUDGET_BYTES, budget_bytes))
 
-        sessions = FetchSessions(reactor, settings)
-        self.for_data = DataServices(*base, node_id, *reads, quotas, admission, sessions)
-        creation = TopicCreation(calls, "cannot create a topic that clients request")
-        self.for_discovery = DiscoveryServices(*base, *cluster, *coordinators.all, topics, creation)
-        directory = os.path.abspath(live.text("log.dirs"))
-        self.for_admin = AdminServices(*base, *cluster, calls, configs, directory, store_view)
-        self.for_security = SecurityServices(*base, Logins(reactor, timeouts, listeners), calls)
-        self.for_transactions = TransactionServices(
-            *base,
-            controller,
-            coordinators.transactions,
-            groups,
-            coordinators.markers,
-            topics.offsets,
+        self.for_data = DataServices(
+            **base,
+            node_id=node_id,
+            partitions=partitions,
+            leadership=leadership,
+            readers=partitions.readers,
+            response_budget=responses,
+            poll_budget=polls,
+            quotas=quotas,
+            admission=coordinators.admission,
+            fetch_sessions=FetchSessions(reactor, settings),
         )
-        self.for_groups = GroupServices(*for_groups)
-        self.for_shares = ShareServices(*for_groups, *reads, topics.share_states)
-        self.for_streams = StreamsServices(*for_groups, StreamsTopics(self.for_groups, calls))
+        self.for_discovery = DiscoveryServices(
+            **base,
+            node_id=node_id,
+            cluster_id=cluster_id,
+            partitions=partitions,
+            leadership=leadership,
+            controller=controller,
+            groups=coordinators.groups,
+            transactions=coordinators.transactions,
+            share_states=coordinators.share_states,
+            coordinator_topics=topics,
+            auto_creation=TopicCreation(calls, "cannot create a topic that clients request"),
+        )
+        self.for_admin = AdminServices(
+            **base,
+            node_id=node_id,
+            cluster_id=cluster_id,
+            partitions=partitions,
+            leadership=leadership,
+            controller=controller,
+            calls=calls,
+            configs=configs,
+            log_directory=os.path.abspath(live.text("log.dirs")),
+            store_view=store_view,
+        )
+        logins = Logins(reactor, timeouts, listeners)
+        self.for_security = SecurityServices(**base, logins=logins, calls=calls)
+        self.for_transactions = TransactionServices(
+            **base,
+            controller=controller,
+            transactions=coordinators.transactions,
+            groups=coordinators.groups,
+            markers=coordinators.markers,
+            offsets_topic=topics.offsets,
+        )
+        for_groups = _ForGroups(
+            **base,
+            groups=coordinators.groups,
+            catch_up=catch_up,
+            admission=coordinators.admission,
+            share_groups=self.share_leader,
+        )
+        self.for_groups = GroupServices(**for_groups)
+        self.for_shares = ShareServices(
+            **for_groups,
+            partitions=partitions,
+            leadership=leadership,
+            readers=partitions.readers,
+            response_budget=responses,
+            poll_budget=polls,
+            share_state_topic=topics.share_states,
+        )
+        self.for_streams = StreamsServices(
+            **for_groups, streams_topics=StreamsTopics(self.for_groups, calls)
+        )
 
     def for_sessions(self) -> SessionServices:
         """What the connections of clients get."""
@@ -315,14 +388,16 @@ class BrokerServices:
             **registry.bind(registry.STREAMS_GROUPS, self.for_streams),
         }
         return SessionServices(
-            data.reactor,
-            data.timeouts,
-            handlers,
-            self.for_security.logins,
-            data.quotas,
-            data.response_budget,
-            data.partitions.disk_backlog,
-            partial(self.for_shares.share_sessions.disconnected, leader=self.share_leader),
+            reactor=data.reactor,
+            timeouts=data.timeouts,
+            handlers=handlers,
+            logins=self.for_security.logins,
+            quotas=data.quotas,
+            response_budget=data.response_budget,
+            disk_backlog=data.partitions.disk_backlog,
+            disconnected=partial(
+                self.for_shares.share_sessions.disconnected, leader=self.share_leader
+            ),
         )
 
     def leadership(self, replica: Replica) -> None:

@@ -59,6 +59,7 @@ class BrokerStore:
 
     def __init__(
         self,
+        *,
         settings: BrokerSettings,
         properties: Properties,
         fs: FileSystem,

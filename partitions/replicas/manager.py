@@ -44,13 +44,14 @@ from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
-from partitions.storage.tables.cache import CACHE_BYTES
+from partitions.storage.remote.store import ObjectStore
+from partitions.storage.tables.cache import CACHE_BYTES, TableCache
 from raftlog.boundary import boundary_of
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
 from raftlog.errors import CorruptLog
-from raftlog.seams import FileSystem, Reactor
+from raftlog.seams import FileSystem
 from raftlog.types import NO_HARD_STATE, Entry, HardState, ReplicaId
 from raftlog.wal.wal import RecoveredGroup
 
@@ -81,26 +82,38 @@ class ReplicaManager:
 
     def __init__(
         self,
+        *,
         engine: Engine,
         fs: FileSystem,
-        reactor: Reactor,
-        me: ReplicaId,
+        settings: ReplicaSettings,
+        file_limits: FileLimits,
+        objects: ObjectStore,
         image: Callable[[], MetadataImage],
         layers: Callable[[], BrokerLayers],
-        led: Callable[[int, int, bool], None],
         is_current: Callable[[], bool],
-        settings: ReplicaSettings,
+        led: Callable[[int, int, bool], None],
+        on_leadership: Callable[[PartitionReplica], None],
         fail: Callable[[str], None],
-        file_limits: FileLimits,
     ) -> None:
         """`led(group, term, leads)` is called for every leadership confirmed here, and when one
-        ended without a successor. `is_current()`: does the image include everything from before the
-        start of this process? `fail(reason)` ends the broker."""
+        ended without a successor. `on_leadership(replica)` is called when a leadership was
+        confirmed here, and when it was lost. `is_current()`: does the image include everything from
+        before the start of this process? `fail(reason)` ends the broker."""
         self._engine = engine
         self._fs = fs
-        self._reactor = reactor
-        self._me = me
-        self._set_up_files(file_limits, settings, image)
+        reactor = self._reactor = engine.reactor
+        me = self._me = engine.me
+        self._file_limits = file_limits
+        self._segment_bytes_max = file_limits.segment_bytes
+        self.readers = ReadPool(fs, reactor, file_limits.bound(settings.reads))
+        self.remote = RemoteReader(reactor, self.readers.turns, objects, settings.remote)
+        tables = TableCache(
+            limit_bytes=settings.table_cache_bytes,
+            has_catalogs=lambda: image().feature_level >= LARGE_DATA,
+        )
+        self._files = FileCache(fs, file_limits, self.readers, remote=self.remote, tables=tables)
+        self.remover = self._files.use_background(reactor)
+        engine.write_back.limit_bytes = file_limits.unsynced_bytes
         self._insync = InsyncGate(reactor, engine.reachability.serves)
         self._settings = settings
         self._guard = DiskGuard(
@@ -117,8 +130,7 @@ class ReplicaManager:
         self._image = image
         self._layers = layers
         self._led = led
-        self.on_leadership: Callable[[PartitionReplica], None] = lambda replica: None
-        """Called when a leadership was confirmed here, and when it was lost."""
+        self._on_leadership = on_leadership
         self._opened: dict[int, PartitionReplica] = {}
         """Recovered replicas whose group is not running yet."""
         self._were_offline: set[int] = set()
@@ -140,21 +152,6 @@ class ReplicaManager:
         self._guard.on_room = self._make_up
         self.former_traffic = Traffic()
         """Traffic of replicas that this broker no longer has."""
-
-    def _set_up_files(
-        self, file_limits: FileLimits, settings: ReplicaSettings, image: Callable[[], MetadataImage]
-    ) -> None:
-        reactor = self._engine.reactor  # beside its jobs, no sync runs on the loop
-        self.readers = ReadPool(self._fs, reactor, file_limits.bound(settings.reads))
-        self._file_limits = file_limits
-        self._files = FileCache(self._fs, file_limits, self.readers)
-        self.remote = RemoteReader(self._reactor, self.readers.turns, settings.remote)
-        self._files.remote = self.remote
-        self._files.tables.has_catalogs = lambda: image().feature_level >= LARGE_DATA
-        self._files.tables.limit_bytes = settings.table_cache_bytes
-        self._segment_bytes_max = file_limits.segment_bytes
-        self.remover = self._files.use_background(reactor)
-        self._engine.write_back.limit_bytes = file_limits.unsynced_bytes
 
     def replica(self, topic_id: bytes, partition: int) -> PartitionReplica | None:
         """This broker's replica, or None."""
@@ -594,7 +591,7 @@ class ReplicaManager:
         elif replica.group_handle.node.term == replica.leader_epoch:
             self._led(replica.group, replica.leader_epoch, False)
         found = self._image().group(replica.group)
-        self.on_leadership(replica)
+        self._on_leadership(replica)
         self.on_assignment(replica, None if found is None else found[2])
 
     def _went_offline(self, replica: PartitionReplica, reason: str) -> None:

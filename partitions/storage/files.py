@@ -91,7 +91,13 @@ class FileCache:
     """
 
     def __init__(
-        self, fs: FileSystem, limits: FileLimits | None = None, pool: ReadPool | None = None
+        self,
+        fs: FileSystem,
+        limits: FileLimits | None = None,
+        pool: ReadPool | None = None,
+        *,
+        remote: RemoteReader | None = None,
+        tables: TableCache | None = None,
     ) -> None:
         """Without a `pool`, all reads wait for the disk."""
         self.fs = PartitionFileSystem(fs)
@@ -99,7 +105,7 @@ class FileCache:
         self.reactor: Reactor | None = None
         self.remover: Remover | None = None
         """Without these two, whoever needs a scan or a removal waits for it."""
-        self.remote: RemoteReader | None = None
+        self.remote = remote
         """Without it, records in object storage cannot be read."""
         self._nowait = _NoWait(pool)
         self._known: OrderedDict[str, None] = OrderedDict()
@@ -114,7 +120,7 @@ class FileCache:
         """The pinned files that do not stay open, by path."""
         self._pinned_open = 0
         self._released: deque[File] = deque()
-        self.tables = TableCache()
+        self.tables = TableCache() if tables is None else tables
 
     @property
     def pinned(self) -> int:

@@ -11,7 +11,7 @@ from random import Random
 
 from metadata.cluster.records import Listener
 from metadata.settings import BrokerSettings, load_settings
-from partitions.broker.broker import Broker
+from partitions.broker.broker import Broker, Host
 from partitions.broker.control_plane import Addresses
 from partitions.broker.descriptor_budget import STORAGE, divide
 from partitions.server.request_budget import RequestBudget
@@ -206,21 +206,20 @@ class SimBroker:
         )
         settings = load_settings(flags=self.settings)
         self._room = RequestBudget(settings.integer("queued.max.request.bytes"))
-        broker = self.broker = Broker(
-            settings,
-            properties,
-            _addresses(self.node),
-            self.disk,
-            process,
-            mesh,
-            lambda addresses: mesh.set_peers(_nodes(addresses)),
-            SimCompactor(self.disk, process),
-            self._failed,
-            self._limit_descriptors(settings, len(properties.voters)),
-            lambda url, live, reactor: MemoryStore(
+        host = Host(
+            fs=self.disk,
+            reactor=process,
+            transport=mesh,
+            peers_changed=lambda addresses: mesh.set_peers(_nodes(addresses)),
+            addresses=_addresses(self.node),
+            compactor=SimCompactor(self.disk, process),
+            open_store=lambda url, live, reactor: MemoryStore(
                 reactor, self.bucket or world.bucket, self._in_job
             ),
+            fail=self._failed,
+            file_limits=self._limit_descriptors(settings, len(properties.voters)),
         )
+        broker = self.broker = Broker(settings, properties, host)
         mesh.events = broker
         broker.leader_notices.watch(self._leaders_changed)
         broker.metadata.watch_leadership(self._controller_changed)

@@ -243,8 +243,8 @@ class TierLeader:
         return self.replica.config.remote_storage_enable
 
     def _description(self) -> _Description:
-        tiers = self.replica.log_start_offset, self.replica.log.tier.segments
-        return _Description(self.facts, *tiers, self._serial, self._is_off)
+        log_start, segments = self.replica.log_start_offset, self.replica.log.tier.segments
+        return _Description(self.facts, log_start, segments, self._serial, self._is_off)
 
     async def _describe(self) -> None:
         """Write the manifest if it has changed. Only what it no longer names becomes garbage."""
@@ -263,8 +263,9 @@ class TierLeader:
             return
         self._described = wanted
         head = writer.head[0], writer.head[1] + wanted.is_off
-        tiers = wanted.log_start, wanted.segments
-        self._garbage = Garbage(self._prefix, self.term, *tiers, head, wanted.serial)
+        self._garbage = Garbage(
+            self._prefix, self.term, wanted.log_start, wanted.segments, head, wanted.serial
+        )
         if wanted.is_off:
             self._sweep_us, self._after = 0, None
         if former is not None:
@@ -319,8 +320,9 @@ class TierLeader:
         """A retry has the same keys and the same bytes, so either may arrive last. So has the
         repair of a `former` upload."""
         store = self._around.store
-        whose = (self.term, self._serial) if former is None else (former.term, former.serial)
-        packer = Packer(self._around.fs, plan, self._prefix, *whose)
+        term = self.term if former is None else former.term
+        serial = self._serial if former is None else former.serial
+        packer = Packer(self._around.fs, plan, self._prefix, term, serial)
 
         def begin(done: Done) -> None:
             self._transfer = store.put(packer.data_key, packer, done)

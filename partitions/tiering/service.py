@@ -191,9 +191,10 @@ class Tiering:
         all_heard = not any(broker.fenced for broker in image.brokers.values())
         for topic_id in sorted(gone):
             if topic_id not in self.deleted:
-                place = image.remote_topics[topic_id], topic_prefix(cluster.cluster_id, topic_id)
+                topic = image.remote_topics[topic_id]
+                prefix = topic_prefix(cluster.cluster_id, topic_id)
                 forget = partial(cluster.forget, topic_id)
-                self.deleted[topic_id] = DeletedTopic(*place, around, forget)
+                self.deleted[topic_id] = DeletedTopic(topic, prefix, around, forget)
             self.deleted[topic_id].look(all_heard)
 
     def resume(self, topic_id: bytes, partition: int, stop_id: str) -> bool:

@@ -93,6 +93,7 @@ class Wal:
         *,
         part_bytes: int,
         random: Random,
+        run_all: RunAll = in_order,
     ) -> None:
         groups = {group: scanned.state for group, scanned in opening.scanned_groups.groups.items()}
         self._contents = PartContents(opening.parts, groups, opening.low)
@@ -106,8 +107,8 @@ class Wal:
         self._changes: list[PendingChange] = []
         self.references = ReferencedFiles()
         self.kept = KeptEntries(fs, directory)
-        self.run_all: RunAll = in_order
-        """Syncs the log and the files that it refers to; a host with threads replaces it."""
+        self._run_all = run_all
+        """Syncs the log and the files that it refers to, in parallel if the host can."""
         self._fs = fs
         self._directory = directory
         self._spares = spares
@@ -138,6 +139,7 @@ class Wal:
         part_bytes: int = PART_BYTES,
         spare_parts: int = 1,
         random: Random,
+        run_all: RunAll = in_order,
     ) -> tuple[Wal, Recovered]:
         """Recover the log in `directory`, or create it. Blocks; call it before the loop.
 
@@ -149,7 +151,9 @@ class Wal:
             opened = opening.recover(fs, directory, spares, random)
         except OSError as error:
             raise DiskFailed(f"write-ahead log {directory}: {error}") from error
-        wal = cls(fs, directory, spares, opened, part_bytes=part_bytes, random=random)
+        wal = cls(
+            fs, directory, spares, opened, part_bytes=part_bytes, random=random, run_all=run_all
+        )
         opened.recovered.truncate = wal.stage_truncate
         return wal, opened.recovered
 
@@ -592,7 +596,7 @@ class Wal:
         self._check()
         try:
             if files:
-                self.run_all([partial(make_durable, self._fs, self._directory, parts), *files])
+                self._run_all([partial(make_durable, self._fs, self._directory, parts), *files])
             else:
                 make_durable(self._fs, self._directory, parts)
             self._synced_rounds.record_sync(claim, parts)

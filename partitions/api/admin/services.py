@@ -11,7 +11,7 @@ from partitions.api.framework.leadership import Leadership
 from partitions.api.framework.services import BaseServices, Configs, Controller, Partitions
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AdminServices(BaseServices):
     """The controller, and what this broker knows about itself."""
 

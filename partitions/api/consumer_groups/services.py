@@ -11,7 +11,7 @@ from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.transactions.admission import Admission
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupServices(BaseServices):
     """The coordinators of groups."""
 

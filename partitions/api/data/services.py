@@ -15,7 +15,7 @@ from partitions.security.quotas import ClientQuotas
 from partitions.storage.readers.pool import ReadPool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DataServices(BaseServices):
     """The replicas, memory for reads, and what is kept between requests."""
 

@@ -14,7 +14,7 @@ from partitions.coordinators.groups.share.state_coordinators import ShareStateCo
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryServices(BaseServices):
     """Where leaders and coordinators are."""
 

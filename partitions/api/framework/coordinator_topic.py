@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
@@ -78,11 +79,9 @@ class CoordinatorTopics(NamedTuple):
         cls, live: LiveSettings, image: Callable[[], MetadataImage], calls: ControllerCalls
     ) -> CoordinatorTopics:
         """Those of one broker."""
-        parts = live, image, calls
+        topic = partial(CoordinatorTopic, live=live, image=image, calls=calls)
         return cls(
-            CoordinatorTopic(CONSUMER_OFFSETS, "consumer groups", "offsets.topic", *parts),
-            CoordinatorTopic(TRANSACTION_STATE, "transactions", "transaction.state.log", *parts),
-            CoordinatorTopic(
-                SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic", *parts
-            ),
+            offsets=topic(CONSUMER_OFFSETS, "consumer groups", "offsets.topic"),
+            transactions=topic(TRANSACTION_STATE, "transactions", "transaction.state.log"),
+            share_states=topic(SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic"),
         )

@@ -58,7 +58,7 @@ class ApiSettings:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class BaseServices:
     """What every family of handlers gets. Each adds what it uses, in its own `services`."""
 

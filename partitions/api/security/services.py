@@ -9,7 +9,7 @@ from partitions.api.framework.services import BaseServices
 from partitions.security.sasl.logins import Logins
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SecurityServices(BaseServices):
     """The logins of connections; all else is kept by the controller."""
 

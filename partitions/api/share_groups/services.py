@@ -13,7 +13,7 @@ from partitions.api.share_groups.sessions import ShareSessions
 from partitions.storage.readers.pool import ReadPool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ShareServices(GroupServices):
     """Members also read from the partitions that this broker leads."""
 

@@ -8,7 +8,7 @@ from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.streams_groups.internal_topics import StreamsTopics
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StreamsServices(GroupServices):
     """Streams applications also have topics created."""
 

@@ -11,7 +11,7 @@ from partitions.coordinators.transactions.coordinators import TransactionCoordin
 from partitions.coordinators.transactions.markers import MarkerWriter
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionServices(BaseServices):
     """The coordinators, and the markers of the partitions that this broker leads."""
 

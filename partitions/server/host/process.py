@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 import structlog
 import trio
@@ -23,7 +23,7 @@ from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import leaves_peers_open, protects_peers
 from metadata.settings.topics import BATCH_BYTES_MAX, INT32
-from partitions.broker.broker import Broker
+from partitions.broker.broker import Broker, Host
 from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
@@ -113,6 +113,28 @@ def run_broker(settings: BrokerSettings) -> None:
             process.die("a task failed with an unexpected error", error)
 
 
+class _Sockets(NamedTuple):
+    """The bound sockets of a broker. The last three are None unless the settings name them."""
+
+    clients: dict[str, socket.socket]
+    """By the name of the listener."""
+    peer: socket.socket
+    admin: socket.socket | None
+    store: socket.socket | None
+    etcd: socket.socket | None
+
+    def ports(self) -> dict[str, int]:
+        """The port of each socket, by its name in the log."""
+        named = {
+            **self.clients,
+            "peer": self.peer,
+            "admin": self.admin,
+            "store": self.store,
+            "etcd": self.etcd,
+        }
+        return {name.lower(): _port(sock) for name, sock in named.items() if sock is not None}
+
+
 class _Process:
     def __init__(
         self,
@@ -132,27 +154,21 @@ class _Process:
 
     async def run(self) -> None:
         notifier = Notifier(os.environ, os.getpid())
-        bound = await unless_stopped(partial(_listen, self._settings, notifier))
-        if bound is not None:
-            await self._serve(*bound, notifier)
+        sockets = await unless_stopped(partial(_listen, self._settings, notifier))
+        if sockets is not None:
+            await self._serve(sockets, notifier)
         log.info("broker stopped", node=self._properties.node_id)
 
-    async def _serve(
-        self,
-        sockets: dict[str, socket.socket],
-        peer_socket: socket.socket,
-        optional: dict[str, socket.socket | None],
-        notifier: Notifier,
-    ) -> None:
+    async def _serve(self, sockets: _Sockets, notifier: Notifier) -> None:
         settings = self._settings
         reactor = TrioReactor()
         properties = self._properties
         lines = Complaints(reactor)
-        mesh = self._make_mesh(peer_socket, reactor, lines)
+        mesh = self._make_mesh(sockets.peer, reactor, lines)
         sync = not settings.switch("unsafe.no.fsync")
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
-        broker = self._make_broker(self._addresses(sockets, peer_socket), reactor, mesh, compactor)
-        limits, room = self._limit_memory(broker)
+        broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
+        limits, room = self._request_limits()
         descriptors, boundary = self._descriptors, broker.engine.boundary
         connections = Connections(broker.engine.reactor, _connection_limits(broker, descriptors))
         broker.metadata.watch(partial(_follow_limits, broker, descriptors, connections))
@@ -164,7 +180,7 @@ class _Process:
             Listener(
                 name, sock, broker.sessions, limits, shared, counters, self._tls.clients.get(name)
             )
-            for name, sock in sockets.items()
+            for name, sock in sockets.clients.items()
         ]
         _tune_interpreter()
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
@@ -175,17 +191,26 @@ class _Process:
                 nursery.start_soon(keep_running, boundary, "certificates", self._tls.follow_files)
                 follow = partial(descriptors.follow, partial(_descriptor_needs, broker))
                 nursery.start_soon(keep_running, boundary, "descriptors", follow)
-                if (sock := optional["admin"]) is not None:
-                    admin = _admin_port(sock, sources, lines, self._tls.admin, boundary)
+                if sockets.admin is not None:
+                    admin = _admin_port(sockets.admin, sources, lines, self._tls.admin, boundary)
                     nursery.start_soon(admin.run)
-                about = (broker.store, properties.cluster_id, settings, mesh, lines, self._tls)
-                serve = partial(serve_store, connections_max=descriptors.budget.store_clients)
-                ports = optional["store"], optional["etcd"]
-                nursery.start_soon(once_open, broker.store_copy, partial(serve, *ports, *about))
+                serve = partial(
+                    serve_store,
+                    broker.store,
+                    own=sockets.store,
+                    etcd=sockets.etcd,
+                    cluster_id=properties.cluster_id,
+                    settings=settings,
+                    mesh=mesh,
+                    complaints=lines,
+                    tls=self._tls,
+                    connections_max=descriptors.budget.store_clients,
+                )
+                nursery.start_soon(once_open, broker.store_copy, serve)
                 broker.start()
                 notifier.watch(reactor, lambda: broker.watchdog.is_stuck)
                 nursery.start_soon(_listen_when_ready, broker, reactor, mesh, listeners, notifier)
-                self._say_started(_ports({**sockets, "peer": peer_socket, **optional}))
+                self._say_started(sockets.ports())
                 await anext(signals)
                 nursery.start_soon(end_at_next, signals)
                 await end(broker, listeners, connections, notifier)
@@ -195,23 +220,31 @@ class _Process:
     def _make_broker(
         self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
     ) -> Broker:
-        about = self._settings, self._properties, addresses
         stores = StoreThreads(sync=not self._settings.switch("unsafe.no.fsync"))
-        limits = self._files, stores.open, Capacity(self._memory.replicas, self._memory.name)
+        host = Host(
+            fs=self._fs,
+            reactor=reactor,
+            transport=mesh,
+            peers_changed=partial(_set_peers, mesh),
+            addresses=addresses,
+            compactor=compactor,
+            open_store=stores.open,
+            fail=self.die,
+            file_limits=self._files,
+            capacity=Capacity(self._memory.replicas, self._memory.name),
+            budget_bytes=self._memory.budget_bytes,
+            run_syncs=ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all,
+        )
         gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
-        dial = partial(_set_peers, mesh)
-        broker = Broker(*about, self._fs, reactor, mesh, dial, compactor, self.die, *limits)
+        broker = Broker(self._settings, self._properties, host)
         mesh.events, compactor.boundary = broker, broker.engine.boundary
-        broker.engine.wal.run_all = ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all
         LeadershipLog(broker.engine.reactor, broker.me.node, broker.metadata, broker.leader_notices)
-        dial(broker.peers.known)
+        host.peers_changed(broker.peers.known)
         return broker
 
-    def _limit_memory(self, broker: Broker) -> tuple[SessionLimits, RequestBudget]:
-        """The settings for requests and responses, as far as there is memory for them."""
+    def _request_limits(self) -> tuple[SessionLimits, RequestBudget]:
+        """The settings for requests, as far as there is memory for them."""
         most, name = self._memory.budget_bytes, self._memory.name
-        for budget in (broker.sessions.response_budget, broker.services.for_data.poll_budget):
-            budget.limit = min(budget.limit, most)
         setting = "socket.request.max.bytes"
         limits = limits_for(self._settings.integer(setting), setting)
         if most < limits.request_bytes_max:
@@ -241,19 +274,18 @@ class _Process:
         mesh.limit_handshakes(self._descriptors.budget.handshakes)
         return mesh
 
-    def _addresses(
-        self, sockets: dict[str, socket.socket], peer_socket: socket.socket
-    ) -> Addresses:
+    def _addresses(self, sockets: _Sockets) -> Addresses:
+        clients = sockets.clients
         settings = self._settings
         protocols = settings.security_protocols
         listeners = tuple(
             [
-                ListenerRecord(e.name, e.host, e.port or _port(sockets[e.name]), protocols[e.name])
+                ListenerRecord(e.name, e.host, e.port or _port(clients[e.name]), protocols[e.name])
                 for e in settings.advertised_listeners
             ]
         )
         peer = settings.peer_advertised_listener
-        return Addresses(listeners, peer.host, peer.port or _port(peer_socket))
+        return Addresses(listeners, peer.host, peer.port or _port(sockets.peer))
 
     def _say_started(self, ports: dict[str, int]) -> None:
         _say_recovered(self._properties)
@@ -419,46 +451,40 @@ def _port(sock: socket.socket) -> int:
     return int(sock.getsockname()[1])
 
 
-async def _listen(
-    settings: BrokerSettings, notifier: Notifier
-) -> tuple[dict[str, socket.socket], socket.socket, dict[str, socket.socket | None]]:
+async def _listen(settings: BrokerSettings, notifier: Notifier) -> _Sockets:
     """The sockets for clients, for peers, and the optional ones, once their names resolve."""
 
     async def on(endpoint: Endpoint, setting: str) -> socket.socket:
         return await listen(endpoint.host, endpoint.port, setting, notifier.status)
 
-    optional = {
-        "admin": settings.admin_listener,
-        "store": settings.store_listener,
-        "etcd": settings.store_etcd_listener,
-    }
-    return (
-        {each.name: await on(each, "listeners") for each in settings.listeners},
-        await on(settings.peer_listener, "peer.listener"),
-        {name: None if e is None else await on(e, e.name) for name, e in optional.items()},
+    async def if_set(endpoint: Endpoint | None) -> socket.socket | None:
+        return None if endpoint is None else await on(endpoint, endpoint.name)
+
+    return _Sockets(
+        clients={each.name: await on(each, "listeners") for each in settings.listeners},
+        peer=await on(settings.peer_listener, "peer.listener"),
+        admin=await if_set(settings.admin_listener),
+        store=await if_set(settings.store_listener),
+        etcd=await if_set(settings.store_etcd_listener),
     )
-
-
-def _ports(sockets: Mapping[str, socket.socket | None]) -> dict[str, int]:
-    return {name.lower(): _port(sock) for name, sock in sockets.items() if sock is not None}
 
 
 def _front(broker: Broker, room: RequestBudget, connections: Connections) -> ConnectionStatistics:
     requests, responses = room.statistics(), broker.sessions.response_budget
     services = broker.services
     return ConnectionStatistics(
-        connections.present,
-        connections.accepted,
-        connections.in_flight(),
-        requests.granted_bytes + requests.unanswered_bytes,
-        requests.waiting,
-        responses.used,
-        responses.limit,
-        len(services.for_data.fetch_sessions),
-        services.for_data.fetch_sessions.partitions,
-        len(services.for_shares.share_sessions),
-        len(services.share_leader),
-        services.dead_letters.written,
-        services.dead_letters.failures,
-        services.share_leader.failed,
+        connections=connections.present,
+        accepted=connections.accepted,
+        in_flight=connections.in_flight(),
+        requests_bytes=requests.granted_bytes + requests.unanswered_bytes,
+        waiting=requests.waiting,
+        responses_bytes=responses.used,
+        responses_limit_bytes=responses.limit,
+        fetch_sessions=len(services.for_data.fetch_sessions),
+        fetch_session_partitions=services.for_data.fetch_sessions.partitions,
+        share_sessions=len(services.for_shares.share_sessions),
+        share_partitions=len(services.share_leader),
+        dead_letters=services.dead_letters.written,
+        dead_letter_errors=services.dead_letters.failures,
+        dead_letters_waiting=services.share_leader.failed,
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
@@ -28,15 +29,15 @@ async def once_open(copy: BrokerStore, serve: Callable[[], Awaitable[None]]) -> 
 
 
 async def serve_store(
+    store: Member | None,
+    *,
     own: socket.socket | None,
     etcd: socket.socket | None,
-    store: Member | None,
     cluster_id: str,
     settings: BrokerSettings,
     mesh: Mesh,
     complaints: Complaints,
     tls: BrokerTls,
-    *,
     connections_max: int,
 ) -> None:
     """Serve until cancelled. Without a store the ports are closed. `connections_max` is for
@@ -65,5 +66,16 @@ async def serve_store(
             url = settings.optional_text("store.etcd.advertised.url") or url_of(
                 etcd, store, settings.store_etcd_listener.host, tls.etcd
             )
-            about = (store, cluster_id, url, mesh.run_pass, complaints, tls.etcd, connections_max)
-            nursery.start_soon(serve_etcd, etcd, *about)
+            nursery.start_soon(
+                partial(
+                    serve_etcd,
+                    etcd,
+                    store,
+                    cluster_id=cluster_id,
+                    url=url,
+                    run_pass=mesh.run_pass,
+                    complaints=complaints,
+                    tls=tls.etcd,
+                    connections_max=connections_max,
+                )
+            )

@@ -109,9 +109,19 @@ class Packer:
             raise ValueError(f"{self.data_key} was not read to its end")
         extent = upload.base, upload.end, self.size
         index = encode_index(extent, self._checksums, self._points, upload.epochs, upload.aborted)
-        times = self._max_timestamp, max(self._max_timestamp, self._modified_ms)
-        place = name.prefix, name.base, name.end, name.term, name.serial
-        return RemoteSegment(*place, self.size, *times, len(index), crc32c(index)), index
+        segment = RemoteSegment(
+            prefix=name.prefix,
+            base=name.base,
+            end=name.end,
+            term=name.term,
+            serial=name.serial,
+            size=self.size,
+            max_timestamp=self._max_timestamp,
+            latest_ms=max(self._max_timestamp, self._modified_ms),
+            index_size=len(index),
+            index_crc=crc32c(index),
+        )
+        return segment, index
 
     def _sum_up(self, data: memoryview) -> None:
         while data:

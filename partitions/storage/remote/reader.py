@@ -120,8 +120,10 @@ class RemoteWouldBlock(WouldBlock):
 class RemoteReader:
     """One per broker."""
 
-    def __init__(self, reactor: Reactor, turns: Turns, limits: RemoteLimits | None = None) -> None:
-        self.store: ObjectStore | None = None
+    def __init__(
+        self, reactor: Reactor, turns: Turns, store: ObjectStore, limits: RemoteLimits | None = None
+    ) -> None:
+        self.store = store
         self.limits = limits or RemoteLimits()
         self.counters = RemoteCounters()
         self.damage: dict[str, Damage] = {}
@@ -236,9 +238,9 @@ class RemoteReader:
                 room = limits.cache_bytes * 3 // 4 - piece.memory_bytes
                 if self._queue or 4 * self.running >= 3 * limits.requests:
                     return
-                if self.store is None or not self._cache.shrink(room, unread_too=False):
+                if not self._cache.shrink(room, unread_too=False):
                     return
-                self._request(self.store, self._cache.add(piece))
+                self._request(self._cache.add(piece))
 
     def refusal(self, text: str) -> WouldBlock:
         """The error for an operation that cannot read now, and should be tried again."""
@@ -254,9 +256,7 @@ class RemoteReader:
         found = [known.get(each) for each in wanted]
         failure = next((piece.failure for piece in found if piece and piece.failure), "")
         is_full = len(self._queue) >= QUEUED_MAX and None in found
-        if self.store is None:
-            failure = "the records are in object storage, and this broker has none"
-        elif is_full or len(self._waits) >= WAITS_MAX:
+        if is_full or len(self._waits) >= WAITS_MAX:
             failure = "too many reads wait for the object store"
         if failure:
             self._fail_later(callback, failure)
@@ -350,7 +350,7 @@ class RemoteReader:
 
     def _start(self) -> None:
         """A piece for which nobody waits any more does not evict what is still to be read."""
-        while self.store is not None and self._queue and self.running < self.limits.requests:
+        while self._queue and self.running < self.limits.requests:
             piece = next(iter(self._queue))
             room = self.limits.cache_bytes - piece.memory_bytes
             if not self._cache.shrink(room, unread_too=piece.holders > 0):
@@ -361,14 +361,14 @@ class RemoteReader:
                 if not self._cache.shrink(room, unread_too=True) and (self.running or self._woken):
                     return
             del self._queue[piece]
-            self._request(self.store, piece)
+            self._request(piece)
 
-    def _request(self, store: ObjectStore, piece: Piece) -> None:
+    def _request(self, piece: Piece) -> None:
         self.running += 1
         self.counters.requests += 1
         self._cache.size += piece.memory_bytes
         self._sweep_later()
-        store.get(piece.key, piece.position, piece.length, partial(self._finished, piece))
+        self.store.get(piece.key, piece.position, piece.length, partial(self._finished, piece))
 
     def _finished(self, piece: Piece, result: bytes | StoreError) -> None:
         self.running -= 1

@@ -23,14 +23,16 @@ T = TypeVar("T", bound=Table)
 class TableCache:
     """The most recently used tables. The last one is kept whatever its size."""
 
-    def __init__(self) -> None:
-        self.limit_bytes = CACHE_BYTES
+    def __init__(
+        self, *, limit_bytes: int = CACHE_BYTES, has_catalogs: Callable[[], bool] = lambda: False
+    ) -> None:
+        self.limit_bytes = limit_bytes
         self.size_bytes = 0
         self.hits = 0
         self.misses = 0
         self.rebuilt = 0
         """Damaged indexes that were rebuilt."""
-        self.has_catalogs: Callable[[], bool] = lambda: False
+        self.has_catalogs = has_catalogs
         """Does the feature level allow logs to write their catalog?"""
         self.on_damage: Callable[[str, object], None] = lambda path, owner: None
         """Called with the path of an index that should be rebuilt, and the object that reads it."""

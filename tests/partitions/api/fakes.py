@@ -374,12 +374,22 @@ class FakeServices(BrokerServices):
         self.rpc = Rpc(self.reactor, ReplicaId(1, bytes([1]) * 16), lambda node, frame: None)
         self.quotas = ClientQuotas()
         live = LiveSettings({"log.dirs": "/data/1"}, self.node_id, self.image)
-        parts = self.reactor, self.rpc, live, self.image
+        shared = {"reactor": self.reactor, "rpc": self.rpc, "live": live, "image": self.image}
+        shared |= {"controller": self, "partitions": self}
         coordinators = BrokerCoordinators(
-            *parts, self.catching_up.append, self, self, lambda: self.group_settings
+            **shared, catch_up=self.catching_up.append, group_settings=lambda: self.group_settings
         )
-        rest = self, self, self, coordinators, self.quotas, listeners, lambda: None
-        super().__init__(self.node_id, self.cluster_id, *parts, self.catch_up, *rest)
+        super().__init__(
+            **shared,
+            node_id=self.node_id,
+            cluster_id=self.cluster_id,
+            catch_up=self.catch_up,
+            configs=self,
+            coordinators=coordinators,
+            quotas=self.quotas,
+            listeners=listeners,
+            store_view=lambda: None,
+        )
         self.sessions = self.for_sessions()
         self.groups, self.transactions, self.share_states = coordinators.all
         self.admission, self.markers = coordinators.admission, coordinators.markers

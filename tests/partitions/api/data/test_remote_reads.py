@@ -14,8 +14,7 @@ from tests.partitions.storage.remote.tiered import rows
 
 def hanging(rig, numbers, method="read"):
     reactor = rig.services.reactor
-    reader = RemoteReader(reactor, rig.services.readers.turns)
-    reader.store = MemoryStore(reactor)
+    reader = RemoteReader(reactor, rig.services.readers.turns, MemoryStore(reactor))
     reader.store.bucket.fate = lambda *_: Fate(60_000_000)
     for number in numbers:
         (segment,) = rows(1, number)

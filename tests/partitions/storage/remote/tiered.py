@@ -40,8 +40,9 @@ class Tiered(Modelled):
 
     def _files(self):
         files, process = super()._files(), self.reactor.process("broker")
-        self.reader = files.remote = RemoteReader(process, Turns(process))
-        self.reader.store = MemoryStore(process, self.bucket)
+        self.reader = files.remote = RemoteReader(
+            process, Turns(process), MemoryStore(process, self.bucket)
+        )
         return files
 
     def fill(self, count, **fields):
