@@ -129,7 +129,7 @@ class Boundary:
         self._now_us = now_us
         self._fatal = fatal
         self._places: dict[str, _Place] = {}
-        self._protected: dict[str, Collection[str] | None] = {}
+        self._protected: dict[str, Collection[str]] = {}
         self._deliberate: tuple[type[Exception], ...] = (
             errors.RaftError,
             errors.WouldBlock,
@@ -142,10 +142,6 @@ class Boundary:
         """An exception that passes through these modules or packages ends the process. `but` names
         their functions that only read. The longest name decides."""
         self._protected.update((f"{module}.", but) for module in modules)
-
-    def exempt(self, *modules: str) -> None:
-        """These modules of a protected package only read."""
-        self._protected.update((f"{module}.", None) for module in modules)
 
     def deliberate(self, *kinds: type[Exception]) -> None:
         """Protected modules raise these on purpose: to fail while handling one is not fatal."""

@@ -17,7 +17,7 @@ from partitions.records import Record, build_batch
 from partitions.recover.copies import opened
 from partitions.storage import PartitionLog, sidecar
 from partitions.storage.config import segment_name
-from partitions.storage.log.appending import POINTS_PER_RECORD
+from partitions.storage.log.partition_log import POINTS_PER_RECORD
 from partitions.storage.offset_index import POINT_BYTES, START, Point, SparseIndex
 from partitions.storage.segment import Segment
 from partitions.storage.snapshot_manifest import encode_states

@@ -19,7 +19,10 @@ _COORDINATOR_READS = frozenset(
 _LOG_READS = frozenset(
     {"aborted_between", "begins_without_time", "compactable", "has_garbage", "retention_target"}
     | {"local_retention_target", "next_sealed", "upload_lag", "files_start", "open_start"}
-    | {"pending"}
+    | {"pending", "all_epochs", "batch_files", "controls", "end", "end_of_epoch", "epoch_cache"}
+    | {"file_at", "is_restoring", "last", "local_start_offset", "segments", "size_bytes"}
+    | {"snapshot", "aborted_transactions", "max_timestamp", "offset_for_timestamp", "read_batches"}
+    | {"_remote"}
 )
 _PRODUCER_READS = frozenset({"__len__", "check", "check_end", "state", "states"})
 
@@ -29,7 +32,6 @@ def protect_state(boundary: Boundary) -> None:
     boundary.deliberate(KafkaError)
     # The logs of partitions.
     boundary.protect("partitions.storage.log", but=_LOG_READS)
-    boundary.exempt("partitions.storage.log.contents", "partitions.storage.log.fetching")
     boundary.protect("partitions.storage.states.producers", but=_PRODUCER_READS)
     boundary.protect("partitions.storage.compaction.adoption", but={"find_compactable", "_source"})
     boundary.protect("partitions.storage.tables.repair", but={"find", "repair_of"})

@@ -43,6 +43,7 @@ from partitions.replicas.watchers import Watchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
+from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.reading import TimeSearch
 from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
@@ -74,6 +75,7 @@ class PartitionReplica:
         "topic",
         "topic_id",
         "traffic",
+        "uploads",
         "_failed",
         "_guard",
         "_insync",
@@ -101,6 +103,7 @@ class PartitionReplica:
         self.partition = creation.partition
         self.config = config
         self.log = log
+        self.uploads = UploadPlanner(log)
         self.is_leader = False
         self.leader_epoch = -1
         self.high_watermark = max(log.log_start_offset, log.snapshot().position.offset)
@@ -400,14 +403,14 @@ class PartitionReplica:
     def next_upload(self) -> Upload | None:
         """What continues the remote tier, if it is ready. A read like any other under `nowait`."""
         try:
-            return self.log.next_upload(self.last_stable_offset)
+            return self.uploads.next_upload(self.last_stable_offset)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
     def upload_again(self, segment: RemoteSegment) -> Upload | None:
         """The same for a named segment, if all its records are local."""
         try:
-            return self.log.upload_again(segment)
+            return self.uploads.upload_again(segment)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 

@@ -133,7 +133,7 @@ async def _fault_of(cluster: SimCluster, topic: str, partition: int) -> str:
     named = {key for each in segments for key in (each.data_key, each.index_key)}
     if fault := _fault_of_named(bucket, replica, stored):
         return fault
-    if replica.log.upload_lag()[0] and replica.last_stable_offset == replica.end_offset:
+    if replica.uploads.upload_lag()[0] and replica.last_stable_offset == replica.end_offset:
         return "a sealed segment is not uploaded"
     if segments and segments[0].base > log_start:
         return f"the first remote segment begins after the log start {log_start}"

@@ -138,7 +138,7 @@ class TierLeader:
         self._want_the_rest()
 
     def _want_the_rest(self) -> None:
-        if self._may_upload and (self.replica.log.upload_lag()[0] or self._to_repair()):
+        if self._may_upload and (self.replica.uploads.upload_lag()[0] or self._to_repair()):
             self._uploads.want()
         if (garbage := self._garbage) is not None:
             has_moved = self._swept_start < garbage.log_start

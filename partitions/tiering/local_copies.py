@@ -47,7 +47,9 @@ class LocalCopies:
         else:
             return None
         now_ms = self._around.reactor.wall_ms()
-        return replica.log.local_retention_target(now_ms, config.local_ms, config.local_bytes, end)
+        return replica.uploads.local_retention_target(
+            now_ms, config.local_ms, config.local_bytes, end
+        )
 
     async def _turn(self) -> bool:
         replica, target = self.replica, self._target()

@@ -163,10 +163,12 @@ class Tiering:
         config, log, now_ms = replica.config, replica.log, self._around.reactor.wall_ms()
         if not config.remote_storage_enable or config.remote_log_copy_disable:
             return
-        if (open_ms := log.open_for_ms(now_ms)) < 0:
+        if (open_ms := replica.uploads.open_for_ms(now_ms)) < 0:
             return
         if self._manager.disk_nearly_full:
-            if (replica.is_leader or log.open_start < log.tier.end) and self._has_room():
+            if (
+                replica.is_leader or replica.uploads.open_start < log.tier.end
+            ) and self._has_room():
                 log.roll()
             return
         age_ms = log.config.segment_ms
@@ -284,15 +286,17 @@ class Tiering:
         log, leader = replica.log, self._leading(replica)
         config, remote = replica.config, log.tier.segments
         copies = config.remote_storage_enable and not config.remote_log_copy_disable
-        lag, stable = log.upload_lag() if copies else (0, 0), replica.last_stable_offset
-        is_held = lag[0] and stable < replica.high_watermark and log.next_sealed(stable) is None
+        lag_segments, lag_bytes = replica.uploads.upload_lag() if copies else (0, 0)
+        stable = replica.last_stable_offset
+        is_open = stable < replica.high_watermark
+        is_held = lag_segments and is_open and replica.uploads.next_sealed(stable) is None
         local, stop = self._local.get(replica.group), leader.claim.stop if leader else None
         jobs = [*(leader.jobs if leader else ()), *([local.job] if local else ())]
         problem = next((job.problem for job in jobs if job.problem), "")
         if leader is not None and stop is not None:
             problem = f"it {_stop_of(leader)}"
         pending_bytes, pending_ms = (
-            log.pending(self._around.reactor.wall_ms()) if copies else (0, 0)
+            replica.uploads.pending(self._around.reactor.wall_ms()) if copies else (0, 0)
         )
         return PartitionTiers(
             log.local_start_offset,
@@ -300,7 +304,8 @@ class Tiering:
             log.tier.end,
             remote.size_bytes,
             len(remote),
-            *lag,
+            lag_segments,
+            lag_bytes,
             replica.is_restoring,
             problem or self._damage_of(replica) or None,
             stable if is_held else None,

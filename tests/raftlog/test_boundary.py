@@ -110,14 +110,12 @@ def test_a_bug_while_a_deliberate_error_is_handled_is_contained():
         ("app.state", "apply", False),
         ("app.state.new", "apply", False),
         ("app.state", "get", True),
-        ("app.state.views", "apply", True),
         ("app.statement", "apply", True),
     ],
 )
 def test_an_application_protects_its_state_but_for_what_only_reads(module, function, survives):
     process = Process()
     process.boundary.protect("app.state", but={"get"})
-    process.boundary.exempt("app.state.views")
     assert process.survives(inside(module, function), throw, KeyError()) == survives
 
 

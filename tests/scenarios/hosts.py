@@ -150,4 +150,4 @@ def knows_epochs_by_their_number_alone(patch: MonkeyPatch) -> None:
             return leader_epochs.UNDEFINED
         return asked, known.get(asked + 1, end_offset)
 
-    patch.setattr("partitions.storage.log.contents.end_of_epoch", end_of_epoch)
+    patch.setattr("partitions.storage.log.partition_log.end_of_epoch", end_of_epoch)

@@ -1,16 +1,8 @@
-"""One partition's log: entries in segments, written by a Raft group and read by consumers.
+"""One partition's log.
 
-Segments are contiguous, and only the last one grows. `PartitionLog` is a raftlog `GroupLog`:
-`raftlog.storage` defines the names and contracts of those methods. It is one object, whose methods
-are in a chain of classes. Each uses only those before it:
-
-    contents       what the log consists of
-    fetching       reads of consumers
-    entries        reads of Raft
-    appending      appends and truncations
-    trimming       the log's start: retention, compaction, snapshots
-    tiering        what to upload, and what to keep on this disk
-    partition_log  opening, syncing, closing
+partition_log  `PartitionLog`: entries in segments, written by Raft and read by consumers
+saved_states   the producers and transactions as they were at an earlier offset
+uploads        what tiered storage uploads next, and what it keeps on this disk
 """
 
 from __future__ import annotations

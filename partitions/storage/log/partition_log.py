@@ -1,30 +1,149 @@
-"""The life of a log: it is created or opened, synced, and closed."""
+"""One partition's log: entries in segments, written by a Raft group and read by consumers.
+
+Segments are contiguous, and only the last one grows. `PartitionLog` is a raftlog `GroupLog`:
+`raftlog.storage` defines the names and contracts of those methods. It owns the list of segments and
+the log's start, and decides when they change. Its collaborators have the other state:
+
+    sync       which files have unsynced writes, and the jobs that make them durable
+    states     producers, transactions, and commands that wait for their commit
+    catalog    the summary of sealed segments, which spares a start their sidecars
+    compacted  the files that compaction has made of the oldest segments
+    tier       the segments in the object store
+
+An exception in a method ends the process, unless `partitions.broker.protected` names it as a read.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
+from itertools import chain
 from typing import Self
 
-from partitions.storage.config import LogConfig
+from partitions.records import BatchHeader, end_of, parse_header
+from partitions.records.header import plausible
+from partitions.records.scan import hides_time, latest_timestamp
+from partitions.storage import reading, retention
+from partitions.storage.compaction.adoption import Compactable, find_compactable, matches
+from partitions.storage.compaction.job import CompactedSegment, CompactionJob
+from partitions.storage.compaction.part import CompactedPart
+from partitions.storage.compaction.stream import SnapshotStream
+from partitions.storage.config import SPAN_MAX, LogConfig
+from partitions.storage.errors import OffsetOutOfRange
 from partitions.storage.files import FileCache
-from partitions.storage.log.tiering import TieredLog
-from partitions.storage.recovery import create_log, load_log
+from partitions.storage.leader_epochs import TermRun, end_of_epoch
+from partitions.storage.log.saved_states import StatesScan
+from partitions.storage.recovery import Loaded, create_log, installed_log, load_log
+from partitions.storage.remote.reading import RemotePart
+from partitions.storage.remote.tier import NO_TIER, LocalTrim, TierControl, Uploaded
+from partitions.storage.segment import TAIL_ENTRIES, BatchFile, Place, Segment
+from partitions.storage.sidecar import Aborted, Record, Start, Term, Times, Truncate, ZeroEntry
+from partitions.storage.snapshot_install import SnapshotReceiver
 from partitions.storage.snapshot_manifest import (
+    Manifest,
     encode_recent,
+    encode_states,
+    manifest_parts,
 )
-from partitions.storage.syncing import encode_detail
+from partitions.storage.states.controls import Trim
+from partitions.storage.states.log_states import StatesSnapshot
+from partitions.storage.states.transactions import AbortedTransaction
+from partitions.storage.syncing import SyncState, encode_detail
+from partitions.storage.tables.catalog import Catalog
+from raftlog.core import decode_configuration, encode_configuration
+from raftlog.errors import Compacted, CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint, FileEnd
-from raftlog.types import (
-    SnapshotMeta,
-)
+from raftlog.types import Buffer, Configuration, Entry, EntryKind, LogPosition, SnapshotMeta
+
+POINTS_PER_RECORD = 64
+ABORTED_PER_TURN = 2000
+UNSAVED_TIERING_MAX = 64
+"""Entries about the remote tier after which a manifest is due, so that they leave memory."""
+_DATA = EntryKind.DATA
 
 
-class PartitionLog(TieredLog):
+class PartitionLog:
     """The log of one partition."""
 
-    __slots__ = ()
+    __slots__ = (
+        "birth",
+        "catalog",
+        "compacted",
+        "config",
+        "files",
+        "log_start_offset",
+        "path",
+        "producers",
+        "states",
+        "superseded",
+        "sync",
+        "tier",
+        "transactions",
+        "_aborted",
+        "_configurations",
+        "_garbage",
+        "_manifest",
+        "_meta",
+        "_receiver",
+        "_rolled_ms",
+        "_runs",
+        "_scan",
+        "_segments",
+        "_tier_saved",
+        "_tier_unsaved",
+        "_unsaved_bytes",
+    )
+
+    def __init__(self, files: FileCache, path: str, config: LogConfig, loaded: Loaded) -> None:
+        """Used by `create` and `open`."""
+        self.path = path
+        self.config = config
+        self.files = files
+        self.sync = SyncState(files, path)
+        self._rolled_ms = 0
+        """Time of the last `roll_after`."""
+        self._adopt(loaded, 0)
+
+    def _adopt(self, loaded: Loaded, generation: int) -> None:
+        self.superseded = loaded.superseded
+        """The checkpoint for `open` belongs to a log that a snapshot has replaced since: the
+        write-ahead log's records of this group before that must be ignored."""
+        self.birth = loaded.birth
+        """The index and term at which the log was created, or last replaced by a snapshot."""
+        self.catalog = loaded.catalog or Catalog(self.files, self.path, loaded.birth)
+        self._meta = loaded.meta
+        self._segments = loaded.segments
+        self._runs = loaded.runs
+        self.log_start_offset = loaded.log_start
+        self.tier = loaded.tier
+        self._tier_saved = self._tier_unsaved = 0
+        """The tier's index in the manifest that was written last, and its entries since."""
+        self.states = loaded.states
+        self.producers = loaded.states.producers
+        self.transactions = loaded.states.transactions
+        self.compacted = CompactedPart(self.files, self.path, loaded.compacted, generation)
+        self._receiver: SnapshotReceiver | None = None
+        """A snapshot that is not installed yet."""
+        self._aborted: tuple[int, int, list[AbortedTransaction]] | None = None
+        """The arguments of an unfinished `aborted_between`, and what it has found."""
+        self._garbage: list[Segment] = []
+        self._manifest: list[bytes] | None = None
+        self._scan: StatesScan | None = None
+        """The last one that was begun, until the log is cut or loses files."""
+        self._unsaved_bytes = self._segments[-1].size
+        for segment in loaded.unsynced:
+            self.sync.touch(segment.raft_path)
+            if segment.size:
+                self.sync.touch(segment.log_path)
+        self._configurations = [
+            (zero.index, decode_configuration(zero.payload))
+            for segment in self._segments
+            for zero in segment.tables.kept
+            if zero.kind is EntryKind.CONFIG
+        ]
 
     @classmethod
     def create(
@@ -75,11 +194,659 @@ class PartitionLog(TieredLog):
             files.fs.sync_directory(path)
         return cls(files, path, config, loaded.restored_from(restored_start))
 
+    # --- what the log consists of
+
+    def snapshot(self) -> SnapshotMeta:
+        """The snapshot below the first segment."""
+        return self._meta
+
+    def last(self) -> LogPosition:
+        """The last entry."""
+        active = self._segments[-1]
+        return LogPosition(active.last_index, self._runs.last_term, active.end_offset)
+
+    @property
+    def end(self) -> int:
+        """The next offset to be assigned."""
+        return self._segments[-1].end_offset
+
+    @property
+    def size_bytes(self) -> int:
+        """Bytes of all batches on this disk."""
+        return sum(segment.size for segment in self._segments) + self.compacted.size_bytes
+
+    @property
+    def local_start_offset(self) -> int:
+        """The offsets from the log's start up to this one are only in the remote tier."""
+        first = self.compacted.files[0] if self.compacted.files else self._segments[0]
+        return max(self.log_start_offset, min(first.base, self.tier.reach))
+
+    @property
+    def is_restoring(self) -> bool:
+        """Was the log created above records whose segments it does not name yet?"""
+        return max(self.tier.end, self.log_start_offset) < self.tier.restored_end
+
+    @property
+    def segments(self) -> Sequence[Segment]:
+        """The segments, oldest first; the last one grows."""
+        return self._segments
+
+    @property
+    def files_start(self) -> int:
+        """The first offset in a local file. It may be below the log's start."""
+        return (self.compacted.files[0] if self.compacted.files else self._segments[0]).base
+
+    def file_at(self, offset: int) -> BatchFile:
+        """The last file that begins at or before `offset`, which is in the log."""
+        is_compacted = offset < self._segments[0].base and self.compacted.files
+        files: Sequence[BatchFile] = self.compacted.files if is_compacted else self._segments
+        return files[max(0, bisect_right(files, offset, key=lambda file: file.base) - 1)]
+
+    def batch_files(self) -> list[BatchFile]:
+        """The compacted files and the segments, oldest first; the last one grows."""
+        return [*self.compacted.files, *self._segments]
+
+    @property
+    def epoch_cache(self) -> tuple[tuple[int, int], ...]:
+        """(leader epoch, start offset), both rising (KIP-101)."""
+        return self._runs.epochs()
+
+    def end_of_epoch(self, epoch: int) -> tuple[int, int] | None:
+        """(largest epoch <= `epoch`, its end offset); None when undefined (KIP-101, KIP-279)."""
+        found = end_of_epoch(self._runs.epochs(), epoch, self.end)
+        return None if found[0] < 0 else found
+
+    def controls(self) -> list[Entry]:
+        """The CONTROL entries above the snapshot that a start must apply, oldest first."""
+        return [entry for segment in self._segments for entry in segment.controls()]
+
+    def all_epochs(self) -> tuple[tuple[int, int], ...]:
+        """The epochs, with that of the snapshot if there is no earlier one."""
+        epochs, position = self._runs.epochs(), self._meta.position
+        if not epochs or epochs[0][1] > position.offset:
+            return ((position.term, position.offset), *epochs)
+        return epochs
+
+    def _configuration_at(self, index: int) -> Configuration:
+        for at, configuration in reversed(self._configurations):
+            if at <= index:
+                return configuration
+        return self._meta.configuration
+
+    # --- reads of consumers: batches by offset, offsets by time
+
+    def read_batches(
+        self, offset: int, max_bytes: int, end_offset: int, *, at_least_one: bool = True
+    ) -> Buffer:
+        """Whole batches from the first one that ends after `offset`, all below `end_offset`.
+
+        At most `max_bytes` (and some 2,000 batches), but with `at_least_one` the first batch
+        whatever its size; empty at the end. One file's bytes at a time. Raises OffsetOutOfRange,
+        and CorruptLog for a batch that differs from the written one. The remote tier raises
+        WouldBlock even outside `nowait`.
+        """
+        if not self.log_start_offset <= offset <= self.end:
+            raise OffsetOutOfRange(offset, self.log_start_offset, self.end)
+        if offset >= end_offset:
+            return b""
+        below = offset < self._meta.position.offset
+        while below and offset < self.local_start_offset:
+            found, offset = self._remote().read_batches(offset, max_bytes, end_offset, at_least_one)
+            if found is not None or offset >= end_offset:
+                return found or b""
+        segments = self.batch_files() if below else self._segments
+        return reading.read_batches(
+            segments, self.all_epochs(), offset, max_bytes, end_offset, at_least_one
+        )
+
+    def _remote(self) -> RemotePart:
+        return RemotePart(self.files, self.tier, self.log_start_offset, self.local_start_offset)
+
+    def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
+        """The aborted transactions with records in `batches`, which were read from `offset` on."""
+        if offset < self._meta.position.offset and offset < self.local_start_offset and batches:
+            if parse_header(batches).base_offset < self.local_start_offset:
+                return self._remote().aborted_transactions(offset, batches)
+        if not reading.may_have_aborted(self._segments, offset):
+            return ()
+        return list(reading.aborted_transactions(self._segments, offset, end_of(batches)))
+
+    def offset_for_timestamp(
+        self, timestamp_ms: int, search: reading.TimeSearch | None = None
+    ) -> tuple[int, int] | None:
+        """(timestamp, offset) of the first record at or after `timestamp_ms`.
+
+        The only look-up that decodes records. Raises KafkaError if a batch cannot be decompressed.
+        """
+        search = search or reading.TimeSearch()
+        files: Iterable[BatchFile] = self.batch_files()
+        if self.log_start_offset < self.local_start_offset:
+            files = chain(self._remote().files_since(search.passed, timestamp_ms), files)
+        return reading.find_time(files, timestamp_ms, self.log_start_offset, search)
+
+    def max_timestamp(
+        self, end_offset: int | None = None, search: reading.TimeSearch | None = None
+    ) -> tuple[int, int] | None:
+        """(timestamp, offset) of the first record with the largest timestamp (KIP-734).
+
+        With `end_offset`, which must be the end of a batch, only records before it count.
+        """
+        end = self.end if end_offset is None else end_offset
+        search = search or reading.TimeSearch()
+        files = self.batch_files()
+        if self.log_start_offset < self.local_start_offset:
+            files[:0] = self._remote().latest_files()
+        return reading.latest_time(files, self.log_start_offset, end, search)
+
+    # --- reads of Raft: entries and their terms, by index
+
+    def term(self, index: int) -> int:
+        if index != self._meta.position.index:
+            self._check(index)
+        return self._runs.term(index)
+
+    def end_offset(self, index: int) -> int:
+        """The offset after entry `index`; the last thousand entries need no read."""
+        if index == self._meta.position.index:
+            return self._meta.position.offset
+        self._check(index)
+        return self._segment_of(index).locate(index + 1).offset
+
+    def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
+        if low >= high:
+            return []
+        self._check(low)
+        self._check(high - 1)
+        out: list[Entry] = []
+        while low < high:
+            segment = self._segment_of(low)
+            stop = min(high, segment.last_index + 1)
+            more = segment.read_from(low, stop, max_bytes)
+            self._check_terms(segment, more)
+            size = sum(len(entry.payload) for entry in more)
+            if out and size > max_bytes:
+                return out
+            out += more
+            max_bytes -= size
+            if more[-1].index + 1 < stop:
+                return out
+            low = stop
+        return out
+
+    def _check_terms(self, segment: Segment, entries: Sequence[Entry]) -> None:
+        """Compare the leader epochs of batches, which are outside the CRC, with the sidecars'
+        terms."""
+        term = self._runs.term(entries[0].index)
+        if term == self._runs.term(entries[-1].index):
+            wrong = [entry.index for entry in entries if entry.term != term]
+        else:
+            wrong = [entry.index for entry in entries if entry.term != self._runs.term(entry.index)]
+        if wrong:
+            raise segment.entry_corrupt(wrong[0], "the leader epoch is not its entry's term")
+
+    def configurations(self) -> list[tuple[int, Configuration]]:
+        return list(self._configurations)
+
+    def _check(self, index: int) -> None:
+        if index <= self._meta.position.index:
+            raise Compacted(f"{self.path}: entry {index} is at or below the snapshot")
+        if index > self._segments[-1].last_index:
+            raise IndexError(f"{self.path}: entry {index} is beyond the end")
+
+    def _segment_of(self, index: int) -> Segment:
+        if index >= self._segments[-1].first_index:
+            return self._segments[-1]
+        count = bisect_right(self._segments, index, key=lambda segment: segment.first_index)
+        if count:
+            return self._segments[count - 1]
+        raise Compacted(f"{self.path}: entry {index} is at or below the snapshot")
+
+    def nowait(self) -> AbstractContextManager[None]:
+        """See `FileCache.nowait`."""
+        return self.files.nowait()
+
+    def _states_at(self, offset: int) -> StatesSnapshot:
+        """The states as they were at `offset`; a read like any other under `nowait`."""
+        scan, reactor = self._scan, self.files.reactor
+        may_wait = reactor is None or self.files.may_wait
+        if scan is None or scan.offset != offset or (may_wait and scan.result is None):
+            segments = [*self._garbage, *self._segments]
+            scan = self._scan = StatesScan(self.files, self.path, self.config, segments, offset)
+        if reactor is None or may_wait:
+            return scan.result or scan.run()
+        return scan.get(reactor, self._place_after)
+
+    def _place_after(self, position: LogPosition) -> Place | None:
+        """See `StatesScan.get`."""
+        if not self._meta.position.index < position.index <= self._segments[-1].last_index:
+            return None
+        place = self._segment_of(position.index).locate(position.index + 1)
+        is_same = (self._runs.term(position.index), place.offset) == position[1:]
+        return place if is_same else None
+
+    # --- appends
+
+    def append(self, entries: Sequence[Entry]) -> None:
+        """Append entries, with one write to the segment and at most one to the sidecar.
+
+        Raises CorruptLog if an entry does not continue the log or does not match its batch: this
+        replica has diverged and must go offline. Raises ValueError for a gap in the indices.
+        """
+        if self._receiver is not None:
+            self._receive_no_more()
+        data: list[Buffer] = []
+        side: list[Record] = []
+        active = self._segments[-1]
+        written = active.size
+        for entry in entries:
+            if entry.index != active.last_index + 1:
+                raise ValueError(f"{self.path}: {entry.index} follows {active.last_index}")
+            if entry.base != active.end_offset:
+                raise self._diverged(entry, f"the next offset is {active.end_offset}")
+            if entry.kind is _DATA:
+                header = self._checked_header(entry)
+                latest = header.max_timestamp
+                if (latest < header.base_timestamp or latest < 0) and hides_time(header):
+                    latest = latest_timestamp(entry.payload, header)
+                if self._must_roll(active, entry, latest):
+                    self._write(active, written, data, side)
+                    active, data, side, written = self._roll(), [], [], 0
+                if entry.term != self._runs.last_term:
+                    side.append(self._new_term(entry))
+                active.note_batch(entry.index, header, latest, self.config.index_interval_bytes)
+                data.append(entry.payload)
+                aborted = self.states.batch_appended(header, entry.payload)
+                if aborted is not None:
+                    side.append(record := Aborted(entry.index, aborted))
+                    active.tables.add(record)
+            else:
+                side.append(self._zero(active, entry))
+        self._write(active, written, data, side)
+
+    def _checked_header(self, entry: Entry) -> BatchHeader:
+        if len(entry.payload) < 61:
+            raise self._diverged(entry, "its payload is too short for a batch")
+        header = parse_header(entry.payload)
+        if (
+            header.base_offset != entry.base
+            or header.last_offset_delta + 1 != entry.span
+            or header.leader_epoch != entry.term
+            or header.length + 12 != len(entry.payload)
+            or not plausible(header)
+        ):
+            raise self._diverged(entry, "its batch header does not match, or is invalid")
+        return header
+
+    def _diverged(self, entry: Entry, text: str) -> CorruptLog:
+        return CorruptLog(
+            f"{self.path}: entry {entry.index} (term {entry.term}, offset {entry.base}, span "
+            f"{entry.span}) cannot be appended: {text}. This replica differs from its leader"
+        )
+
+    def _must_roll(self, active: Segment, entry: Entry, latest: int) -> bool:
+        if not active.size:
+            return False
+        if max(entry.base + entry.span - active.base, entry.index - active.first_index) > SPAN_MAX:
+            return True
+        # Timestamps and sizes are the client's choice, so it must not choose the number of files.
+        config, first = self.config, active.first_timestamp
+        return (
+            active.size + len(entry.payload) > config.segment_bytes
+            or (first >= 0 and latest - first > config.segment_ms >= 0)
+        ) and self.sync.may_create()
+
+    def _new_term(self, entry: Entry) -> Term:
+        self.states.term_began()
+        self._runs.append(TermRun(entry.index, entry.term, entry.base))
+        return Term(entry.index, entry.term, entry.base)
+
+    def _zero(self, active: Segment, entry: Entry) -> ZeroEntry:
+        index, term, kind, base, _, payload = entry
+        if term != self._runs.last_term:
+            self._new_term(entry)
+        zero = ZeroEntry(index, term, EntryKind(kind), base, active.size, bytes(payload))
+        if kind is EntryKind.CONFIG:
+            self._configurations.append((index, decode_configuration(zero.payload)))
+        active.tables.add(zero)
+        active.extend(active.size, base)
+        self.states.other_appended(entry)
+        return zero
+
+    def _write(
+        self, active: Segment, position: int, data: list[Buffer], side: list[Record]
+    ) -> None:
+        if data:
+            self._unsaved_bytes += active.size - position
+            self.sync.write(active.log_path, data, position)
+            if not position and self._may_save_times(active):
+                side.append(Times(active.max_timestamp, b""))
+                active.times_saved = True
+        if active.tables.unsaved_points >= POINTS_PER_RECORD:
+            side.append(active.tables.take_points())
+        if side:
+            self._write_sidecar(active, side)
+
+    def _may_save_times(self, active: Segment) -> bool:
+        """Can a segment say from its first batch on that it needs no `time_check`? That also says
+        so of the compacted files."""
+        if active.times_saved or not self.files.tables.has_catalogs():
+            return False
+        return not self.compacted.files or any(each.times_saved for each in self._segments[-2:])
+
+    def _write_sidecar(self, segment: Segment, records: Sequence[Record]) -> None:
+        frames = segment.frames(records)
+        self.sync.write(segment.raft_path, frames, segment.side_size)
+        segment.side_size += sum(map(len, frames))
+        segment.tables.grown(segment.side_size)
+
+    def _roll(self) -> Segment:
+        """Seal the active segment and open the next; both are synced by the next sync job."""
+        old = self._segments[-1]
+        points = [old.tables.take_points()] if old.tables.unsaved_points else []
+        self._write_sidecar(old, [*points, old.seal()])
+        old.tables.close_page(old.side_size)
+        self.catalog.describe_later(old)
+        last = self.last()
+        configuration = encode_configuration(self._configuration_at(last.index))
+        start = Start(self.birth, last.offset, last.index, last.term, configuration)
+        new = Segment(self.files, self.path, start)
+        new.next_point = self.config.index_interval_bytes
+        table = encode_states(self.states.snapshot(last.offset))
+        self.sync.create(f"{new.path}.producers", [table])
+        new.side_size = self.sync.create(new.raft_path, new.opening())
+        self._segments.append(new)
+        self._forget_tails()
+        return new
+
+    def _forget_tails(self) -> None:
+        """Only the positions of the log's newest entries stay in memory."""
+        segments, newest = self._segments, self._segments[-1].last_index - TAIL_ENTRIES
+        count = bisect_left(segments, newest, key=lambda segment: segment.last_index)
+        while count and segments[count - 1].forget_tail():
+            count -= 1
+
+    def save_times(self, segment: Segment) -> None:
+        """Record that the segment needs no `time_check` again; durable with the next job."""
+        tables = segment.tables
+        count = tables.points_saved if tables.is_resident else 0
+        record = Times(segment.max_timestamp, tables.fresh.points.encode_times(count))
+        self._write_sidecar(segment, [record])
+        segment.times_saved = True
+        if segment is not self._segments[-1]:
+            self.catalog.describe_later(segment)
+
+    # --- truncations
+
+    def prepare_truncate(self, first: int) -> None:
+        """Read what `truncate(first)` needs, so that it finds it in memory."""
+        if self._meta.position.index < first <= self._segments[-1].last_index:
+            active = self._segment_of(max(first - 1, self._segments[0].first_index))
+            place = active.plan_cut(first).end
+            if not self.states.can_revert(place.offset):
+                self._states_at(place.offset)
+
+    def truncate(self, first: int) -> None:
+        """Remove entries from `first` on. Beyond the end, it only reverts producer state of
+        proposed batches that were never written.
+
+        A cut below the last checkpoint must be durable in the write-ahead log before this.
+        """
+        if first <= self._meta.position.index:
+            raise ValueError(f"{self.path}: cannot cut at {first}, at or below the snapshot")
+        self.producers.forget_unwritten()
+        if first > self._segments[-1].last_index:
+            return
+        active = self._segment_of(max(first - 1, self._segments[0].first_index))
+        cut = active.plan_cut(first)
+        if active is not self._segments[-1]:
+            while active is not self._segments[-1]:
+                self.sync.remove(self._segments.pop())
+            self.catalog.truncated([active], active.base)
+        place = cut.end
+        self.sync.cut(active.log_path, place.position, active.size)
+        active.cut(cut, self.config.index_interval_bytes)
+        self._write_sidecar(active, [Truncate(first, place.offset, place.position)])
+        self._runs.cut(first)
+        while self._configurations and self._configurations[-1][0] >= first:
+            self._configurations.pop()
+        if not self.states.truncated(first, place.offset):
+            self.states.restore(self._states_at(place.offset), self.controls())
+        self._scan = None
+
+    # --- the log's start
+
+    @property
+    def has_garbage(self) -> bool:
+        """Are there files on disk that the next `sync_job` removes, or is a manifest due?"""
+        is_due = self._tier_unsaved >= UNSAVED_TIERING_MAX
+        return bool(self._garbage or self.compacted.garbage()) or is_due
+
+    def retention_target(self, now_ms: int, high_watermark: int) -> int | None:
+        """The log start after retention by age and size, to propose as a trim; None for no
+        change."""
+        if self.is_restoring:
+            return None
+        files, config, start = self.batch_files(), self.config, self.log_start_offset
+        if self.tier.segments:
+            return retention.tiered_retention_target(
+                self.tier, files, config, start, now_ms, high_watermark
+            )
+        return retention.retention_target(files, config, start, now_ms, high_watermark)
+
+    def committed(self, index: int, offset: int) -> None:
+        """Everything up to entry `index`, below `offset`, is committed: carry out trims."""
+        first_control = self.states.controls.first_index
+        for at, control in self.states.committed(index, offset):
+            start = control.log_start if isinstance(control, Trim) else self._tiering(at, control)
+            self.apply_trim(start, at)
+        if 0 < first_control <= index:
+            for segment in reversed(self._segments):
+                if segment.last_index < first_control:
+                    break
+                segment.tables.committed(index)
+
+    def _tiering(self, index: int, control: TierControl) -> int:
+        """Apply a committed entry to the remote tier; returns an offset to trim to."""
+        self._tier_unsaved += 1
+        if index <= self.tier.index:
+            return 0
+        tier = self.tier._replace(index=index)
+        if isinstance(control, Uploaded):
+            self.tier = tier.with_uploaded(control)
+            return control.log_start
+        if isinstance(control, LocalTrim):
+            self.tier = tier.with_local_start(control.local_start)
+            return 0
+        start = max(control.drop_remote_below, tier.local_start, self.local_start_offset)
+        self.tier = NO_TIER._replace(index=index)
+        return start
+
+    def apply_local_trim(self, offset: int, applied_index: int) -> None:
+        """Without an entry, remove the segments below `offset` whose records are in the store."""
+        if self.tier.end:
+            self.tier = self.tier.with_local_start(offset)
+            self.apply_trim(0, applied_index)
+
+    def apply_trim(self, offset: int, applied_index: int | None = None) -> None:
+        """Apply a committed trim: move the log start up, at most to the end.
+
+        Segments completely below it, or below the local start, and up to `applied_index` (committed
+        entries) are removed from the log at once, and from the disk with the next `sync_job`.
+        Without `applied_index`, only segments that end with a data entry are removed: a trim
+        implies that it is committed.
+        """
+        end = self._segments[-1].end_offset
+        self.log_start_offset = max(self.log_start_offset, min(offset, end))
+        self.tier = self.tier.trimmed(self.log_start_offset)
+        if applied_index is not None:
+            applied_index = self.states.controls.before_tiering(applied_index)
+        if self.compacted.drop_below(max(self.log_start_offset, self.tier.local_start)):
+            self._manifest = None
+        active = self._segments[-1]
+        if active.size and self._superfluous(active, applied_index) and self.sync.may_create():
+            self._roll()
+        dropped = 0
+        for segment in self._segments[:-1]:
+            if not self._superfluous(segment, applied_index):
+                break
+            dropped += 1
+        if dropped:
+            self._drop(dropped)
+
+    def _superfluous(self, segment: Segment, applied_index: int | None) -> bool:
+        if segment.end_offset > max(self.log_start_offset, self.tier.local_start):
+            return False
+        if applied_index is None:
+            return next(segment.tables.zeros(segment.last_index)) is None
+        return segment.last_index <= applied_index
+
+    def _drop(self, count: int) -> None:
+        last = self._segments[count - 1]
+        position = LogPosition(last.last_index, self.term(last.last_index), last.end_offset)
+        self._meta = SnapshotMeta(position, self._configuration_at(position.index))
+        self._garbage += self._segments[:count]
+        del self._segments[:count]
+        self.catalog.dropped(position.offset)
+        self._runs.rebase(position)
+        self._configurations = [at for at in self._configurations if at[0] > position.index]
+        self._manifest = None
+
+    # --- compaction
+
+    def roll(self) -> None:
+        """Begin a new segment, so that all entries up to now can be compacted."""
+        if self._segments[-1].size:
+            self._roll()
+
+    @property
+    def begins_without_time(self) -> bool:
+        """Has the newest segment's first batch no timestamp? Appends do not close it by age."""
+        return self._segments[-1].first_timestamp < 0 < self._segments[-1].size
+
+    def roll_after(self, age_ms: int, now_ms: int) -> None:
+        """The same if the segment's first batch is older than `age_ms`: without new batches, no
+        append would do it. Clients may send old timestamps, so it happens ten times in `age_ms` at
+        most."""
+        active = self._segments[-1]
+        is_old = active.size and active.began_ms(now_ms) < now_ms - age_ms
+        if is_old and now_ms - self._rolled_ms >= age_ms // 10:
+            self._rolled_ms = now_ms
+            self._roll()
+
+    def compactable(self, index: int, end_offset: int, newest_ms: int) -> Compactable:
+        """What a compaction would read: sealed segments with entries up to `index`, which is
+        committed, below `end_offset`, and without timestamps after `newest_ms`."""
+        return find_compactable(self.compacted, self._segments, index, end_offset, newest_ms)
+
+    def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:
+        """The aborted transactions with records at offsets `low` to `high` - 1, which are stable.
+        There may be millions: after WouldBlock, the same call goes on where it was."""
+        if self._aborted is None or self._aborted[:2] != (low, high):
+            self._aborted = low, high, []
+        found = self._aborted[2]
+        rest = found[-1].last_offset + 1 if found else low
+        for count, each in enumerate(reading.aborted_transactions(self._segments, rest, high), 1):
+            found.append(each)
+            if count == ABORTED_PER_TURN:
+                self.files.pause()
+        self._aborted = None
+        return tuple(found)
+
+    def adopt(self, job: CompactionJob, files: Sequence[CompactedSegment]) -> bool:
+        """Replace the sources of a compaction by these files, durably with the next `sync_job`.
+
+        False if the log has changed so that they cannot be used: then they are removed.
+        """
+        count = matches(self.compacted, self._segments, job, files)
+        if count is None:
+            self.compacted.discard(job.generation)
+            return False
+        self.compacted.replace(files)
+        self.sync.names_changed()
+        self._manifest = None
+        if count:
+            self._drop(count)
+        return True
+
+    # --- snapshots
+
+    def manifest(self) -> bytes:
+        """The snapshot at `snapshot().position`, see partitions.storage.snapshot_manifest."""
+        return b"".join(self._manifest_parts())
+
+    def _manifest_parts(self) -> list[bytes]:
+        if self._manifest is None:
+            self._manifest = self._encoder()(self._states_at(self._meta.position.offset))
+            self._scan = None
+        return self._manifest
+
+    def _encoder(self) -> Callable[[StatesSnapshot], list[bytes]]:
+        """Makes the manifest as of now from the states at its position, on any thread."""
+        epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
+        manifest = partial(Manifest, self.birth, self._meta, self.log_start_offset, epochs)
+        tier = self.tier
+        return lambda states: manifest_parts(manifest(states, segments, tier))
+
+    def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
+        """For a sync job: what makes the manifest, and the files to remove after it."""
+        encode, segments = self._encoder(), [*self._garbage, self._segments[0]]
+        scan = StatesScan(self.files, self.path, self.config, segments, self._meta.position.offset)
+        removed = [path for segment in self._garbage for path in segment.all_paths()]
+        self._garbage, self._scan = [], None
+        self._forget_tiering()
+        return lambda: b"".join(encode(scan.run())), [*removed, *self.compacted.take_garbage()]
+
+    def _forget_tiering(self) -> None:
+        """The next job writes the manifest, and only later ones write rows of the catalog without
+        these entries."""
+        for segment in reversed(self._segments) if self._tier_unsaved else ():
+            if segment.last_index < self._tier_saved:
+                break
+            segment.tables.tier_saved(self.tier.index)
+        self._tier_saved, self._tier_unsaved = self.tier.index, 0
+
+    def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
+        """(the snapshot's metadata, bytes from `cursor`, whether they are the last)."""
+        stream = self.compacted.stream
+        if stream is None or stream.meta != self._meta:
+            stream = self.compacted.stream = SnapshotStream(
+                self._meta, self._manifest_parts(), self.compacted.files, self.all_epochs()
+            )
+        return stream.read(cursor, max_bytes)
+
+    def snapshot_sent(self) -> None:
+        """No follower receives the snapshot any more."""
+        self.compacted.stream = None
+
+    def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotReceiver:
+        """Receive a leader's snapshot; its `install` replaces this log, in place."""
+        self._receive_no_more()
+        self._receiver = SnapshotReceiver(self.sync, self.compacted, meta, self._installed)
+        return self._receiver
+
+    def _installed(self, manifest: Manifest) -> None:
+        """Only segments from the snapshot's offset on, which were never committed, have names that
+        the new log may need."""
+        paths = self.compacted.all_paths()
+        for segment in [*self._garbage, *self._segments]:
+            if segment.base >= manifest.meta.position.offset:
+                self.sync.remove(segment)
+            else:
+                paths += segment.all_paths()
+        self.sync.installed(paths)
+        loaded = installed_log(self.files, self.path, self.config, manifest)
+        self._adopt(loaded, self.compacted.generation)
+
+    def _receive_no_more(self) -> None:
+        if self._receiver is not None:
+            self._receiver.discard()
+            self._receiver = None
+
     # --- durability
 
     def checkpoint(self) -> Checkpoint:
         active = self._segments[-1]
-        detail = encode_detail(self._birth, active.base, active.size, active.side_size)
+        detail = encode_detail(self.birth, active.base, active.size, active.side_size)
         return Checkpoint(self.last(), detail)
 
     def pin_end(self) -> FileEnd | None:
@@ -104,7 +871,8 @@ class PartitionLog(TieredLog):
         )
         if not self.has_garbage:
             return self.sync.job(producers=producers)
-        return self.sync.job(*self._take_garbage(), producers)
+        manifest, removed = self._take_garbage()
+        return self.sync.job(manifest, removed, producers)
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
         """Save the producer table if opening the log would otherwise need many batch headers."""

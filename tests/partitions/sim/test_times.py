@@ -11,7 +11,7 @@ from metadata.quorum import controller, position
 from partitions.api.data import record_checks
 from partitions.records import Record, build_batch, parse_header, split_batches
 from partitions.storage import segment, time_check
-from partitions.storage.log import appending
+from partitions.storage.log import partition_log
 from partitions.storage.states import expiry
 from partitions.testing import SimCluster
 from partitions.testing.timestamps import Timestamps
@@ -132,7 +132,7 @@ def written_by_level_four(monkeypatch, **configs):
     """An old record, and behind it fresh ones of Sarama, which were indexed by their headers."""
     with monkeypatch.context() as former:
         former.setattr(controller, "LEVEL_MAX", LEADER_CLOCK - 1)
-        for module in (record_checks, appending, segment):
+        for module in (record_checks, partition_log, segment):
             former.setattr(module, "hides_time", lambda header: False)
         former.setattr(record_checks, "_with_latest", lambda batch, header, _: (batch, header))
         former.setattr("partitions.storage.compaction.filtering.hides_time", lambda header: False)

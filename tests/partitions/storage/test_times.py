@@ -9,7 +9,7 @@ import pytest
 
 from partitions.records import set_create_time
 from partitions.storage import segment, time_check
-from partitions.storage.log import appending as log_module
+from partitions.storage.log import partition_log as log_module
 from partitions.storage.time_check import TimeCheck
 from raftlog.testing.disk import VirtualDisk
 from tests.partitions.storage.kit import TINY, Modelled

@@ -10,7 +10,7 @@ import pytest
 from partitions.storage import reading
 from partitions.storage.compaction import adoption, receiving
 from partitions.storage.compaction.part import CompactedPart
-from partitions.storage.log import trimming
+from partitions.storage.log import partition_log
 from partitions.storage.syncing import SyncState
 from raftlog.errors import CorruptLog
 from tests.partitions.storage.compaction import test_compacted_log as logs
@@ -33,7 +33,7 @@ def adopt_for_a_log_that_has_changed(patch: Patch) -> None:
     def count(part: CompactedPart, segments: Any, job: Any, files: Any) -> int:
         return sum(segment.end_offset <= files[-1].end for segment in segments)
 
-    patch.setattr(trimming, "matches", count)
+    patch.setattr(partition_log, "matches", count)
 
 
 def end_at_a_gap(patch: Patch) -> None:
@@ -52,7 +52,7 @@ def compact_what_is_not_committed(patch: Patch) -> None:
     def eager(part: Any, segments: Any, index: int, end: int, newest_ms: int) -> Any:
         return right(part, segments, 1 << 62, end, newest_ms)
 
-    patch.setattr(trimming, "find_compactable", eager)
+    patch.setattr(partition_log, "find_compactable", eager)
 
 
 def remove_files_that_are_sent(patch: Patch) -> None:

@@ -13,7 +13,8 @@ from partitions.replicas.creation import Creation
 from partitions.storage import LogConfig, PartitionLog, decode_manifest
 from partitions.storage.compaction.compact import compact
 from partitions.storage.compaction.job import CompactionJob
-from partitions.storage.log import tiering, trimming
+from partitions.storage.log import partition_log, uploads
+from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.remote import segments
 from partitions.storage.remote.segments import NO_SEGMENTS, PAGE_ROWS, parse_key
 from partitions.storage.remote.tier import DropRemote, LocalTrim, Uploaded
@@ -72,8 +73,8 @@ def step(leader, replicas, random):
     "seed", [1, *[pytest.param(n, marks=pytest.mark.soak) for n in range(2, 40)]]
 )
 def test_replicas_that_roll_elsewhere_agree_through_leader_changes_and_crashes(seed, monkeypatch):
-    monkeypatch.setattr(trimming, "UNSAVED_TIERING_MAX", 3)
-    monkeypatch.setattr(tiering, "ABORTED_MAX", 1 + seed % 4)
+    monkeypatch.setattr(partition_log, "UNSAVED_TIERING_MAX", 3)
+    monkeypatch.setattr(uploads, "ABORTED_MAX", 1 + seed % 4)
     monkeypatch.setattr(segments, "PAGE_ROWS", 3)
     random, leader = Random(seed), Tiered(seed=seed)
     replicas = [leader, Tiered(replace(TINY, segment_bytes=1100), leader.bucket, seed)]
@@ -179,9 +180,13 @@ def test_retention_counts_what_is_in_both_tiers_once():
         assert log.retention_target(9000, 4) == (4 - kept or None)
         log.config = LogConfig(retention_ms=kept * 1000)
         assert log.retention_target(4500, 4) == (4 - kept or None)
-    assert log.upload_lag() == (1, size)
-    assert log.local_retention_target(9000, -1, 2 * size) is None
-    assert log.local_retention_target(9000, 0, -1) == log.local_retention_target(0, -1, 0) == 3
+    assert UploadPlanner(log).upload_lag() == (1, size)
+    assert UploadPlanner(log).local_retention_target(9000, -1, 2 * size) is None
+    assert (
+        UploadPlanner(log).local_retention_target(9000, 0, -1)
+        == UploadPlanner(log).local_retention_target(0, -1, 0)
+        == 3
+    )
 
 
 def test_a_new_replica_copies_only_the_local_part():
@@ -221,7 +226,7 @@ def test_a_damaged_list_is_noticed_in_the_file_and_in_the_stream():
 
 
 def test_entries_leave_memory_once_a_manifest_has_them():
-    model, count = Tiered(LARGE), trimming.UNSAVED_TIERING_MAX
+    model, count = Tiered(LARGE), partition_log.UNSAVED_TIERING_MAX
     model.fill(1, span=10 * count)
     for segment in rows(count):
         assert not model.log.has_garbage

@@ -6,6 +6,7 @@ from random import Random
 
 from partitions.records import end_of, split_batches
 from partitions.storage import LogConfig, reading
+from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.readers.turns import Turns
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.reader import RemoteReader
@@ -62,7 +63,7 @@ class Tiered(Modelled):
     def upload(self, part_bytes=1 << 23):
         """Write the next objects; returns their description, or None."""
         stable = self.log.transactions.stable_offset(self.last.offset)
-        plan = self.log.next_upload(stable)
+        plan = UploadPlanner(self.log).next_upload(stable)
         if plan is None:
             return None
         packer = Packer(self.disk, plan, PREFIX, self.term, self.last.index)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.storage.log import appending
+from partitions.storage.log import partition_log
 from partitions.storage.tables import catalog, segment_tables
 
 
 @pytest.fixture(autouse=True)
 def small_pages(monkeypatch):
-    monkeypatch.setattr(appending, "POINTS_PER_RECORD", 2)
+    monkeypatch.setattr(partition_log, "POINTS_PER_RECORD", 2)
     monkeypatch.setattr(segment_tables, "FRESH_BYTES", 90)
     monkeypatch.setattr(segment_tables, "PAGE_BYTES", 300)
     monkeypatch.setattr(catalog, "UNDESCRIBED_BYTES", 100)

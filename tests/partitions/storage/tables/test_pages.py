@@ -76,7 +76,7 @@ def test_any_offset_or_time_takes_few_reads(monkeypatch):
 
 
 def test_no_look_up_waits_for_the_disk(monkeypatch):
-    monkeypatch.setattr("partitions.storage.log.trimming.ABORTED_PER_TURN", 1)
+    monkeypatch.setattr("partitions.storage.log.partition_log.ABORTED_PER_TURN", 1)
     model, reactor = filled(rounds=24), VirtualReactor(0)
     process, disk, end = reactor.process("broker"), model.disk, model.last.offset
     files = FileCache(disk, pool=ReadPool(disk, process, ReadLimits(chunk_bytes=512)))

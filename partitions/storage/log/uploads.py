@@ -1,98 +1,116 @@
-"""What the leader asks of a log with a remote tier: the next upload, and local retention."""
+"""What tiered storage asks of a log: what to upload next, and what to keep on this disk."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from partitions.storage import reading, retention
-from partitions.storage.log.contents import AbortedScan
-from partitions.storage.log.trimming import ABORTED_PER_TURN, TrimmedLog
+from partitions.storage.log.partition_log import ABORTED_PER_TURN, PartitionLog
 from partitions.storage.remote.objects import Upload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.segment import BatchFile, Segment
+from partitions.storage.states.transactions import AbortedTransaction
 
 ABORTED_MAX = 50_000
 """A remote segment ends with the marker of so many aborted transactions: its index is one read."""
 
 
-class TieredLog(TrimmedLog):
-    """A log whose old files are copied to an object store."""
+@dataclass(slots=True)
+class _AbortedScan:
+    """The aborted transactions with records at offsets `base` to `end` - 1, as far as found."""
 
-    __slots__ = ()
+    birth: tuple[int, int]
+    """The scan begins again if a snapshot has replaced the log since."""
+    base: int
+    end: int
+    found: list[AbortedTransaction]
+
+
+class UploadPlanner:
+    """Plans the uploads of one log, which it only reads."""
+
+    __slots__ = ("_log", "_scan")
+
+    def __init__(self, log: PartitionLog) -> None:
+        self._log = log
+        self._scan: _AbortedScan | None = None
+        """The search for the next upload's aborted transactions, while it waits for the disk."""
 
     def next_sealed(self, stable_offset: int) -> BatchFile | None:
         """The file in which the remote tier ends, if it is sealed and below this offset."""
-        file = self.file_at(max(self.tier.end, self.log_start_offset))
-        return None if file is self._segments[-1] or file.end_offset > stable_offset else file
+        log = self._log
+        file = log.file_at(max(log.tier.end, log.log_start_offset))
+        return None if file is log.segments[-1] or file.end_offset > stable_offset else file
 
     def next_upload(self, stable_offset: int) -> Upload | None:
         """The rest of the sealed file in which the remote tier ends, if it is below the last stable
         offset. Another leader may have rolled elsewhere. A read like any other under `nowait`."""
-        tiered_end, start = self.tier.end, max(self.tier.end, self.log_start_offset)
+        log = self._log
+        tiered_end, start = log.tier.end, max(log.tier.end, log.log_start_offset)
         file = self.next_sealed(stable_offset)
-        if self.is_restoring or file is None:
+        if log.is_restoring or file is None:
             return None
         base = start if start == tiered_end else max(tiered_end, file.place_before(start).offset)
         return self._upload_of(base, file.end_offset)
 
-    @property
-    def files_start(self) -> int:
-        """The first offset in a local file. It may be below the log's start."""
-        return (self.compacted.files[0] if self.compacted.files else self._segments[0]).base
-
     def upload_again(self, segment: RemoteSegment) -> Upload | None:
         """What makes the objects of a named segment, if all its records are local."""
-        if segment.base < self.files_start or segment.end > self.end:
+        log = self._log
+        if segment.base < log.files_start or segment.end > log.end:
             return None
         return self._upload_of(segment.base, segment.end)
 
     def _upload_of(self, base: int, end: int) -> Upload:
+        log = self._log
         scan = self._find_aborted(base, end)
-        file = self.file_at(base)
+        file = log.file_at(base)
         position = file.position_of(base)
         size, has_gaps = file.position_of(scan.end) - position, file.has_gaps
         further: list[tuple[int, str]] = []
         if file.end_offset < scan.end:
-            for each in self.batch_files():
+            for each in log.batch_files():
                 if base < each.base < scan.end and each.size:
                     further.append((size, each.log_path))
                     size, has_gaps = size + each.position_of(scan.end), has_gaps or each.has_gaps
-        self._upload_scan = None
-        epochs = self._all_epochs()
+        self._scan = None
+        epochs = log.all_epochs()
         first = (reading.epoch_at(epochs, base)[0], base)
         own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
         aborted, rest = tuple(scan.found), tuple(further)
         return Upload(file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest)
 
-    def _find_aborted(self, base: int, end: int) -> AbortedScan:
+    def _find_aborted(self, base: int, end: int) -> _AbortedScan:
         """After WouldBlock, it goes on where it was."""
-        scan = self._upload_scan
-        if scan is None or scan.base != base or scan.end > end:
-            scan = self._upload_scan = AbortedScan(base, end, [])
+        log = self._log
+        scan = self._scan
+        if scan is None or scan.birth != log.birth or scan.base != base or scan.end > end:
+            scan = self._scan = _AbortedScan(log.birth, base, end, [])
         found = scan.found
         rest = found[-1].last_offset + 1 if found else base
-        for each in reading.aborted_transactions(self._segments, rest, scan.end):
+        for each in reading.aborted_transactions(log.segments, rest, scan.end):
             if each.first_offset < scan.end:
                 found.append(each)
                 if len(found) == ABORTED_MAX:
                     scan.end = min(scan.end, each.last_offset + 1)
                 if not len(found) % ABORTED_PER_TURN:
-                    self.files.pause()
+                    log.files.pause()
             if each.oldest_offset >= scan.end:
                 break
         return scan
 
     def upload_lag(self) -> tuple[int, int]:
         """The number and the bytes of the sealed files that are not wholly in the store."""
-        start = max(self.tier.end, self.log_start_offset)
-        sizes = [file.size for file in self.batch_files()[:-1] if file.end_offset > start]
+        log = self._log
+        start = max(log.tier.end, log.log_start_offset)
+        sizes = [file.size for file in log.batch_files()[:-1] if file.end_offset > start]
         return len(sizes), sum(sizes)
 
     def pending(self, now_ms: int) -> tuple[int, int]:
         """The bytes of all files that are not wholly in the store, also of the open one, and the
         milliseconds since the first of them got its first batch."""
-        start = max(self.tier.end, self.log_start_offset)
-        files = [file for file in self.batch_files() if file.size and file.end_offset > start]
+        log = self._log
+        start = max(log.tier.end, log.log_start_offset)
+        files = [file for file in log.batch_files() if file.size and file.end_offset > start]
         if not files:
             return 0, 0
         return sum([file.size for file in files]), max(0, now_ms - _arrived_ms(files[0], now_ms))
@@ -100,23 +118,24 @@ class TieredLog(TrimmedLog):
     def open_for_ms(self, now_ms: int) -> int:
         """The time since the open segment got its first batch, whatever that batch's timestamp is;
         -1 if it has none. It counts from the first call, so this is called periodically."""
-        active = self._segments[-1]
+        active = self._log.segments[-1]
         return max(0, now_ms - _arrived_ms(active, now_ms)) if active.size else -1
 
     @property
     def open_start(self) -> int:
         """The first offset of the open segment."""
-        return self._segments[-1].base
+        return self._log.segments[-1].base
 
     def local_retention_target(
         self, now_ms: int, retention_ms: int, retention_bytes: int, end: int = 1 << 62
     ) -> int | None:
         """The local start by these limits, never beyond the remote tier or `end`; None for no
         change."""
-        config = replace(self.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
-        start = max(self.local_start_offset, self.tier.local_start)
-        end = min(end, self.tier.end)
-        files = self.batch_files()
+        log = self._log
+        config = replace(log.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
+        start = max(log.local_start_offset, log.tier.local_start)
+        end = min(end, log.tier.end)
+        files = log.batch_files()
         return retention.retention_target(files, config, start, now_ms, end, by_last_write=True)
 
 
