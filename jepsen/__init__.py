@@ -10,14 +10,15 @@ reads all data again, and checks the history of the clients. Start reading at `r
 - `workers`: the life of a client during a run.
 - `systems`: how to start, kill and stop the systems under test.
 - `adapter`: the public names for adapters of other systems; `options` has their options.
-- `remote`: nodes on other machines, over SSH.
+- `hosts`: the machine of a node, and its processes. `remote`: nodes on other machines, over SSH.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
 - `faults`: the faults, and their schedule.
 - `live`: runs with real processes.
 - `simulated`: the same workloads and checkers on brokers with a virtual network, clock and disk.
 - `disks`, `mutants`: quorate on failing disks, and with deliberate bugs that have to be detected.
+  `mutant_matrix` measures how fast they are.
 - `presets`: options that reproduce published findings.
-- `reports`: HTML pages about a run.
+- `reports`: HTML pages about a run. `report_server` shows those of all stored runs.
 - `histories`: the operations of a run, and their file formats.
 - `checkers`: find anomalies in a history. Pure, and fast enough for hours of history.
 

@@ -15,9 +15,9 @@ from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.key_value import CLIENTS as KEY_VALUE_CLIENTS
 from jepsen.clients.key_value import Append, Bank, Counter, Keys, Register, Registers, Set
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls, named
+from jepsen.hosts.host import Host
 from jepsen.links.links import Links
 from jepsen.options import Option
-from jepsen.systems.hosts import Host
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
 from jepsen.workloads.workload import Workload

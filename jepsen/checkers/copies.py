@@ -17,9 +17,9 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise
 from typing import Any, Final
 
-from jepsen.checkers.logs import POLL, REBALANCE, SEND, polled
+from jepsen.checkers.logs import SEND, polled
 from jepsen.checkers.verdict import Found, Verdict, collected
-from jepsen.histories.operation import FAIL, OK, Op, named, spans
+from jepsen.histories.operation import FAIL, OK, POLL, REBALANCE, Op, named, spans
 
 COPY: Final = "copy"
 

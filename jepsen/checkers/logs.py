@@ -18,17 +18,25 @@ from math import inf
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from jepsen.histories.operation import FAIL, INFO, OK, Call, Mention, Op, new, spans
+from jepsen.histories.operation import (
+    FAIL,
+    INFO,
+    OK,
+    POLL,
+    REBALANCE,
+    Call,
+    Mention,
+    Op,
+    new,
+    spans,
+)
 
 SEND: Final = "send"
-POLL: Final = "poll"
 TXN: Final = "txn"
 ASSIGN: Final = "assign"
 SUBSCRIBE: Final = "subscribe"
 CRASH: Final = "crash"
 TRIM: Final = "trim"
-REBALANCE: Final = "rebalance"
-"""`["rebalance", [key, ...]]` before a poll: these logs were assigned or revoked."""
 
 Record = list[Any]
 

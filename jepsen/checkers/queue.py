@@ -5,7 +5,7 @@ The operations are those of Jepsen's workload for Kafka, `jepsen.tests.kafka`:
 - `send`, `poll` and `txn` have lists of micro-operations. `["send", key, value]` completes as
   `["send", key, [offset, value]]`, and `["poll"]` as `["poll", {key: [[offset, value], ...]}]`.
   Logs without new records are omitted: Jepsen's own checker fails on them. Jepsen has a separate
-  log of rebalances; here they are micro-operations: see `logs.REBALANCE`.
+  log of rebalances; here they are micro-operations: see `operation.REBALANCE`.
 - `assign` and `subscribe` have a list of keys. A consumer keeps its position in the keys that it
   keeps.
 - `crash` replaces the client.
@@ -30,10 +30,10 @@ from itertools import chain
 from operator import itemgetter
 from typing import Any, Final
 
-from jepsen.checkers.logs import ASSIGN, POLL, SEND, Log, VersionOrders, polled
+from jepsen.checkers.logs import ASSIGN, SEND, Log, VersionOrders, polled
 from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import OK, Call, Op, mentioned
+from jepsen.histories.operation import OK, POLL, Call, Op, mentioned
 
 IDLE_POLLS: Final = 20
 """A process that has completed this many empty polls, and nothing else, has read all records."""

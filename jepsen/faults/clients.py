@@ -7,7 +7,7 @@ from typing import Any, Final
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
-from jepsen.systems.process_tree import is_stopped
+from jepsen.hosts.process_tree import is_stopped
 from jepsen.systems.system import System
 
 CLIENT_FAULTS: Final = frozenset(["kill-clients", "pause-clients"])

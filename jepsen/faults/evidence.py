@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.systems.process_tree import State
+from jepsen.hosts.process_tree import State
 from jepsen.systems.system import System
 
 EFFECTS: Final = "effects"

@@ -17,10 +17,9 @@ from pathlib import Path
 from sys import intern
 from typing import Any, Final
 
-from jepsen.checkers.logs import POLL, REBALANCE
 from jepsen.histories import plain_edn
 from jepsen.histories.foreign import with_defaults
-from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op, new
+from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, POLL, REBALANCE, Op, new
 from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, blocks, decoded
 
 CAUSE_CHARACTERS_MAX: Final = 200

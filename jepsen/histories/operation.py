@@ -23,6 +23,9 @@ HEAL: Final = "heal"
 RUN: Final = "run"
 """The nemesis operation that is no fault, but the first and the last line of a run's history. If
 only the first is there, the end is missing. Other programs and earlier releases write neither."""
+POLL: Final = "poll"
+REBALANCE: Final = "rebalance"
+"""`["rebalance", [key, ...]]` before a poll: these logs were assigned or revoked."""
 
 
 class Op(NamedTuple):

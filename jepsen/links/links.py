@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from pathlib import Path
 from threading import Lock
-from typing import TYPE_CHECKING, ClassVar, Final, Literal
+from typing import ClassVar, Final, Literal
 
+from jepsen.hosts.host import Host
 from jepsen.links.relay import PassThrough, Relay
 from raftlog.addresses import join
-
-if TYPE_CHECKING:
-    from jepsen.systems.hosts import Host
 
 CLIENT: Final = 254
 """The number of the test itself, for all clients."""

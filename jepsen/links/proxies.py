@@ -14,8 +14,8 @@ from functools import partial
 from itertools import product
 
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
+from jepsen.links.proxy import NO_DELAY, Direction, Directions, ProxyThread
 from jepsen.links.relay import PassThrough, Relay
-from jepsen.live.proxy import NO_DELAY, Direction, Directions, ProxyThread
 from raftlog import system
 from raftlog.system import Address
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from runpy import run_module
 from typing import Final
 
-from jepsen.disks.faulty_file_system import replace_disk
 from jepsen.mutants import MUTANTS
+from jepsen.mutants.faulty_file_system import replace_disk
 
 DISK: Final = "--disk="
 

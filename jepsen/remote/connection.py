@@ -21,7 +21,7 @@ from jepsen.remote.logins import Login, Ssh
 
 T = TypeVar("T")
 MODULES: Final = (
-    *(f"jepsen.systems.{name}" for name in ("hosts", "process_reaper", "process_tree")),
+    *(f"jepsen.hosts.{name}" for name in ("host", "process_reaper", "process_tree")),
     *(f"jepsen.remote.node.{name}" for name in ("agent", "firewall", "probes", "serving")),
 )
 """The agent."""

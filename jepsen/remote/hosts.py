@@ -9,10 +9,10 @@ from threading import Event, Lock, Thread
 from typing import Any, Final
 
 from jepsen.clients.client import Unsuitable
+from jepsen.hosts.process_tree import State
 from jepsen.remote.connection import Connection, Refused
 from jepsen.remote.files import Files
 from jepsen.remote.node.agent import PART_BYTES, unpacked
-from jepsen.systems.process_tree import State
 
 LOOK_S: Final = 0.25
 PARTS_MAX: Final = 200

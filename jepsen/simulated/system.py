@@ -13,11 +13,11 @@ from jepsen.clients.members import Group
 from jepsen.clients.share_groups import LETTERS, ShareClient
 from jepsen.clients.tables import TableClient
 from jepsen.clients.topics import TopicsClient
+from jepsen.hosts.process_tree import State
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
 from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC, QueueClient
 from jepsen.simulated.member import MemberClient
 from jepsen.simulated.transactions import TransactionClient
-from jepsen.systems.process_tree import State
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.testing.broker import SETTINGS, SimBroker
 from partitions.testing.cluster import SimCluster

@@ -14,12 +14,12 @@ from typing import ClassVar, Final
 from jepsen.clients.client import Failed, Unknown, Unsuitable
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.disks.disks import Disks
+from jepsen.hosts.host import Host, LocalHost, Process
+from jepsen.hosts.process_reaper import Reaper
+from jepsen.hosts.process_tree import State
 from jepsen.links.links import Links
 from jepsen.links.relay import PassThrough, Relay
 from jepsen.systems.clocks import Clocks
-from jepsen.systems.hosts import Host, LocalHost, Process
-from jepsen.systems.process_reaper import Reaper
-from jepsen.systems.process_tree import State
 from jepsen.systems.system import NODES
 from raftlog import free_ports
 

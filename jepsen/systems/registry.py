@@ -10,8 +10,8 @@ from typing import ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.schemas import SchemasClient
+from jepsen.hosts.host import Process
 from jepsen.links.links import Links
-from jepsen.systems.hosts import Process
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QUORATE
 

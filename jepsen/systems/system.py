@@ -10,9 +10,9 @@ from typing import ClassVar, Final, Protocol
 from jepsen.clients.client import Client
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.disks.disks import Disks
+from jepsen.hosts.process_tree import State
 from jepsen.links.links import Links
 from jepsen.systems.clocks import Clocks
-from jepsen.systems.process_tree import State
 
 NODES: Final = 3
 

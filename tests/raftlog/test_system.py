@@ -60,8 +60,7 @@ def test_only_one_package_differs_between_systems():
         f"{path.relative_to(ROOT)}:{line}"
         for package in packages
         for path in (ROOT / package).rglob("*.py")
-        if path.parent != ROOT / "raftlog/system"
-        and path != ROOT / "jepsen/systems/process_tree.py"
+        if path.parent != ROOT / "raftlog/system" and path != ROOT / "jepsen/hosts/process_tree.py"
         for line in offences(path.read_text(encoding="utf-8"))
     ]
     assert not found, "use raftlog.system"

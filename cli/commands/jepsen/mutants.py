@@ -14,7 +14,7 @@ from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from jepsen.mutants.matrix import Row
+    from jepsen.mutant_matrix import Row
 
 COLUMNS: Final = {
     "mutant": "MUTANT",
@@ -38,7 +38,7 @@ def mutants(names: Sequence[str], level: str | None, times: int, store: Path, ou
     The median is in seeds of a simulation, or in seconds of a live run. Exits with 1 if a mutant
     survives that should be detected.
     """
-    from jepsen.mutants.matrix import matrix
+    from jepsen.mutant_matrix import matrix
     from jepsen.mutants.trials import TRIALS
 
     trials = [each for each in TRIALS if not names or each.mutant in names]

@@ -192,7 +192,7 @@ def list_(store: Path, output: str) -> None:
 def serve(store: Path, host: str, port: int) -> None:
     """Serve the stored runs and their reports over HTTP."""
     from jepsen.clients.client import Unsuitable
-    from jepsen.reports.server import Server
+    from jepsen.report_server import Server
 
     try:
         server = Server((host, port), store)

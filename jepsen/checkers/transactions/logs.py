@@ -15,13 +15,13 @@ from operator import itemgetter
 from typing import Any
 
 from jepsen.checkers import queue
-from jepsen.checkers.logs import POLL, TXN, Log, VersionOrders, polled
+from jepsen.checkers.logs import TXN, Log, VersionOrders, polled
 from jepsen.checkers.transactions import cycles
 from jepsen.checkers.transactions.dependencies import WR, Edges, Transactions
 from jepsen.checkers.transactions.explanations import examples
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import OK, Op, spans
+from jepsen.histories.operation import OK, POLL, Op, spans
 
 
 @gc_disabled()

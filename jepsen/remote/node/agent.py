@@ -14,10 +14,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
 
+from jepsen.hosts.host import LocalHost, LocalProcess
+from jepsen.hosts.process_reaper import Reaper
 from jepsen.remote.node import probes
 from jepsen.remote.node.firewall import Firewall
-from jepsen.systems.hosts import LocalHost, LocalProcess
-from jepsen.systems.process_reaper import Reaper
 
 PART_BYTES: Final = 512 * 1024
 MORE_PATH: Final = ("~/.local/bin", "/usr/local/sbin", "/usr/sbin", "/sbin")

@@ -9,11 +9,11 @@ from random import Random
 
 import pytest
 
-from jepsen.disks import faulty_file_system
 from jepsen.disks.disk import Disk
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW
-from jepsen.disks.faulty_file_system import replace_disk
 from jepsen.disks.unsynced_pages import PAGE_BYTES
+from jepsen.mutants import faulty_file_system
+from jepsen.mutants.faulty_file_system import replace_disk
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.testing.disk import SECTOR_BYTES
 

@@ -4,8 +4,8 @@ from math import inf
 
 import pytest
 
+from jepsen.mutant_matrix import Caught, row
 from jepsen.mutants import BUGS, MUTANTS
-from jepsen.mutants.matrix import Caught, row
 from jepsen.mutants.trials import LIVE, SIMULATED, TRIALS, Trial
 
 TRIAL = Trial("never-sync", "live", "power")

@@ -11,7 +11,7 @@ import pytest
 from jepsen import runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.live.runner import Plan
-from jepsen.reports.server import Server
+from jepsen.report_server import Server
 
 SECRET = "secret"
 

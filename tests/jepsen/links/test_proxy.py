@@ -10,8 +10,8 @@ import pytest
 import trio
 from trio.testing import MockClock
 
+from jepsen.links.proxy import DeliveryQueue, Direction, Directions, Proxy, ProxyThread
 from jepsen.links.relay import CLOSED, Chunk, PassThrough
-from jepsen.live.proxy import DeliveryQueue, Direction, Directions, Proxy, ProxyThread
 from raftlog import free_ports
 from raftlog.system import Address
 from tests.live.waiting import wait_for

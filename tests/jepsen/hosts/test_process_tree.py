@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from jepsen.adapter import Processes
-from jepsen.systems import process_tree
+from jepsen.hosts import process_tree
 from tests.live.waiting import wait_for
 
 NODE = """

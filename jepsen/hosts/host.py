@@ -1,7 +1,4 @@
-"""The machine of a node, and its processes there.
-
-The agent of `jepsen.remote` uses this module too, so it only imports what that one has.
-"""
+"""The interface of a node's machine, and this machine as one."""
 
 from __future__ import annotations
 
@@ -15,8 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Final, Protocol
 
-from jepsen.systems.process_reaper import Reaper
-from jepsen.systems.process_tree import State
+from jepsen.hosts.process_reaper import Reaper
+from jepsen.hosts.process_tree import State
 
 RUN_S: Final = 240.0
 OUTPUT_BYTES_MAX: Final = 1 << 20

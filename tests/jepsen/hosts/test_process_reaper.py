@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import os
 
-from jepsen.systems.process_reaper import Reaper
+from jepsen.hosts.process_reaper import Reaper
 
 
 def test_a_node_ends_with_its_run_though_that_is_killed_at_once() -> None:

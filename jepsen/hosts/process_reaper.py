@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Final
 
-from jepsen.systems import process_tree
-from jepsen.systems.process_tree import MARK, ProcessTree
+from jepsen.hosts import process_tree
+from jepsen.hosts.process_tree import MARK, ProcessTree
 
 _REAPER: Final = """
 while read -r what pids; do
