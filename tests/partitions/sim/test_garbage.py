@@ -19,7 +19,8 @@ BROKERS = ("partitions.api.", "partitions.replicas.", "partitions.server.", "raf
 
 def garbage_of(cluster: SimCluster, work) -> Counter[str]:
     """The brokers' objects that only a collection frees, by class."""
-    gc.collect()
+    while gc.collect():  # the end of an earlier test's coroutine lets go of its whole cluster
+        pass
     gc.disable()
     gc.set_debug(gc.DEBUG_SAVEALL)
     try:
