@@ -220,7 +220,7 @@ class ReplicaManager:
     def is_steady(self, replica: PartitionReplica) -> bool:
         """False if it is not running yet, was deleted, is offline, or gets a snapshot."""
         is_running = self._by_partition.get((replica.topic_id, replica.partition)) is replica
-        return is_running and not replica.group_handle.installing
+        return is_running and replica.group_handle.pause.is_running
 
     def running(self) -> list[PartitionReplica]:
         """The replicas whose group is running."""

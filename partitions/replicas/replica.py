@@ -380,7 +380,7 @@ class PartitionReplica:
 
     def trim_here(self, offset: int) -> None:
         """Delete this replica's records below `offset`, which are all committed."""
-        if not self.group_handle.installing:
+        if self.group_handle.pause.is_running:
             before = self.log.snapshot()
             self.log.apply_trim(offset, self.group_handle.node.commit)
             self._note_snapshot(before)
@@ -444,7 +444,7 @@ class PartitionReplica:
 
     def trim_local_here(self, offset: int) -> None:
         """The same for this replica alone, without an entry."""
-        if not self.group_handle.installing:
+        if self.group_handle.pause.is_running:
             before = self.log.snapshot()
             self.log.apply_local_trim(offset, self.group_handle.node.commit)
             self._note_snapshot(before)

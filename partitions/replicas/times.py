@@ -59,7 +59,7 @@ class Times:
     def _age(self, replica: PartitionReplica, now_ms: int) -> None:
         if self._manager.has_leader_clock and replica.is_leader:
             replica.expire_producers(now_ms)
-        if replica.log.begins_without_time and not replica.group_handle.installing:
+        if replica.log.begins_without_time and replica.group_handle.pause.is_running:
             with _offline_if_corrupt(replica):
                 replica.log.roll_after(replica.log.config.segment_ms, now_ms)
 

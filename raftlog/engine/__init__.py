@@ -11,6 +11,7 @@ Rules:
   which the engine calls only after the round's fdatasync succeeded.
 - Any disk error reaches `Engine.fail`, which stops everything for good.
 - A CorruptLog of one group takes that group offline (`offline`); the others go on.
+- While entries in a group's files are being replaced, the group applies nothing (`pauses`).
 - A peer's message never creates a group. A message for an unknown group is dropped and counted.
 
 Start reading at `engine.Engine.flush`, then `network` (peers, and one heartbeat for all groups) and

@@ -17,6 +17,7 @@ from raftlog.engine.offline import OfflineGroups
 from raftlog.engine.pacing.late_cuts import LateCuts
 from raftlog.engine.pacing.log_reads import CoreReader, LogReads
 from raftlog.engine.pacing.write_back import WriteBack
+from raftlog.engine.pauses import Event, State
 from raftlog.engine.reachability import Reachability
 from raftlog.engine.references import References
 from raftlog.engine.snapshot_transfer import SnapshotTransfer
@@ -71,76 +72,72 @@ class Engine:
         self._fail = fail
         self._failed = self._refusing = False
         self._failure: BaseException | None = None
-        self._schedule = Schedule(reactor, self._tick, self._reaches_majority, timing)
         self._dirty: list[Group] = []
         self._heard: list[Group] = []
         """Groups whose `when_heard` callbacks are due at the end of this pass."""
         self._scheduled = False
+        self._durable_callbacks: list[Callable[[], None]] = []
+        self._turns = self._passes = self._in = self._unknown = 0
+
+        self.reachability = Reachability(me, timing)
+        self._schedule = Schedule(
+            reactor=reactor,
+            tick=self._tick,
+            reaches_majority=self.reachability.reaches_majority,
+            timing=timing,
+        )
         self._sync = WalSync(
-            wal,
-            reactor,
-            self._durable,
-            self._broken,
+            wal=wal,
+            reactor=reactor,
+            durable=self._durable,
+            failed=self._broken,
             inline_below_us=inline_sync_below_us,
         )
-        self._durable_callbacks: list[Callable[[], None]] = []
-        self.write_back = WriteBack(reactor, self.after_durable, self._checkpoint)
-        self._recycler = self._make_recycler()
-        self._reads = LogReads(reactor, timing.heartbeat_us)
-        self._late = LateCuts(self._reads, self._write_log, self._stored)
-        self._snapshot_transfer = self._make_snapshot_transfer()
-        self.references = References(wal, self.checkpoint)
-        self._turns = self._passes = self._in = self._unknown = 0
-        self.reachability = Reachability(me, timing)
-        self.links = self._make_links(transport)
-        self._offline = self._make_offline()
+        self.write_back = WriteBack(
+            reactor=reactor, after_durable=self.after_durable, checkpoint=self._checkpoint
+        )
+        self._recycler = WalRecycler(
+            wal=wal,
+            reactor=reactor,
+            groups=self.groups,
+            after_durable=self.after_durable,
+            failed=self._broken,
+            take_offline=self.take_offline,
+            counted=self.write_back.counted,
+        )
+        self._reads = LogReads(reactor=reactor, retry_us=timing.heartbeat_us)
+        self._late = LateCuts(reads=self._reads, write=self._write_log, stored=self._stored)
+        self._snapshot_transfer = SnapshotTransfer(
+            wal=wal,
+            reactor=reactor,
+            reads=self._reads,
+            sync_now=self._sync_now,
+            after_durable=self.after_durable,
+            resume=self._resume,
+            stored=self._stored,
+        )
+        self.references = References(wal=wal, checkpoint=self.checkpoint)
+        self.links = Links(
+            me=me,
+            reactor=reactor,
+            transport=transport,
+            timing=timing,
+            groups=self.groups,
+            reachability=self.reachability,
+            touch=self._touch,
+            request_flush=self.request_flush,
+        )
+        self._offline = OfflineGroups(
+            wal=wal,
+            reactor=reactor,
+            groups=self.groups,
+            schedule=self._schedule,
+            links=self.links,
+            reachability=self.reachability,
+            after_durable=self.after_durable,
+            failed=self._broken,
+        )
         self._guard = self._offline.guard
-
-    def _make_recycler(self) -> WalRecycler:
-        return WalRecycler(
-            self.wal,
-            self.reactor,
-            self.groups,
-            self.after_durable,
-            self._broken,
-            self.take_offline,
-            self.write_back.counted,
-        )
-
-    def _make_snapshot_transfer(self) -> SnapshotTransfer:
-        return SnapshotTransfer(
-            self.wal,
-            self.reactor,
-            self._reads,
-            self._sync_now,
-            self.after_durable,
-            self._resume,
-            self._stored,
-        )
-
-    def _make_links(self, transport: Transport) -> Links:
-        return Links(
-            self.me,
-            self.reactor,
-            transport,
-            self.timing,
-            self.groups,
-            self.reachability,
-            self._touch,
-            self.request_flush,
-        )
-
-    def _make_offline(self) -> OfflineGroups:
-        return OfflineGroups(
-            self.wal,
-            self.reactor,
-            self.groups,
-            self._schedule,
-            self.links,
-            self.reachability,
-            self.after_durable,
-            self._broken,
-        )
 
     # --- groups
 
@@ -258,7 +255,7 @@ class Engine:
         if (self._refusing or self.write_back.refuses) and self._drops(group_id, message):
             return  # as if lost: the leader continues with the other followers, and resends
         if type(message) is SnapshotChunk and (
-            group in self._late.queues or self._snapshot_transfer.must_wait(group, message)
+            group.pause.queues_writes or self._snapshot_transfer.must_wait(group, message)
         ):
             return
         self._guard(group, group.node.receive, self.reactor.now_us(), replica, message)
@@ -313,9 +310,6 @@ class Engine:
         self._guard(group, group.node.tick, now_us)
         group.mark_dirty()
 
-    def _reaches_majority(self, group: Group) -> bool:
-        return self.reachability.reaches_majority(group)
-
     def _touch(self, group: Group) -> None:
         self._schedule.update(group)
         group.mark_dirty()
@@ -358,7 +352,7 @@ class Engine:
         self.links.flush()
         self._sync.finish()
         for group, ready in decided:
-            if ready.must_store and group not in self._late.queues:
+            if ready.must_store and not group.pause.queues_writes:
                 self._guard(group, self._write_log, group, ready)
         for group, ready in decided:
             self._guard(group, self._notify, group, ready)
@@ -420,7 +414,7 @@ class Engine:
         if ready.snapshot is not None:
             self._snapshot_transfer.take_chunk(group, ready.snapshot, ready.number)
         must_wait = 0 < ready.truncate_from <= wal.trusted_index(group.id)
-        if must_wait or group in self._late.queues:
+        if must_wait or group.pause.queues_writes:
             self._late.add(group, ready, must_wait=must_wait)
         if ready.truncate_from:
             wal.stage_truncate(group.id, ready.truncate_from)
@@ -455,21 +449,32 @@ class Engine:
                 self.take_offline(self.groups[group_id], reason)
         for round_ in rounds:
             for group, number in round_.readies:
-                if group in self._late.queues:
-                    self._late.durable(group, number)
-                else:
+                if group.pause.is_running:
                     self._stored(group, number)
+                else:
+                    self._durable_in_pause(group, number)
             for callback in round_.callbacks:
                 callback()
         self._scheduled = before
         self.flush()
 
+    def _durable_in_pause(self, group: Group, number: int) -> None:
+        """The core learns that Ready `number` is durable only when the group's files have it."""
+        pause = group.pause
+        pause.durable = number
+        if pause.state is State.CUTTING:
+            self._late.advance(group)
+        elif pause.state is State.STORING or (
+            pause.state is State.REPLACING and number < pause.number
+        ):
+            self._stored(group, number)
+
     def _stored(self, group: Group, number: int) -> None:
-        if group.replacing and group.replacing <= number:
-            group.replacing = number
-        elif self._guard(group, group.node.stored, number):
-            if group.installing and group.installing <= number:
-                group.installing = 0
+        """Tell the core. That ends a pause which began with this Ready or an earlier one."""
+        if self._guard(group, group.node.stored, number):
+            pause = group.pause
+            if not pause.is_running and pause.number <= number:
+                pause.change(Event.STORED)
             group.mark_dirty()
 
     # --- effects of a Ready on the application and the peers
@@ -483,7 +488,7 @@ class Engine:
             self._leadership(group, state)
         if ready.commit > group.commit and self.links.tells_commits:
             self.links.committed[group.id] = None
-        if ready.commit > group.commit and not group.installing:
+        if ready.commit > group.commit and group.pause.is_running:
             group.commit = ready.commit
             group.app.committed(ready.commit, group.node.commit_offset)
             group.resolve_committed()

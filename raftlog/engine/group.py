@@ -8,6 +8,7 @@ from typing import Protocol, runtime_checkable
 
 from raftlog import former_names
 from raftlog.core import Node
+from raftlog.engine.pauses import Pause, State
 from raftlog.errors import ChangeRefused, GroupOffline, Misconfigured, NotLeader, RaftError
 from raftlog.ready import SoftState
 from raftlog.storage import GroupLog
@@ -91,13 +92,12 @@ class Group:
         "commit",
         "dirty",
         "id",
-        "installing",
         "listeners",
         "log",
         "node",
         "offline",
+        "pause",
         "reads",
-        "replacing",
         "sink",
         "syncs_running",
         "truncations",
@@ -135,12 +135,8 @@ class Group:
         self.checkpoint_requested = False
         self.syncs_running = 0
         """Sync jobs of the log that have not reported their success."""
-        self.installing = 0
-        """Number of the Ready whose snapshot or late cut replaces entries, until it is stored. The
-        commit index may not refer to the log's files meanwhile, so nothing is applied."""
-        self.replacing = 0
-        """While a snapshot is installed in the background: the newest Ready from `installing` on
-        whose round is durable. The core is told of it afterwards."""
+        self.pause = Pause()
+        """Whether the group may write, apply and acknowledge; see `raftlog.engine.pauses`."""
         self.waiters: list[tuple[int, Callable[[Outcome], None]]] = []
         self.new_reads: list[Callable[[Outcome], None]] = []
         """Reads requested in this pass."""
@@ -160,6 +156,17 @@ class Group:
         """When the group's timer is due; 0 if it has none."""
         former_names.warn("Group.due_us", "Group.node.deadline")
         return self.node.deadline or 0
+
+    @property
+    def installing(self) -> int:
+        """The number of the Ready for which the group pauses; 0 while it runs."""
+        return self.pause.number
+
+    @property
+    def replacing(self) -> int:
+        """While a snapshot is installed in the background: the Ready that is stored afterwards."""
+        pause = self.pause
+        return max(pause.number, pause.durable) if pause.state is State.REPLACING else 0
 
     def propose(
         self,

@@ -31,6 +31,7 @@ class OfflineGroups:
 
     def __init__(
         self,
+        *,
         wal: Wal,
         reactor: Reactor,
         groups: dict[int, Group],

@@ -64,7 +64,7 @@ class References:
         for entry in ready.entries:
             size += len(entry.payload)
         synced = self._wal.references.groups
-        if ready.truncate_from or ready.snapshot is not None or group.installing:
+        if ready.truncate_from or ready.snapshot is not None or not group.pause.is_running:
             return False  # the log is cut later
         if group.id in synced:
             return size >= min(self.min_bytes, ENTRY_BYTES_MIN)

@@ -8,6 +8,7 @@ from functools import partial
 from raftlog.disk.snapshot_file import SnapshotWriter
 from raftlog.engine.group import BackgroundSink, Group, SnapshotSink
 from raftlog.engine.pacing.log_reads import LogReads, nowait
+from raftlog.engine.pauses import Event
 from raftlog.errors import CorruptLog, PeerFault, WouldBlock
 from raftlog.messages import SnapshotChunk
 from raftlog.ready import SnapshotInstall, SnapshotWanted
@@ -27,6 +28,7 @@ class SnapshotTransfer:
 
     def __init__(
         self,
+        *,
         wal: Wal,
         reactor: Reactor,
         reads: LogReads,
@@ -99,7 +101,7 @@ class SnapshotTransfer:
         sink.write(chunk.cursor, chunk.data)
         if chunk.done:
             group.sink = None
-            group.installing = number
+            group.pause.begin(Event.SNAPSHOT_STAGED, number)
             self._install(group, sink, chunk.meta)
         elif type(sink) is SpooledSnapshot:
             sink.spool()
@@ -118,7 +120,7 @@ class SnapshotTransfer:
         group.truncations += 1
         if isinstance(sink, BackgroundSink):
             job, done = sink.install_job(), partial(self._replaced, group, sink, meta)
-            group.replacing = group.installing
+            group.pause.change(Event.JOB_BEGUN)
             self._after_durable(lambda: self._reactor.offload(job, done, background=True))
             return
         self._sync_now()
@@ -142,8 +144,8 @@ class SnapshotTransfer:
         self._after_durable(partial(self._installed, group))
 
     def _installed(self, group: Group) -> None:
-        number, group.replacing = group.replacing, 0
-        self._stored(group, number)
+        group.pause.change(Event.JOB_RECORDED)
+        self._stored(group, group.pause.durable)
 
 
 class SpooledSnapshot:

@@ -96,7 +96,7 @@ class WalRecycler:
         self._reactor.offload(job, synced, background=True)
 
     def _capture(self, group: Group) -> tuple[_Capture, Callable[[], None]] | None:
-        if group.installing:
+        if not group.pause.is_running:
             return None  # its files are not what the write-ahead log says
         try:
             checkpoint, job = group.log.checkpoint(), group.log.sync_job()
@@ -165,7 +165,8 @@ class WalRecycler:
         not copy their payload. Blocks. A log whose earlier sync is not known to have succeeded is
         left out, because its next job would not repeat that."""
         for group in self._groups.values():
-            if group.syncs_running or group.installing or not self._wal.has_references(group.id):
+            is_settled = group.pause.is_running and not group.syncs_running
+            if not is_settled or not self._wal.has_references(group.id):
                 continue
             try:
                 checkpoint = group.log.checkpoint()

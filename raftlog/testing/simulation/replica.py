@@ -203,7 +203,7 @@ class Replica(MachineReplica[int]):
 
     def settled(self) -> None:
         """The pass of a Ready has ended."""
-        if self._decided and self.alive and not self.group.installing:
+        if self._decided and self.alive and self.group.pause.is_running:
             self._decided = False
             self._checker.settled(self)
 
