@@ -44,6 +44,8 @@ from partitions.broker.services import (
 )
 from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
+from partitions.ops.health import CertificateExpiry
+from partitions.ops.high_watermarks import HighWatermarks
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.draining import Draining
 from partitions.replicas.manager import ReplicaManager
@@ -210,6 +212,11 @@ class Broker:
         )
         self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
+        self.high_watermarks = HighWatermarks(
+            engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
+        )
+        self.certificates: Callable[[], list[CertificateExpiry]] = list
+        """Those of its ports with TLS; set by the host."""
         self._recover(fs, properties, recovered)
 
     def _make_services(self, budget_bytes: int) -> BrokerServices:

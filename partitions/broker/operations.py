@@ -19,6 +19,7 @@ def sources_of(
 ) -> Sources:
     """`requests` are the counters of its sessions, `clients` returns those of its connections."""
     coordinators = broker.services.coordinators
+    failed = broker.services.access.audit.failed_logins
     return Sources(
         broker.me.node,
         broker.properties.cluster_id,
@@ -38,6 +39,9 @@ def sources_of(
         lambda: facts_of(broker),
         lambda: broker.control.quotas.throttles(broker.engine.reactor.now_us()),
         broker.partitions.redundancy,
+        broker.high_watermarks,
+        lambda: {name: failed[name] for name in broker.sessions.logins.listeners},
+        broker.certificates,
         broker.properties,
         lambda: broker.store,
         pauses,

@@ -10,6 +10,7 @@ format, or OpenMetrics on request), `/livez` and `/readyz`. Sockets and time-out
   event happens and read by the scrape.
 - `sources`: the objects that a scrape reads; `collector` makes the rows of all sections, with
   `groups` for one of them; `raftlog.metrics` writes rows as text.
+- `high_watermarks`: what other brokers are asked before a scrape, for the lag of groups.
 - `health`: is the broker ready, and if not, why.
 - `http`: the HTTP protocol, on bytes.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from heapq import nlargest
 
@@ -29,6 +29,16 @@ from raftlog.types import METADATA_GROUP
 TABLE = Table(*SECTIONS, *STORE_SECTIONS)
 
 
+def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
+    """Ask other brokers for what a scrape needs; yields where other tasks may run. The scrape
+    should begin when `on_done` is called."""
+    read: set[int] = set()
+    yield from groups.find_partitions(sources, read)
+    yield from share_groups.find_partitions(sources, read)
+    sources.share_groups.forget_deleted_groups()
+    sources.high_watermarks.ask(read, on_done)
+
+
 def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
     """A scrape's text, in pieces; other tasks may run between two of them."""
     return pieces(TABLE, collect(sources), openmetrics=openmetrics)
@@ -43,6 +53,8 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _requests(sources)
     yield from _throttles(sources)
     yield from _front(sources)
+    yield from _refusals(sources)
+    yield from _certificates(sources)
     yield from _traffic(seen)
     yield from _counts(sources, seen)
     left_out = {**seen.left_out, **seen_groups.left_out, "share_groups": shares.left_out}
@@ -52,7 +64,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     )
     yield from _copies(seen)
     yield from _led(sources, seen)
-    yield from compaction.rows(sources.compactions)
+    yield from compaction.rows(sources.compactions, sources.manager.replicas)
     yield from disk_reads.rows(sources.manager.readers)
     yield from disk_writes.rows(sources.engine.write_back)
     yield from stored_data.rows(sources.scrub(), sources.manager.files.tables)
@@ -60,6 +72,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
         sources.tiering, sources.manager.remote, sources.metadata.image.remote_topics
     )
     yield from groups.rows(seen_groups)
+    yield one("quorate_group_lags_unknown", seen_groups.unknown_lags + shares.unknown_lags)
     yield from share_groups.rows(shares, sources.share_groups.traffic)
     yield from _transactions(sources)
     yield from _consensus(sources)
@@ -148,6 +161,26 @@ def _front(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_dead_letters_total", clients.dead_letters)
     yield one("quorate_dead_letter_errors_total", clients.dead_letter_errors)
     yield one("quorate_dead_letters_waiting", clients.dead_letters_waiting)
+
+
+def _refusals(sources: Sources) -> Iterator[Rows]:
+    clients = sources.clients()
+    refused: list[Row] = [
+        (("limit",), clients.over_limit),
+        (("tls",), clients.failed_handshakes),
+        (("peer",), clients.refused_peers),
+    ]
+    yield Rows("quorate_connections_refused_total", lambda: refused)
+    failed = [((listener,), count) for listener, count in sources.failed_logins().items()]
+    yield Rows("quorate_logins_failed_total", lambda: failed)
+
+
+def _certificates(sources: Sources) -> Iterator[Rows]:
+    ports = list(sources.certificates())
+    own = [((port.listener,), port.own) for port in ports if port.own is not None]
+    yield Rows("quorate_certificate_expiry_timestamp_seconds", lambda: own)
+    trusted = [((port.listener,), port.trusted) for port in ports if port.trusted is not None]
+    yield Rows("quorate_truststore_expiry_timestamp_seconds", lambda: trusted)
 
 
 def _traffic(seen: Survey) -> Iterator[Rows]:
@@ -298,5 +331,9 @@ def _state(sources: Sources) -> Iterator[Rows]:
     facts = sources.facts()
     yield one("quorate_ready", int(readiness(facts).ready))
     yield one("quorate_disk_nearly_full", int(facts.disk_nearly_full))
+    space = sources.manager.disk_space()
+    yield one("quorate_disk_size_bytes", space.total)
+    yield one("quorate_disk_free_bytes", space.free)
+    yield one("quorate_disk_free_min_bytes", space.minimum)
     faults = [((each.place,), each.total) for each in sources.engine.boundary.faults()]
     yield Rows("quorate_contained_exceptions_total", lambda: faults)

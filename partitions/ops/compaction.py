@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 
 from partitions.replicas.compaction import CompactedPartition, Compactions
 from raftlog.metrics.exposition import Rows, Value, one
@@ -12,10 +12,11 @@ PARTITIONS_MAX = 2000
 REASON_MAX = 200
 
 
-def rows(compactions: Compactions) -> Iterator[Rows]:
-    """The metrics of one broker."""
+def rows(compactions: Compactions, running: Container[int]) -> Iterator[Rows]:
+    """The metrics of one broker. `running` has the groups of its replicas: `compactions` knows
+    deleted ones until it looks again."""
     sums = compactions.statistics
-    known = list(compactions.partitions.values())
+    known = [each for group, each in compactions.partitions.items() if group in running]
     failed = [each for each in known if each.failure]
     yield one("quorate_compactions_total", sums.runs)
     yield one("quorate_compactions_failed_total", sums.failures)

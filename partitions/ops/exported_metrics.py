@@ -103,6 +103,32 @@ REQUESTS = Section(
         _THROTTLES,
         Metric("quorate_connections", _G, (), "Open client connections."),
         Metric("quorate_connections_accepted_total", _C, (), "Client connections accepted."),
+        Metric(
+            "quorate_connections_refused_total",
+            _C,
+            ("reason",),
+            "`limit`: clients above max.connections or a similar limit. `tls`: clients whose "
+            "handshake or certificate was refused. `peer`: failed handshakes on the peer port.",
+        ),
+        Metric(
+            "quorate_logins_failed_total",
+            _C,
+            ("listener",),
+            "SASL logins that failed. The audit log has their users and addresses.",
+        ),
+        Metric(
+            "quorate_certificate_expiry_timestamp_seconds",
+            _G,
+            ("listener",),
+            "When the first certificate in the chain of a port with TLS expires, in seconds since "
+            "1970. It changes when renewed files are in use.",
+        ),
+        Metric(
+            "quorate_truststore_expiry_timestamp_seconds",
+            _G,
+            ("listener",),
+            "When the first of the certificates that the port trusts expires.",
+        ),
         Metric("quorate_requests_in_flight", _G, (), "Requests being processed."),
         Metric(
             "quorate_request_budget_used_bytes",
@@ -538,6 +564,14 @@ CLUSTER = Section(
             _G,
             (),
             "1 while writes are refused because the disk is nearly full.",
+        ),
+        Metric("quorate_disk_size_bytes", _G, (), "Size of the file system of log.dirs."),
+        Metric("quorate_disk_free_bytes", _G, (), "Its space that the broker may still use."),
+        Metric(
+            "quorate_disk_free_min_bytes",
+            _G,
+            (),
+            "log.dirs.free.bytes.min: with less free space, writes are refused.",
         ),
         _alias("kafka_controller_kafkacontroller_activecontrollercount", _ACTIVE),
         _alias("kafka_controller_kafkacontroller_activebrokercount", _BROKERS),

@@ -24,9 +24,8 @@ _LAG = Metric(
     _G,
     ("group", *PARTITION),
     "High watermark less committed offset, as in Kafka: offsets without a record count, too. "
-    "No row if the coordinator's broker has no replica "
-    "of the partition, and may be slightly too small if it does not lead the partition: "
-    "`kafka_topic_partition_current_offset` of the leader less the committed offset is exact.",
+    "The partition's leader is asked at each scrape; while no replica answers, the last answer "
+    "counts. A partition in which the group has not committed has no row.",
 )
 _CONSUMER = ("consumergroup", *PARTITION)
 
@@ -68,6 +67,26 @@ GROUPS = Section(
         _MEMBERS,
         _OFFSET,
         _LAG,
+        Metric(
+            "quorate_group_lag_records",
+            _G,
+            ("group",),
+            "The group's lag in all its partitions, also in those without rows. The row without a "
+            "label is the sum of the groups without rows.",
+        ),
+        Metric(
+            "quorate_group_lags_unknown",
+            _G,
+            (),
+            "Partitions of groups, also of share groups, whose lag is missing because none of "
+            "their replicas has answered yet.",
+        ),
+        Metric(
+            "quorate_group_rebalances_total",
+            _C,
+            ("group",),
+            "Rebalances since this broker coordinates the group. Its log has their causes.",
+        ),
         alias("kafka_consumergroup_members", _MEMBERS, ("consumergroup",)),
         alias("kafka_consumergroup_current_offset", _OFFSET, _CONSUMER),
         alias("kafka_consumergroup_lag", _LAG, _CONSUMER),
@@ -99,7 +118,7 @@ SHARE_GROUPS = Section(
             _SHARED,
             "Offsets that are not done, as in Kafka: their records wait, or members have locked "
             "them. Offsets without a record count until a member has read past them. Exported by "
-            "the broker that keeps the group's state, if it has a replica of the partition.",
+            "the broker that keeps the group's state.",
         ),
         Metric(
             "quorate_share_group_locked_records",
@@ -127,7 +146,7 @@ SHARE_GROUPS = Section(
             _C,
             ("group",),
             "Records that members got from this broker, each time that they got them. Only the "
-            f"first {GROUPS_MAX} groups have counters.",
+            f"first {GROUPS_MAX} groups have counters, until they are deleted.",
         ),
         Metric(
             "quorate_share_group_lock_timeouts_total",

@@ -1,4 +1,4 @@
-"""Metrics of groups of all kinds, from this broker's coordinators and high watermarks."""
+"""Metrics of groups of all kinds, from this broker's coordinators."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from heapq import nsmallest
-from itertools import islice
+from itertools import chain
 from typing import NamedTuple
 
+from metadata.cluster.image import Topic
 from partitions.coordinators.groups.coordinator import Coordinator
 from partitions.coordinators.groups.kinds import ASSIGNED_KINDS
 from partitions.coordinators.runtime.coordinator import State
@@ -26,6 +27,9 @@ OFFSETS_MAX = 5000
 """Committed offsets with rows of their own, four each with the aliases."""
 PAUSE_EVERY = 100
 """Groups read before other tasks may run."""
+PAUSE_OFFSETS = 1000
+OTHERS = ""
+"""In `lags`, the groups without rows of their own."""
 
 
 class Position(NamedTuple):
@@ -36,7 +40,7 @@ class Position(NamedTuple):
     partition: int
     offset: int
     lag: int | None
-    """Records behind, by this broker's replica of the partition; None without a replica."""
+    """None if no replica of the partition has told its high watermark."""
 
 
 @dataclass
@@ -52,9 +56,34 @@ class GroupSurvey:
     """Number of groups by state, for each kind of groups whose partitions the broker assigns."""
     members: dict[str, int] = field(default_factory=dict)
     """At most GROUPS_MAX."""
+    rebalances: dict[str, int] = field(default_factory=dict)
+    lags: dict[str, int] = field(default_factory=dict)
+    """The sum of each group with offsets, including those that are not in `positions`."""
+    unknown_lags: int = 0
     positions: list[Position] = field(default_factory=list)
     """At most OFFSETS_MAX; of a group that has more, those in the order of their first commit."""
     left_out: dict[str, int] = field(default_factory=dict)
+
+
+def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
+    """The Raft groups of the partitions with committed offsets; yields where others may run."""
+    places: set[tuple[str, int]] = set()
+    for coordinator in sources.groups.by_state()[State.ACTIVE]:
+        for some in slices(list(coordinator.ids()), PAUSE_EVERY):
+            for group_id in some:
+                places.update(coordinator.offsets(group_id))
+            yield
+    image = sources.metadata.image
+    for part in slices(list(places), PAUSE_OFFSETS):
+        found = [raft_group(image.topic(topic), partition) for topic, partition in part]
+        into.update([group for group in found if group is not None])
+        yield
+
+
+def raft_group(topic: Topic | None, partition: int) -> int | None:
+    """That of a partition, if it exists."""
+    exists = topic is not None and 0 <= partition < len(topic.partitions)
+    return topic.partitions[partition].group if topic is not None and exists else None
 
 
 def survey_groups(sources: Sources, into: GroupSurvey) -> Iterator[None]:
@@ -68,19 +97,42 @@ def survey_groups(sources: Sources, into: GroupSurvey) -> Iterator[None]:
         yield from _count_states(coordinator, into)
         ids = nsmallest(GROUPS_MAX, (g for g in coordinator.ids() if len(g) <= GROUP_ID_MAX))
         first = nsmallest(GROUPS_MAX, [*first, *[(each, coordinator) for each in ids]], _by_name)
-    left_out = 0
-    for number, (group_id, coordinator) in enumerate(first):
-        if number % PAUSE_EVERY == PAUSE_EVERY - 1:
-            yield
+    into.left_out = {"groups": into.groups - len(first), "group_offsets": 0}
+    for group_id, coordinator in first:
         group = coordinator.groups.get(group_id)
         into.members[group_id] = 0 if group is None else group.machine.size
-        offsets = coordinator.offsets(group_id)
-        room = OFFSETS_MAX - len(into.positions)
-        left_out += max(0, len(offsets) - room)
-        for (topic, partition), committed in islice(offsets.items(), room):
-            lag = _lag(sources, topic, partition, committed.offset)
-            into.positions.append(Position(group_id, topic, partition, committed.offset, lag))
-    into.left_out = {"groups": into.groups - len(first), "group_offsets": left_out}
+        into.rebalances[group_id] = 0 if group is None else group.rebalances
+    for number, _ in enumerate(_read_offsets(sources, first, by_state[State.ACTIVE], into)):
+        if number % PAUSE_OFFSETS == 0:
+            yield
+
+
+def _read_offsets(
+    sources: Sources,
+    first: list[tuple[str, Coordinator]],
+    coordinators: list[Coordinator],
+    into: GroupSurvey,
+) -> Iterator[None]:
+    """Yields after each group and each offset. The groups with rows come first, by name."""
+    others = ((g, each) for each in coordinators for g in each.ids() if g not in into.members)
+    for group_id, coordinator in chain(first, others):
+        has_rows = group_id in into.members
+        for (topic, partition), committed in list(coordinator.offsets(group_id).items()):
+            yield
+            group = raft_group(sources.metadata.image.topic(topic), partition)
+            if group is None:
+                continue  # The topic was deleted, and its offsets are about to be.
+            end, offset = sources.high_watermarks.of(group), committed.offset
+            into.unknown_lags += end is None
+            lag = None if end is None or offset < 0 else max(0, end - offset)
+            if lag is not None:
+                name = group_id if has_rows else OTHERS
+                into.lags[name] = into.lags.get(name, 0) + lag
+            if has_rows and len(into.positions) < OFFSETS_MAX:
+                into.positions.append(Position(group_id, topic, partition, offset, lag))
+            else:
+                into.left_out["group_offsets"] += has_rows
+        yield
 
 
 def _count_states(coordinator: Coordinator, into: GroupSurvey) -> Iterator[None]:
@@ -95,12 +147,6 @@ def _by_name(found: tuple[str, Coordinator]) -> str:
     return found[0]
 
 
-def _lag(sources: Sources, topic: str, partition: int, offset: int) -> int | None:
-    about = sources.metadata.image.topic(topic)
-    replica = None if about is None else sources.manager.replica(about.topic_id, partition)
-    return None if replica is None else max(0, replica.high_watermark - offset)
-
-
 def rows(seen: GroupSurvey) -> Iterator[Rows]:
     """The section's rows."""
     states = [((state,), count) for state, count in seen.coordinators.items()]
@@ -109,9 +155,15 @@ def rows(seen: GroupSurvey) -> Iterator[Rows]:
     yield Rows(KAFKA_COUNTS.format(""), lambda: _by_protocol(seen))
     for kind, counts in seen.states.items():
         yield Rows(KAFKA_COUNTS.format(f"{kind}_"), partial(_by_state, counts))
-    yield Rows("quorate_group_members", lambda: (((g,), n) for g, n in seen.members.items()))
+    yield Rows("quorate_group_members", partial(_by_group, seen.members))
+    yield Rows("quorate_group_rebalances_total", partial(_by_group, seen.rebalances))
+    yield Rows("quorate_group_lag_records", partial(_by_group, seen.lags))
     yield _of(seen, "quorate_group_committed_offset", lambda position: position.offset)
     yield _of(seen, "quorate_group_lag", lambda position: position.lag)
+
+
+def _by_group(values: dict[str, int]) -> list[Row]:
+    return [((group,), value) for group, value in values.items()]
 
 
 def _by_protocol(seen: GroupSurvey) -> list[Row]:

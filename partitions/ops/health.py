@@ -23,6 +23,16 @@ class ReadinessFacts(NamedTuple):
     """The engine does nothing although the event loop runs: the process is about to end."""
 
 
+class CertificateExpiry(NamedTuple):
+    """When the certificates of a port end, in seconds since 1970. None: it has no such one."""
+
+    listener: str
+    own: int | None
+    """The first end in its own chain."""
+    trusted: int | None
+    """The first end among those that it trusts."""
+
+
 class Readiness(NamedTuple):
     """Ready if there are no reasons against it."""
 

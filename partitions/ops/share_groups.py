@@ -13,6 +13,7 @@ from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey
 from partitions.coordinators.groups.share.traffic import GroupTraffic, ShareTraffic
 from partitions.coordinators.runtime.coordinator import State
+from partitions.ops.groups import raft_group
 from partitions.ops.sources import Sources
 from raftlog.metrics.exposition import Row, Rows
 
@@ -40,6 +41,17 @@ class ShareSurvey:
     lags: dict[tuple[str, str, str], int] = field(default_factory=dict)
     windows: Places = field(default_factory=dict)
     left_out: int = 0
+    unknown_lags: int = 0
+
+
+def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
+    """The Raft groups of the partitions with states here; yields where other tasks may run."""
+    for coordinator in sources.share_states.by_state()[State.ACTIVE]:
+        topics = sources.metadata.image.topics
+        places = {(key.topic_id, key.partition) for key in coordinator.committed}
+        found = [raft_group(topics.get(topic_id), partition) for topic_id, partition in places]
+        into.update([group for group in found if group is not None])
+        yield
 
 
 def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
@@ -56,10 +68,13 @@ def survey_share_groups(sources: Sources, into: ShareSurvey) -> Iterator[None]:
         total += len(done)
         first = nsmallest(PLACES_MAX, [*first, *done])
     for key, offset in first:
-        replica = sources.manager.replica(key.topic_id, key.partition)
-        if replica is not None:
-            place = key.group_id, replica.topic, str(key.partition)
-            into.lags[place] = max(0, replica.high_watermark - offset)
+        topic = sources.metadata.image.topics.get(key.topic_id)
+        if topic is None or (group := raft_group(topic, key.partition)) is None:
+            continue
+        if (end := sources.high_watermarks.of(group)) is None:
+            into.unknown_lags += 1
+        else:
+            into.lags[key.group_id, topic.name, str(key.partition)] = max(0, end - offset)
     yield
     into.left_out = total - len(first) + max(0, len(sources.share_groups) - PLACES_MAX)
     yield from _survey_led(sources, into)

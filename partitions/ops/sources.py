@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -12,7 +12,8 @@ from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
-from partitions.ops.health import ReadinessFacts
+from partitions.ops.health import CertificateExpiry, ReadinessFacts
+from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.requests import RequestCounters
 from partitions.ops.stored_data import ScrubStatistics
 from partitions.replicas.compaction import Compactions
@@ -41,6 +42,9 @@ class ConnectionStatistics(NamedTuple):
 
     connections: int
     accepted: int
+    over_limit: int
+    failed_handshakes: int
+    refused_peers: int
     in_flight: int
     requests_bytes: int
     waiting: int
@@ -79,6 +83,10 @@ class Sources:
     throttles: Callable[[], Iterable[Throttle]]
     """The clients that are over their quotas."""
     redundancy: Redundancy
+    high_watermarks: HighWatermarks
+    failed_logins: Callable[[], Mapping[str, int]]
+    """For each listener with logins."""
+    certificates: Callable[[], Iterable[CertificateExpiry]]
     properties: Properties | None = None
     """Of the broker's directory."""
     store: Callable[[], Member | None] = lambda: None

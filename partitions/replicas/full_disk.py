@@ -13,6 +13,7 @@ is subtracted, so that a fast producer cannot exceed the limit unnoticed.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 import structlog
 
@@ -26,6 +27,15 @@ CHECK_US = 1_000_000
 CHECK_BYTES = 32 * 1024 * 1024
 _CLEARLY_MORE = 8
 """Writes are accepted again at the minimum plus this part of it (hysteresis)."""
+
+
+class DiskSpace(NamedTuple):
+    """The file system of a data directory, in bytes."""
+
+    total: int
+    free: int
+    minimum: int
+    """With less free space, writes of clients are refused."""
 
 
 class DiskGuard:
@@ -71,6 +81,10 @@ class DiskGuard:
         """Change the minimum."""
         self._free_bytes_min = free_bytes_min
         self.check()
+
+    def space(self) -> DiskSpace:
+        """Raises OSError if the file system cannot be read."""
+        return DiskSpace(self._fs.total_bytes(), self._fs.free_bytes(), self._free_bytes_min)
 
     def take(self, size: int) -> None:
         """Account for a client's write of `size` bytes; raises KAFKA_STORAGE_ERROR if it must be

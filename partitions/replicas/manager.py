@@ -33,7 +33,7 @@ from partitions.replicas.creation import (
 )
 from partitions.replicas.directories import orphans, sync_files
 from partitions.replicas.disk_usage import disk_usage, segments_bytes
-from partitions.replicas.full_disk import DiskGuard
+from partitions.replicas.full_disk import DiskGuard, DiskSpace
 from partitions.replicas.interface import DiskUsage
 from partitions.replicas.min_insync import InsyncGate, with_reachable_minimum
 from partitions.replicas.offline import OfflineReplica, report
@@ -187,6 +187,10 @@ class ReplicaManager:
     def disk_usage(self) -> DiskUsage:
         """The disk usage here. Raises OSError if the file system cannot be read."""
         return disk_usage(self._fs, self.replicas.values(), self.offline.values())
+
+    def disk_space(self) -> DiskSpace:
+        """Raises OSError if the file system cannot be read."""
+        return self._guard.space()
 
     @property
     def offline_version(self) -> int:

@@ -44,6 +44,8 @@ class AuditLog:
     def __init__(self, reactor: Reactor) -> None:
         self._refusals = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _REFUSALS)
         self._logins = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _LOGINS)
+        self.failed_logins: Counter[str] = Counter()
+        """By listener, including those without a line."""
 
     def refused(self, caller: Caller, operation: Operation, resource: Resource) -> None:
         """An authorizer has refused a request, or a part of it."""
@@ -60,6 +62,7 @@ class AuditLog:
     ) -> None:
         """A client could not log in. `user` is what it claims to be, or empty; `reason` is a
         sentence for the operator, without the client's secrets."""
+        self.failed_logins[listener] += 1
         if self._logins.may(peer.rpartition(":")[0]):
             log.warning(
                 "login failed",

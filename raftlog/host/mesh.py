@@ -198,6 +198,8 @@ class Mesh:
         self._diallers: dict[int, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
         self._newcomers = Newcomers(HANDSHAKES_MAX)
+        self.refused = 0
+        """Accepted connections whose handshake has failed."""
         self._logged_reasons: dict[int, str] = {}
         """The last logged reason for each dialled node, so that a repeated one is logged once."""
         self._breaks_since: dict[int, float] = {}
@@ -452,6 +454,7 @@ class Mesh:
 
     def _log_refusal(self, node: int | None, peer: str, reason: str) -> None:
         if node is None:
+            self.refused += 1
             self._lines.warning("peer refused", peer=peer, reason=reason)
         elif node == ANYBODY:
             text = f"{reason}. Is this the peer listener of a running broker?"

@@ -36,7 +36,7 @@ _MODERN: Final = (
 """The cipher suites of TLS 1.3."""
 _NEVER: Final = ":!aNULL:!eNULL"
 """Suites without authentication or encryption."""
-_FIRST_CERTIFICATE: Final = re.compile(
+_CERTIFICATE: Final = re.compile(
     r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL
 )
 
@@ -68,6 +68,16 @@ class TlsOptions:
     cipher_suites: Sequence[str] = ()
 
 
+class Expiry(NamedTuple):
+    """When the certificates of a port end. None: it has none of this kind."""
+
+    listener: str
+    own: datetime | None
+    """The first end in its own chain."""
+    trusted: datetime | None
+    """The first end among the trusted certificates."""
+
+
 class _Material(NamedTuple):
     """Texts in PEM format."""
 
@@ -97,9 +107,10 @@ class TlsContext:
         self._material = self._read()
         self._problem = ""
         """Why the files cannot be used since they have changed."""
-        self._renew_on: datetime | None = None
-        """When to log that the certificate expires; None: this has been logged."""
         self.current = self._make(self._material)
+        self.expiry = self._expiry()
+        """Of the certificates in use."""
+        self._has_warned = False
         self._check_expiry()
 
     def refresh(self) -> None:
@@ -111,6 +122,7 @@ class TlsContext:
                 self._check_expiry()
                 return
             self.current, self._material = self._make(material), material
+            self.expiry, self._has_warned = self._expiry(), False
             self._check_expiry()
         except Misconfigured as error:
             if str(error) != self._problem:
@@ -172,7 +184,7 @@ class TlsContext:
 
     def _load_own(self, context: ssl.SSLContext, own: str) -> None:
         name = " and ".join([each.name for each in self._options.own])
-        certificate = _FIRST_CERTIFICATE.search(own)
+        certificate = _CERTIFICATE.search(own)
         if "PRIVATE KEY-----" not in own or certificate is None:
             self._refuse(name, "it needs a private key and its certificate, both in PEM format")
         with _as_file(own) as chain, _as_file(own) as key:
@@ -182,16 +194,20 @@ class TlsContext:
             except OSError as error:
                 self._refuse(name, _problem(own, self._options, error))
         try:
-            expires = parse_certificate(ssl.PEM_cert_to_DER_cert(certificate[0])).expires
+            parse_certificate(ssl.PEM_cert_to_DER_cert(certificate[0]))
         except ValueError:
             self._refuse(name, "its certificate is unreadable")
-        if self._server:
-            self._renew_on = expires - EXPIRES_SOON
+
+    def _expiry(self) -> Expiry:
+        own, trusted = self._material
+        return Expiry(self._listener, _first_end(own), _first_end(trusted))
 
     def _check_expiry(self) -> None:
-        if self._renew_on is not None and self._renew_on < datetime.now(UTC):
-            expires = self._renew_on + EXPIRES_SOON
-            self._renew_on = None
+        expires = self.expiry.own
+        if not self._server or self._has_warned or expires is None:
+            return
+        if expires - EXPIRES_SOON < datetime.now(UTC):
+            self._has_warned = True
             log.warning(
                 "the certificate expires soon, or has expired",
                 listener=self._listener,
@@ -240,6 +256,14 @@ def openssl_name(suite: str) -> str:
     cipher = re.sub(r"AES_(\d+)", r"AES\1", cipher).replace("_CBC", "")
     cipher = cipher.replace("POLY1305_SHA256", "POLY1305")
     return (cipher if exchange == "RSA" else f"{exchange}_{cipher}").replace("_", "-")
+
+
+def _first_end(pem: str) -> datetime | None:
+    ends = []
+    for certificate in _CERTIFICATE.findall(pem):
+        with suppress(ValueError):  # OpenSSL has accepted it, so it must not stop a start.
+            ends.append(parse_certificate(ssl.PEM_cert_to_DER_cert(certificate)).expires)
+    return min(ends, default=None)
 
 
 def _problem(own: str, options: TlsOptions, error: OSError) -> str:

@@ -135,6 +135,7 @@ def join(
         group_instance_id=instance,
         client_id=client_id,
         client_host=client_host,
+        reason=request.reason or "",
         session_timeout_ms=request.session_timeout,
         rebalance_timeout_ms=request.session_timeout if rebalance_ms < 0 else rebalance_ms,
         protocol_type=request.protocol_type,
@@ -251,7 +252,7 @@ def leave(
     if context.api_version < MEMBERS_VERSION:
         (error,) = group.leave([LeaveRequest(request.member_id)])
         return leave_group.LeaveGroupResponse(error_code=error.value)
-    asks = [LeaveRequest(m.member_id, m.group_instance_id) for m in request.members]
+    asks = [LeaveRequest(m.member_id, m.group_instance_id, m.reason or "") for m in request.members]
     errors = group.leave(asks)
     return leave_group.LeaveGroupResponse(
         members=[

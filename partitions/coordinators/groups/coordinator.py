@@ -24,6 +24,7 @@ from partitions.coordinators.groups.offsets import (
     TopicPartition,
     expired,
 )
+from partitions.coordinators.groups.rebalances import RebalanceLog
 from partitions.coordinators.groups.records import (
     CommittedOffset,
     GroupKey,
@@ -81,6 +82,7 @@ class Coordinator(PartitionCoordinator):
         self.knows_topics = False
         """Has `know_topics` been called?"""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
+        self.rebalance_log = RebalanceLog(reactor)
         self.groups: dict[str, Group] = {}
         """The table, which only `changed` changes."""
         self._unrecorded: set[str] = set()

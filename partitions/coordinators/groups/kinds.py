@@ -41,6 +41,7 @@ from partitions.coordinators.groups.classic.messages import (
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.offsets import CommittedGroup, Committer, TopicPartition
+from partitions.coordinators.groups.rebalances import Cause, Rebalance, RebalanceLog
 from partitions.coordinators.groups.records import (
     GroupKey,
     GroupValue,
@@ -70,6 +71,7 @@ class Host(Protocol):
     reactor: Reactor
     settings: Callable[[], CoordinatorSettings]
     name_of: classic_members.TopicName
+    rebalance_log: RebalanceLog
 
     def get(self, group_id: str, kind: type[G]) -> G | None:
         """The group, if there is one of this kind."""
@@ -112,6 +114,9 @@ class Machine(Protocol):
     def tick(self, now_us: int) -> None:
         """Handle expired deadlines."""
 
+    def take_rebalance(self) -> Rebalance | None:
+        """The rebalance that has begun since the last call."""
+
 
 class Group(ABC):
     """A group of any kind. Unless the kind says otherwise, it has no members of the classic
@@ -127,6 +132,7 @@ class Group(ABC):
     def __init__(self, host: Host) -> None:
         self._host = host
         self._now_us = host.reactor.now_us
+        self.rebalances = 0
 
     @property
     @abstractmethod
@@ -149,7 +155,14 @@ class Group(ABC):
 
     def settle(self) -> None:
         """Carry out the effects of calls to the state machine."""
+        self._log_rebalance()
         self._host.changed(self)
+
+    def _log_rebalance(self) -> None:
+        machine = self.machine
+        if (begun := machine.take_rebalance()) is not None:
+            self.rebalances += 1
+            self._host.rebalance_log.write(machine.group_id, self.name, machine.size, begun)
 
     def tick(self, passed_us: int) -> None:
         """Deadlines until this time have passed."""
@@ -408,6 +421,7 @@ class Assigned(Group, Generic[R, A]):
         return group
 
     def settle(self) -> None:
+        self._log_rebalance()
         self._host.changed(self, self._now_us() + RETRY_US if self.machine.has_changes else None)
 
     def tick(self, passed_us: int) -> None:
@@ -472,13 +486,15 @@ class Consumer(Assigned[Heartbeat, HeartbeatAnswer]):
         generation = None
         if self.machine.has_lost_members and self.machine.settings.may_downgrade:
             generation = classic_members.downgrade(self.machine, self._host.name_of)
+        why = Rebalance(Cause.CONVERTED)
         if generation is not None:
+            why = self.machine.take_rebalance() or why
             self.machine.erase()
         super().write(done)
         if generation is not None:
             successor = Classic(self._host, self.machine.group_id, generation)
             self._host.submit([successor.record(generation)])
-            successor.machine.rebalance(self._now_us())
+            successor.machine.rebalance(self._now_us(), why)
             successor.settle()
 
     def join(

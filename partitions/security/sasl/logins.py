@@ -86,6 +86,11 @@ class Logins:
         self.run_blocking: Callable[[Blocking, Done], None] = _not_started
         """Runs a check in a thread, and calls back with its result; set by the host."""
 
+    @property
+    def listeners(self) -> list[str]:
+        """The names of those whose clients have to log in."""
+        return list(self._listeners)
+
     def key_sets(self) -> list[Keys]:
         """The keys that the host has to fetch."""
         mechanisms = [m for rules in self._listeners.values() for m in rules.mechanisms.values()]

@@ -73,6 +73,8 @@ class Connections:
         self._seen: dict[WatchedConnection, _Seen] = {}
         self._present = 0
         self._opened = 0
+        self.over_limit = self.failed_handshakes = 0
+        """Connections that were refused: for a `refusal`, and by TLS."""
         self._awaited: set[WatchedConnection] = set()
         """Connections that a shutdown waits for."""
         self._on_answered: Callable[[], None] = lambda: None

@@ -283,6 +283,7 @@ class Listener:
             address = peer.rpartition(":")[0]
             refusal = self._shared.connections.refusal(address)
             if refusal is not None:
+                self._shared.connections.over_limit += 1
                 complaints.warning("too many connections", peer=peer, limit=refusal)
                 sock.close()
                 continue
@@ -333,6 +334,7 @@ class Listener:
         try:
             return await tls.secure(sock)
         except PeerFault as error:
+            self._shared.connections.failed_handshakes += 1
             self._shared.complaints.warning(
                 "closing connection", peer=peer, listener=self._name, reason=str(error)
             )

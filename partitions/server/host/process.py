@@ -7,7 +7,7 @@ import os
 import signal
 import socket
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -175,7 +175,7 @@ class _Process:
         stalls = StallDetector(broker.engine.reactor, room, broker.sessions.response_budget)
         counters = RequestCounters()
         shared = Shared(room, Pump(reactor), connections, stalls, lines)
-        sources = _sources(broker, counters, room, connections)
+        sources = _sources(broker, counters, partial(_front, broker, room, connections, mesh))
         listeners = [
             Listener(
                 name, sock, broker.sessions, limits, shared, counters, self._tls.clients.get(name)
@@ -237,6 +237,7 @@ class _Process:
         )
         gc.set_threshold(20_000, 20, 50)  # nearly all objects of a recovery stay
         broker = Broker(self._settings, self._properties, host)
+        broker.certificates = self._tls.expiries
         mesh.events, compactor.boundary = broker, broker.engine.boundary
         LeadershipLog(broker.engine.reactor, broker.me.node, broker.metadata, broker.leader_notices)
         host.peers_changed(broker.peers.known)
@@ -344,11 +345,10 @@ def _tune_interpreter() -> None:
 
 
 def _sources(
-    broker: Broker, counters: RequestCounters, room: RequestBudget, connections: Connections
+    broker: Broker, counters: RequestCounters, front: Callable[[], ConnectionStatistics]
 ) -> Sources:
     watch = LoopWatch()
     broker.when_ready(watch.start)
-    front = partial(_front, broker, room, connections)
     return sources_of(broker, counters, front, watch.statistics)
 
 
@@ -360,6 +360,8 @@ def _admin_port(
     boundary: Boundary,
 ) -> AdminPort:
     async def respond(request: Request) -> Answer:
+        if request.path == "/metrics":
+            await _ask_before_scrape(sources)
         if request.path != stopping.PATH:
             return answer(sources, request)
         send, receive = trio.open_memory_channel[Answer](1)
@@ -368,6 +370,15 @@ def _admin_port(
         return await receive.receive()
 
     return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)
+
+
+async def _ask_before_scrape(sources: Sources) -> None:
+    from partitions.ops.collector import prepare  # Not every broker is scraped.
+
+    answered = trio.Event()
+    for _ in prepare(sources, answered.set):
+        await trio.lowlevel.checkpoint()
+    await answered.wait()
 
 
 def _descriptor_needs(broker: Broker) -> tuple[int, int, bool]:
@@ -469,12 +480,17 @@ async def _listen(settings: BrokerSettings, notifier: Notifier) -> _Sockets:
     )
 
 
-def _front(broker: Broker, room: RequestBudget, connections: Connections) -> ConnectionStatistics:
+def _front(
+    broker: Broker, room: RequestBudget, connections: Connections, mesh: Mesh
+) -> ConnectionStatistics:
     requests, responses = room.statistics(), broker.sessions.response_budget
     services = broker.services
     return ConnectionStatistics(
         connections=connections.present,
         accepted=connections.accepted,
+        over_limit=connections.over_limit,
+        failed_handshakes=connections.failed_handshakes,
+        refused_peers=mesh.refused,
         in_flight=connections.in_flight(),
         requests_bytes=requests.granted_bytes + requests.unanswered_bytes,
         waiting=requests.waiting,

@@ -8,12 +8,14 @@ from __future__ import annotations
 import socket
 import ssl
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Any, Final, NoReturn
 
 from metadata.input.certificates import read_pem
 from metadata.settings import BrokerSettings
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import cipher_suites, client_auth
+from partitions.ops.health import CertificateExpiry
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.security.certificates import PrincipalRules
 from raftlog.errors import PeerFault
@@ -47,10 +49,21 @@ class BrokerTls:
 
     async def follow_files(self) -> NoReturn:
         """Read the files again until cancelled."""
+        await follow_files(self._contexts())
+
+    def expiries(self) -> list[CertificateExpiry]:
+        """When the certificates that are in use end, once for each port with TLS."""
+        by_port = {each.expiry.listener: each.expiry for each in self._contexts()}
+        return [
+            CertificateExpiry(name, _seconds(own), _seconds(trusted))
+            for name, own, trusted in by_port.values()
+        ]
+
+    def _contexts(self) -> list[TlsContext]:
         contexts = [each.context for each in self.clients.values()]
         if self.peers is not None:
-            contexts += [self.peers.accepting, self.peers.dialling]
-        await follow_files([*contexts, self.admin, self.etcd, self.store])
+            contexts += [self.peers.dialling, self.peers.accepting]
+        return [*contexts, *filter(None, (self.admin, self.etcd, self.store))]
 
 
 class ClientTls:
@@ -102,6 +115,10 @@ class PeersTls:
     def check(self, session: TlsSession, node: int) -> None:
         """Raises PeerFault unless the certificate names this node id."""
         check_node(session, node)
+
+
+def _seconds(time: datetime | None) -> int | None:
+    return None if time is None else int(time.timestamp())
 
 
 def _options(settings: BrokerSettings, listener: str) -> TlsOptions:

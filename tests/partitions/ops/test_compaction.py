@@ -6,14 +6,28 @@ from partitions.ops.collector import TABLE
 from partitions.ops.compaction import rows
 from partitions.storage.compaction.job import Failure
 from raftlog.metrics.exposition import pieces
-from tests.partitions.ops.strict import parse
+from tests.partitions.ops.strict import Family, parse
 from tests.partitions.replicas.test_compaction import Rig
+
+
+def told(rig: Rig, running) -> dict[str, Family]:
+    text = b"".join(pieces(TABLE, rows(rig.compactions, running), openmetrics=False))
+    return parse(text.decode())
+
+
+def test_the_rows_of_a_partition_end_with_its_replica() -> None:
+    rig = Rig(900, 0)
+    rig.end(Failure("the disk is full", False))
+    families = told(rig, ())
+    assert not families["quorate_partition_uncleanable"].samples
+    assert not families["quorate_partition_dirty_ratio"].samples
+    assert families["quorate_partitions_uncleanable"].value() == 0
 
 
 def test_a_partition_that_cannot_be_compacted_has_a_row_with_the_reason() -> None:
     rig = Rig(900, 0)
     rig.end(Failure("the disk is full", False))
-    families = parse(b"".join(pieces(TABLE, rows(rig.compactions), openmetrics=False)).decode())
+    families = told(rig, rig.compactions.partitions)
     where = {"topic": "t", "partition": "0"}
     uncleanable = families["quorate_partition_uncleanable"]
     assert uncleanable.value(**where, reason="the disk is full") == 1
@@ -25,7 +39,7 @@ def test_a_partition_that_cannot_be_compacted_has_a_row_with_the_reason() -> Non
 
 def test_a_scrape_that_shows_a_request_as_done_shows_its_result() -> None:
     """A compaction may end between two families."""
-    names = [family.name for family in rows(Rig(900, 0).compactions)]
+    names = [family.name for family in rows(Rig(900, 0).compactions, ())]
     request = names.index("quorate_partition_compaction_request_timestamp_seconds")
     assert request < names.index("quorate_partition_dirty_ratio")
     assert request < names.index("quorate_partition_compacted_timestamp_seconds")

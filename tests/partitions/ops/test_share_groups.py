@@ -7,11 +7,13 @@ from typing import Any
 
 import pytest
 
+from partitions import wire
 from partitions.coordinators.groups.share import traffic
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
 from partitions.ops import groups, share_groups
 from raftlog.metrics.exposition import Row, Rows
 from tests.partitions.api.fakes import FakeServices
+from tests.partitions.api.groupkit import go_on
 from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing
 
 PLACE = (GROUP, "t", "0")
@@ -23,7 +25,9 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
         groups=services.groups,
         share_states=services.share_states,
         share_groups=services.share_groups,
-        manager=services,
+        high_watermarks=SimpleNamespace(
+            of={each.group: each.high_watermark for each in services.replicas.values()}.get
+        ),
         metadata=SimpleNamespace(image=services.image()),
     )
     seen, shares = groups.GroupSurvey(), share_groups.ShareSurvey()
@@ -113,3 +117,27 @@ def test_groups_are_counted_by_protocol_and_state() -> None:
     assert found[counts("")] == [((protocol,), number) for protocol, number in numbers.items()]
     assert found[counts("share_")] == [(("Empty",), 1), (("Stable",), 1)]
     assert found[counts("consumer_")] == []
+
+
+def test_the_counters_of_a_group_end_when_it_is_deleted_and_their_sum_stays() -> None:
+    services, _ = sharing()
+    member = Member(services, "a", 1)
+    member.fetch()
+    member.fetch((0, 3, AcknowledgeType.ACCEPT), wait=0)
+    member.client.session.close()
+    heartbeat(services, GROUP, "any", -1)
+
+    def deliveries() -> list[Row]:
+        go_on(services)
+        services.share_groups.forget_deleted_groups()
+        return told(services)["quorate_share_group_deliveries_total"]
+
+    assert deliveries() == [((GROUP,), 10)], "it is only empty"
+    admin = Member(services, "admin", 2)
+    admin.client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=[GROUP]))
+    assert admin.receive().results[0].error_code == 0
+    assert deliveries() == []
+    found = told(services)
+    assert not [name for name, rows in found.items() if any(GROUP in row[0] for row in rows)]
+    of_all = found["kafka_server_sharegroupmetrics_recordacknowledgements_total"]
+    assert of_all[0] == (("Accept",), 4)

@@ -51,6 +51,7 @@ def test_a_flood_of_refusals_is_counted(reactor: ManualReactor) -> None:
             audit.refused(caller("eve"), Operation.READ, topic_resource(str(number)))
             audit.login_failed(f"10.0.0.9:{number}", "SASL", "PLAIN", f"user{number}", "denied")
         assert len(lines) == 2 * CAUSE_LINES_MAX
+        assert audit.failed_logins == {"SASL": flood}
         audit.refused(caller("bob"), Operation.READ, topic_resource("t"))
         assert lines[-1]["principal"] == "User:bob", "others still get their lines"
         reactor.advance(WINDOW_US)

@@ -8,15 +8,17 @@ from partitions import wire
 from partitions.broker.operations import facts_of, sources_of
 from partitions.client import Coordinator, TopicPartition, offsets
 from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.ops import groups
+from partitions.ops import groups, high_watermarks
 from partitions.ops import sources as looking
-from partitions.ops.collector import scrape
+from partitions.ops.collector import prepare, scrape
 from partitions.ops.exported_metrics import METRICS
 from partitions.ops.health import readiness
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
+from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
+from tests.partitions.kit import batch_of
 from tests.partitions.ops.strict import Family, parse
 from tests.partitions.sim.test_offline import BATCHES, SECOND_US, TOPIC, leader_of, started
 
@@ -41,6 +43,8 @@ def test_every_metric_is_told_and_figures_are_those_of_the_log() -> None:
     assert families["quorate_partition_leader"].value(**where) == 1
     assert families["kafka_topic_partition_in_sync_replica"].value(**where) == 3
     assert families["quorate_cluster_partitions"].value() == 2
+    assert families["quorate_disk_free_bytes"].value() == leader.disk.free_bytes()
+    assert families["quorate_disk_size_bytes"].value() == leader.disk.total_bytes()
     assert readiness(facts_of(leader.broker)).ready
 
 
@@ -154,8 +158,50 @@ def test_groups_are_told_by_their_coordinator_with_members_offsets_and_lag(
     families = told(coordinator)
     assert len(families["quorate_group_lag"].samples) == 1
     assert families["quorate_metrics_rows_left_out"].value(of="group_offsets") == 1
+    assert families["quorate_group_lag_records"].value(group="g") == BATCHES - 10
+    assert families["quorate_group_rebalances_total"].value(group="g") == 1
     monkeypatch.setattr(groups, "GROUP_ID_MAX", 0)
     families = told(coordinator)
     assert not families["quorate_group_members"].samples
     assert families["quorate_metrics_rows_left_out"].value(of="groups") == 1
+    assert families["quorate_group_lag_records"].value() == BATCHES - 10
     assert families["quorate_groups"].value() == 1
+
+
+def scraped(cluster: SimCluster, broker: SimBroker) -> dict[str, Family]:
+    """As the admin port does it: other brokers are asked first."""
+    answered: list[bool] = []
+    list(prepare(sources(broker), lambda: answered.append(True)))
+    cluster.reactor.run_until(cluster.reactor.now_us() + high_watermarks.ASK_US + 1)
+    assert answered == [True]
+    return told(broker)
+
+
+def test_lag_is_known_whichever_brokers_hold_the_partitions_and_ends_with_the_topic(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(high_watermarks, "CALL_PARTITIONS", 1)
+    cluster, client = started(7, **{"offsets.topic.num.partitions": "1"})
+
+    async def work() -> None:
+        await client.create_topic("spread", 6, 1, {"min.insync.replicas": "1"})
+        for number in range(6):
+            await client.produce("spread", number, batch_of(*[b"x"] * (number + 2)))
+        await offsets.commit(client, "g", {TopicPartition("spread", n): 1 for n in range(6)})
+
+    def lags() -> list[float]:
+        family = scraped(cluster, coordinator)["quorate_group_lag"]
+        return [family.value(group="g", topic="spread", partition=str(n)) for n in range(6)]
+
+    cluster.run(work())
+    coordinator = cluster.leader(CONSUMER_OFFSETS, 0)
+    assert told(coordinator)["quorate_group_lags_unknown"].value() == 4
+    assert lags() == [1, 2, 3, 4, 5, 6]
+    assert told(coordinator)["quorate_group_lags_unknown"].value() == 0
+    cluster.cut_off(next(n for n, each in cluster.brokers.items() if each is not coordinator))
+    assert lags() == [1, 2, 3, 4, 5, 6], "the calls time out"
+    cluster.heal()
+    cluster.run(client.delete_topic("spread"))
+    for broker in cluster.running():
+        scraped(cluster, broker)
+        assert b'"spread"' not in b"".join(scrape(sources(broker), openmetrics=False))

@@ -190,6 +190,7 @@ async def test_strangers_cannot_fill_the_log() -> None:
                 await end_of(stream)
         await works(peer)
         assert len(peer.lines("peer refused")) == ADDRESS_LINES_MAX
+        assert peer.mesh.refused == ADDRESS_LINES_MAX + 10
 
 
 async def test_strangers_without_a_hello_are_bounded_in_number(

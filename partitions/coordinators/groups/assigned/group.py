@@ -40,6 +40,7 @@ from partitions.coordinators.groups.assigned.requests import (
     Topics,
 )
 from partitions.coordinators.groups.assigned.subscribed_topics import SubscribedTopics
+from partitions.coordinators.groups.rebalances import Cause, Rebalance
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import Change
 from partitions.errors import ErrorCode, KafkaError
@@ -91,6 +92,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._resubscribed = False
         """Have members come, left, or changed their topics or the assignor since the look-up?"""
         self._unwritten: dict[ConsumerKey, None] = {}
+        self._why: Rebalance | None = None
+        """The member that calls for a new epoch, until that begins."""
+        self._begun: Rebalance | None = None
 
     # --- hooks
 
@@ -226,6 +230,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     ) -> Member[S]:
         """Carry out an accepted request: lead the member towards its target assignment. `member` is
         None if it is new; one with another id is replaced."""
+        cause = Cause.JOINED if member is None else Cause.SUBSCRIPTION
         if member is None:
             member = self._add(member_id)
         elif member.member_id != member_id or member.position.epoch == LEAVES_FOR_NOW:
@@ -234,6 +239,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._set_subscription(member, subscription)
         if former is not None and former != self.assignor:
             self._resubscribed = True
+        self._why = Rebalance(cause, member_id, subscription) if self._resubscribed else None
         self.update_epoch(topics)
         self._update_targets()
         self._reconcile(now_us, member, owned)
@@ -292,11 +298,23 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     def begin(self) -> None:
         """The group exists from now on, without members."""
         self._begin_epoch(0)
+        self._begun = None
 
-    def _begin_epoch(self, topics_hash: int) -> None:
-        """Changes share an epoch until its target assignment is computed."""
+    def _begin_epoch(self, topics_hash: int, cause: Cause = Cause.TOPICS) -> None:
+        """Changes share an epoch until its target assignment is computed, and count as one
+        rebalance. An empty group may have waited long for that, so its first member begins another.
+        `cause` counts if no member is the reason."""
+        why, self._why = self._why or Rebalance(cause), None
+        is_first = why.cause is Cause.JOINED and len(self.members) == 1
+        if self._epoch.epoch <= self._target_epoch or is_first:
+            self._begun = why
         self._epoch = GroupEpoch(max(self._epoch.epoch, self._target_epoch + 1), topics_hash)
         self._change(self.layout.group)
+
+    def take_rebalance(self) -> Rebalance | None:
+        """The rebalance that has begun since the last call."""
+        begun, self._begun = self._begun, None
+        return begun
 
     def _update_targets(self) -> None:
         found = None if self._target_epoch == self._epoch.epoch else self.assign()
@@ -340,7 +358,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             position = member.position._replace(epoch=LEAVES_FOR_NOW, revoked=NOTHING)
             self._set_position(now_us, member, position)
         else:
-            self.remove(member)
+            self.remove(member, Cause.LEFT)
         return member.member_id
 
     def tick(self, now_us: int) -> None:
@@ -349,7 +367,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         if self.deadline is None or now_us < self.deadline:
             return
         for member in [each for each in self.members.values() if each.deadline_us <= now_us]:
-            self.remove(member)
+            is_silent = member.session_end_us <= now_us
+            self.remove(member, Cause.SESSION_EXPIRED if is_silent else Cause.NOT_REVOKED)
         self.deadline = min([each.deadline_us for each in self.members.values()], default=None)
 
     # --- offsets
@@ -409,8 +428,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     def erase(self) -> None:
         """Delete all records. A member may still join."""
         for member in list(self.members.values()):
-            self.remove(member)
-        self._epoch, self._target_epoch = GroupEpoch(), 0
+            self.remove(member, Cause.LEFT)
+        self._epoch, self._target_epoch, self._begun = GroupEpoch(), 0, None
         for kind in (self.layout.group, self.layout.target_epoch, *self.outer_records):
             self._change(kind)
         self.on_erased()
@@ -479,11 +498,12 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._resubscribed = True
         return member
 
-    def remove(self, member: Member[S]) -> None:
+    def remove(self, member: Member[S], cause: Cause, client_reason: str = "") -> None:
         """The others share its partitions from the next epoch on."""
         self._drop(member)
         self._set_pattern(member.subscription.pattern, "")
         self._resubscribed = True
+        self._why = Rebalance(cause, member.member_id, member.subscription, client_reason)
         self._begin_epoch(self._epoch.topics_hash)
 
     def _drop(self, member: Member[S]) -> None:

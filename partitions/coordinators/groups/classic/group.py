@@ -20,7 +20,8 @@ from partitions.coordinators.groups.classic.messages import (
     SyncRequest,
     Ticket,
 )
-from partitions.coordinators.groups.classic.rebalance import Phases, join_replacing
+from partitions.coordinators.groups.classic.rebalance import Phases, because, join_replacing
+from partitions.coordinators.groups.rebalances import Cause, Rebalance
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
 
@@ -200,7 +201,7 @@ class ClassicGroup:
         phases.wait_join(now_us, member, ticket)
         if self.state is GroupState.PREPARING_REBALANCE:
             phases.member_came()
-        phases.changed(now_us)
+        phases.changed(now_us, because(Cause.JOINED, member, request.reason))
 
     def _join_again(self, now_us: int, ticket: Ticket, request: JoinRequest) -> None:
         """A member without changes gets the same answer again: the first may have been lost. In a
@@ -215,9 +216,10 @@ class ClassicGroup:
             phases.alive(now_us, member)
             phases.waiting.effects.append(phases.generation_for(member, ticket))
             return
+        cause = Cause.JOINED_AGAIN if request.protocols == member.protocols else Cause.METADATA
         phases.members.update(member, request)
         phases.wait_join(now_us, member, ticket)
-        phases.changed(now_us)
+        phases.changed(now_us, because(cause, member, request.reason))
 
     def _answer_join(self, ticket: Ticket, error: ErrorCode, member_id: str) -> None:
         self._phases.waiting.effects.append(JoinAnswer(ticket, error, member_id))
@@ -276,15 +278,16 @@ class ClassicGroup:
     def leave(self, now_us: int, requests: Sequence[LeaveRequest]) -> list[ErrorCode]:
         """Members leave, one error code each in the order of `requests`; at most one rebalance."""
         phases = self._phases
-        members, pending = len(phases.members), len(phases.pending)
-        errors = [self._leave_one(request) for request in requests]
-        if len(phases.members) < members:
-            phases.changed(now_us)
+        pending = len(phases.pending)
+        left: list[Rebalance] = []
+        errors = [self._leave_one(request, left) for request in requests]
+        if left:
+            phases.changed(now_us, left[0])
         elif len(phases.pending) < pending:
             phases.complete_if_joined(now_us)
         return errors
 
-    def _leave_one(self, request: LeaveRequest) -> ErrorCode:
+    def _leave_one(self, request: LeaveRequest, left: list[Rebalance]) -> ErrorCode:
         phases = self._phases
         if phases.pending.pop(request.member_id, None) is not None:
             return ErrorCode.NONE
@@ -296,6 +299,7 @@ class ClassicGroup:
         if isinstance(member, ErrorCode):
             return member
         phases.remove(member)
+        left.append(because(Cause.LEFT, member, request.reason))
         return ErrorCode.NONE
 
     def check_commit(
@@ -351,9 +355,14 @@ class ClassicGroup:
         self._phases.writing.give_up()
         self._phases.end(error)
 
-    def rebalance(self, now_us: int) -> None:
+    def rebalance(self, now_us: int, why: Rebalance) -> None:
         """Make all members join again."""
-        self._phases.rebalance(now_us)
+        self._phases.rebalance(now_us, why)
+
+    def take_rebalance(self) -> Rebalance | None:
+        """The rebalance that has begun since the last call."""
+        begun, self._phases.begun = self._phases.begun, None
+        return begun
 
     def delete(self) -> ErrorCode:
         """NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, or NONE: then the effects have a Persist of a

@@ -143,6 +143,8 @@ class JoinRequest:
     """The version has MEMBER_ID_REQUIRED (JoinGroup 4 and later)."""
     can_skip_assignment: bool = False
     """The version has skip_assignment (JoinGroup 9 and later)."""
+    reason: str = ""
+    """Why the client joins, in its own words (KIP-800)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,3 +177,4 @@ class LeaveRequest:
 
     member_id: str
     group_instance_id: str | None = None
+    reason: str = ""

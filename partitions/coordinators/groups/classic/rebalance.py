@@ -24,6 +24,7 @@ from partitions.coordinators.groups.classic.messages import (
     SyncAnswer,
     Ticket,
 )
+from partitions.coordinators.groups.rebalances import Cause, Rebalance
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.coordinators.runtime.state import to_client
 from partitions.errors import ErrorCode
@@ -33,6 +34,11 @@ POSTPONE_US_MIN = 1_000_000
 _REBALANCING = ErrorCode.REBALANCE_IN_PROGRESS
 Then: TypeAlias = Callable[[int, ErrorCode], None]
 """Called with the time when the record is committed (NONE) or refused."""
+
+
+def because(cause: Cause, member: Member, client_reason: str = "") -> Rebalance:
+    """A rebalance that this member causes."""
+    return Rebalance(cause, member.member_id, member, client_reason)
 
 
 class Phases:
@@ -52,6 +58,8 @@ class Phases:
         self.due_us: int | None = None
         """Lower bound of all deadlines. Setting a deadline lowers it if necessary, and a tick makes
         it exact: so a heartbeat does not iterate over the other members."""
+        self.begun: Rebalance | None = None
+        """The last rebalance, until the coordinator takes it."""
         self._unsynced: set[str] = set()  # members of this generation that have not synced
         self._assigned = False  # this generation's assignments are being written
         self._join_deadline_us: int | None = None
@@ -76,7 +84,7 @@ class Phases:
         if self.members:
             self.state = GroupState.STABLE
         if len(self.members) > self.settings.max_size:  # group.max.size was lowered
-            self.rebalance(now_us)
+            self.rebalance(now_us, Rebalance(Cause.TOO_LARGE))
 
     def alive(self, now_us: int, member: Member) -> None:
         """Extend the member's session, unless it waits for an answer."""
@@ -162,16 +170,17 @@ class Phases:
 
     # PreparingRebalance
 
-    def changed(self, now_us: int) -> None:
+    def changed(self, now_us: int, why: Rebalance) -> None:
         """The members or their protocols changed: rebalance, or check whether all have joined."""
         if self.state is GroupState.PREPARING_REBALANCE:
             self.complete_if_joined(now_us)
         else:
-            self.rebalance(now_us)
+            self.rebalance(now_us, why)
 
-    def rebalance(self, now_us: int) -> None:
+    def rebalance(self, now_us: int, why: Rebalance) -> None:
         """Make all members join again; those that wait for assignments are answered with an
         error."""
+        self.begun = why
         if self.state is GroupState.COMPLETING_REBALANCE:
             self._void_assignments(now_us, _REBALANCING)
         self._unsynced.clear()
@@ -269,7 +278,7 @@ class Phases:
             return  # a rebalance began in between and has answered the members
         if error is not ErrorCode.NONE:
             self._void_assignments(now_us, to_client(error))
-            self.rebalance(now_us)
+            self.rebalance(now_us, Rebalance(Cause.NOT_WRITTEN))
             return
         self.state = GroupState.STABLE
         self.members.assigned_bytes = sum(map(len, assignments.values()))
@@ -291,9 +300,11 @@ class Phases:
     def _sync_time_over(self, now_us: int) -> None:
         """Remove members that did not send a SyncGroup, static or not."""
         self._sync_deadline_us = None
-        for member in [m for m in self.members if m.member_id in self._unsynced]:
+        late = [m for m in self.members if m.member_id in self._unsynced]
+        for member in late:
             self.remove(member)
-        self.rebalance(now_us)
+        cause = Cause.NOT_SYNCED
+        self.rebalance(now_us, because(cause, late[0]) if late else Rebalance(cause))
 
     # Records, time and the end
 
@@ -342,7 +353,7 @@ class Phases:
         for member in expired:
             self.remove(member)
         if expired:
-            self.changed(now_us)
+            self.changed(now_us, because(Cause.SESSION_EXPIRED, expired[0]))
 
     def _deadlines(self) -> Iterator[int]:
         yield from self.pending.values()
@@ -499,7 +510,7 @@ def join_replacing(
         )
         phases.write_members(replacement.written)
     else:
-        phases.changed(now_us)
+        phases.changed(now_us, because(Cause.RESTARTED, new, request.reason))
 
 
 @dataclass(frozen=True, slots=True)

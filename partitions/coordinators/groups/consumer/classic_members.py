@@ -36,6 +36,7 @@ from partitions.coordinators.groups.classic.messages import (
     Ticket,
 )
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.coordinators.groups.rebalances import Cause
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import BadRecord
 from partitions.errors import ErrorCode, KafkaError
@@ -187,7 +188,7 @@ def leave(group: ConsumerGroup, request: LeaveRequest) -> ErrorCode:
         return ErrorCode.UNKNOWN_MEMBER_ID
     if request.member_id not in ("", member.member_id):
         return ErrorCode.FENCED_INSTANCE_ID
-    group.remove(member)
+    group.remove(member, Cause.LEFT, request.reason)
     return ErrorCode.NONE
 
 

@@ -12,6 +12,7 @@ stored for good. Both wait until the image here has every setting that was ackno
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from math import inf
 from typing import NamedTuple
 
@@ -423,6 +424,8 @@ class ShareLeader:
         self.catch_up = catch_up
         self.write_dead_letters = write_dead_letters
         self.traffic = GroupTraffic()
+        self._doubted: set[str] = set()
+        """The groups for which `forget_deleted_groups` awaits an answer."""
         self.ranges = 0
         self._ranges_of: dict[LedSharePartition, int] = {}
         self._of_group: dict[str, dict[LedSharePartition, None]] = {}
@@ -485,6 +488,18 @@ class ShareLeader:
         may change them meanwhile."""
         for led in list(self._of_group.get(group_id, ())):
             led.rest()
+
+    def forget_deleted_groups(self) -> None:
+        """Ask the coordinators about the groups that have only counters here, and drop the counters
+        of those that no longer exist."""
+        for group_id in sorted(self.traffic.groups.keys() - self._of_group.keys() - self._doubted):
+            self._doubted.add(group_id)
+            self.exists(group_id, partial(self._forget_if_deleted, group_id))
+
+    def _forget_if_deleted(self, group_id: str, error: ErrorCode) -> None:
+        self._doubted.remove(group_id)
+        if error is ErrorCode.GROUP_ID_NOT_FOUND and group_id not in self._of_group:
+            self.traffic.forget(group_id)
 
     def leadership(self, replica: Replica) -> None:
         """A replica's leadership was confirmed here, or lost."""

@@ -30,10 +30,15 @@ class GroupTraffic:
     def __init__(self) -> None:
         self.groups: dict[str, ShareTraffic] = {}
         self.others = ShareTraffic()
-        """Of the groups that came when there were GROUPS_MAX."""
+        """Of the groups that came when there were GROUPS_MAX, and of deleted ones."""
 
     def of(self, group_id: str) -> ShareTraffic:
         """The counters of a group."""
         if group_id not in self.groups and len(self.groups) >= GROUPS_MAX:
             return self.others
         return self.groups.setdefault(group_id, ShareTraffic())
+
+    def forget(self, group_id: str) -> None:
+        """The group was deleted. Its acknowledgements stay in the sum of all groups."""
+        if (gone := self.groups.pop(group_id, None)) is not None:
+            self.others.acknowledged.update(gone.acknowledged)

@@ -22,6 +22,7 @@ from partitions.coordinators.groups.assigned.members import (
 )
 from partitions.coordinators.groups.assigned.records import Kind
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
+from partitions.coordinators.groups.rebalances import Cause
 from partitions.coordinators.groups.settings import Sharing, StreamsGroupSettings
 from partitions.coordinators.groups.streams import records
 from partitions.coordinators.groups.streams.assignor import Worker, assign_sticky
@@ -78,7 +79,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "process_id: only changes when it joins")
         self._take_topology(member, request.topology)
         if moves and member is not None:  # its state is elsewhere
-            self.remove(member)
+            self.remove(member, Cause.RESTARTED)
             member = None
         self._delay(now_us)
         before = NOTHING if member is None else member.position.assigned
@@ -203,8 +204,9 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._planned = self.topology, topics_hash
         assessed = Assessed(-1 if self._plan.problem else self.topology.epoch, configs)
         if changed or (topics_hash, assessed) != (self._epoch.topics_hash, self._assessed):
+            cause = Cause.TOPICS if configs == self._assessed.configs else Cause.SETTINGS
             self._assessed = assessed
-            self._begin_epoch(topics_hash)
+            self._begin_epoch(topics_hash, cause)
 
     def assign(self) -> Assignments | None:
         if self._delay_end_us is not None:

@@ -246,6 +246,7 @@ async def test_connections_beyond_a_limit_are_closed_at_once_and_others_serve_on
                 await ask_versions(later)
     (line,) = [line for line in logs if line["event"] == "too many connections"]
     assert line["limit"].startswith(setting)
+    assert connections.over_limit == 1
 
 
 @pytest.mark.parametrize(

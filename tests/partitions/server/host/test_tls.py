@@ -287,3 +287,27 @@ def test_logins_need_no_trusted_certificates_unless_their_listener_verifies_some
     settings(**changes)
     with pytest.raises(InvalidSettings, match="verifies certificates"):
         settings(**changes, **{own: "required"})
+
+
+def test_the_first_end_in_a_chain_is_told_and_follows_the_file(tmp_path: Path) -> None:
+    keystore = tmp_path / "broker.pem"
+    ends = [datetime(year, 1, 1, tzinfo=UTC) for year in (2041, 2042)]
+    first, renewed = [AUTHORITY.issue_cert("localhost", not_after=end) for end in ends]
+    first.private_key_and_cert_chain_pem.write_to_path(keystore)
+    files = {"ssl__keystore__key": "", "ssl__keystore__certificate__chain": ""}
+    tls = BrokerTls(settings(ssl__keystore__location=str(keystore), **files))
+
+    def told() -> int | None:
+        tls.clients["CLIENTS"].context.refresh()
+        (port,) = [each for each in tls.expiries() if each.listener == "CLIENTS"]
+        assert port.trusted is not None
+        assert port.trusted > ends[1].timestamp()
+        return port.own
+
+    assert told() == ends[0].timestamp()
+    keystore.write_text("broken")
+    assert told() == ends[0].timestamp(), "the former certificate stays in use"
+    renewed.private_key_and_cert_chain_pem.write_to_path(keystore)
+    assert told() == ends[1].timestamp()
+    first.cert_chain_pems[0].write_to_path(keystore, append=True)
+    assert told() == ends[0].timestamp()

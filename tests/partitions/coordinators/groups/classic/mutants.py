@@ -14,6 +14,7 @@ from partitions.coordinators.groups.classic.rebalance import (
     Phases,
     Replacement,
 )
+from partitions.coordinators.groups.rebalances import Cause, Rebalance
 from partitions.errors import ErrorCode
 
 Mutant = tuple[type, str, Callable[..., Any]]
@@ -85,7 +86,7 @@ def one_session_a_tick(self: Phases, now_us: int) -> None:
     for member in expired:
         self.members.remove(member)  # and whoever waits on it is not told
     if expired:
-        self.changed(now_us)
+        self.changed(now_us, Rebalance(Cause.SESSION_EXPIRED))
 
 
 def nothing_comes_due(self: Phases, at_us: int) -> None:

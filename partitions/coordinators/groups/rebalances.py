@@ -1,0 +1,96 @@
+"""Why a group rebalances, and the line that says so in the broker's log."""
+
+from __future__ import annotations
+
+from collections import Counter
+from enum import Enum
+from typing import Final, NamedTuple, Protocol
+
+import structlog
+
+from raftlog.logs import LineLimit
+from raftlog.seams import Reactor
+
+log = structlog.get_logger()
+
+GROUP_LINES_MAX: Final = 20
+"""Lines about one group in a window of 10 s."""
+LINES_MAX: Final = 200
+CHARACTERS_MAX: Final = 255
+"""Longer texts are cut: clients choose them."""
+
+
+class Cause(Enum):
+    """What began a rebalance. The values are for people."""
+
+    JOINED = "a member joined"
+    JOINED_AGAIN = "the group's leader asked for it"
+    RESTARTED = "a member restarted"
+    LEFT = "a member left"
+    SESSION_EXPIRED = "a member sent no heartbeat within its session timeout"
+    NOT_SYNCED = "a member did not ask for its assignment within the rebalance timeout"
+    NOT_REVOKED = "a member did not give up partitions within its rebalance timeout"
+    SUBSCRIPTION = "a member changed its subscription or its assignor"
+    METADATA = "a member joined again with another subscription or other partitions"
+    TOPICS = "subscribed topics were created, deleted or given more partitions"
+    SETTINGS = "a setting of the group changed"
+    TOO_LARGE = "the group has more members than group.max.size"
+    NOT_WRITTEN = "its assignment could not be written"
+    CONVERTED = "it became a classic group"
+
+
+class Client(Protocol):
+    """A member or its subscription."""
+
+    @property
+    def client_id(self) -> str: ...
+
+    @property
+    def client_host(self) -> str: ...
+
+
+class Rebalance(NamedTuple):
+    """The cause of a rebalance, and the member behind it, if there is one."""
+
+    cause: Cause
+    member: str = ""
+    client: Client | None = None
+    client_reason: str = ""
+    """What the client gives as its reason (KIP-800)."""
+
+
+class RebalanceLog:
+    """The lines of one coordinator. A group that rebalances all the time cannot flood the log."""
+
+    def __init__(self, reactor: Reactor) -> None:
+        self._limit = LineLimit(reactor, GROUP_LINES_MAX, LINES_MAX, _sum_up)
+
+    def write(self, group_id: str, kind: str, members: int, rebalance: Rebalance) -> None:
+        """A rebalance has begun."""
+        if not self._limit.may(group_id):
+            return
+        cause, member, client, reason = rebalance
+        texts = {
+            "member": member,
+            "client_id": client.client_id if client else "",
+            "client_host": client.client_host if client else "",
+            "client_reason": reason,
+        }
+        log.info(
+            "group rebalances",
+            group=group_id[:CHARACTERS_MAX],
+            type=kind,
+            cause=cause.value,
+            **{name: text[:CHARACTERS_MAX] for name, text in texts.items() if text},
+            members=members,
+        )
+
+
+def _sum_up(left_out: Counter[str]) -> None:
+    ((most, lines),) = left_out.most_common(1)
+    log.warning(
+        "lines about rebalances left out",
+        lines=left_out.total(),
+        most_from=most[:CHARACTERS_MAX],
+        most_lines=lines,
+    )

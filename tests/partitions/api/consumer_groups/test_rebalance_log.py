@@ -1,0 +1,137 @@
+"""Each rebalance leaves one line with its cause, whatever the kind of the group."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+
+from partitions import wire
+from partitions.coordinators.groups.rebalances import GROUP_LINES_MAX, Cause
+from raftlog.logs import WINDOW_US
+from tests.partitions.api.client import Client
+from tests.partitions.api.consumer_groups.test_consumer_protocol import beat_request, join_request
+from tests.partitions.api.groupkit import (
+    MEMBER,
+    SESSION_MS,
+    SUBSCRIPTION,
+    ask,
+    coordinating,
+    go_on,
+    group_record,
+)
+from tests.partitions.api.share_groups.kit import GROUP, heartbeat, sharing
+
+Taken = Callable[..., list[tuple[Any, ...]]]
+
+
+@pytest.fixture
+def taken() -> Iterator[Taken]:
+    """Gives the cause and these fields of each line since the last call."""
+    with capture_logs() as lines:
+
+        def take(*fields: str) -> list[tuple[Any, ...]]:
+            found = [line for line in lines if line["event"] == "group rebalances"]
+            lines.clear()
+            return [(Cause(line["cause"]), *map(line.get, fields)) for line in found]
+
+        yield take
+
+
+def classic_join(member: str = "", metadata: bytes = SUBSCRIPTION, **fields: Any) -> Any:
+    return wire.join_group.JoinGroupRequest(
+        group_id="g",
+        member_id=member,
+        session_timeout=SESSION_MS,
+        rebalance_timeout=SESSION_MS,
+        protocol_type="consumer",
+        protocols=[wire.join_group.JoinGroupRequestProtocol(name="range", metadata=metadata)],
+        **fields,
+    )
+
+
+def test_members_that_join_a_classic_group_together_share_a_line(taken: Taken) -> None:
+    services, _ = coordinating(group_record("g"))
+    assert taken() == [], "loading is no rebalance"
+    for number in (1, 2):
+        Client(services, connection_id=number).send(11, 3, classic_join())
+    assert taken("group", "type", "members") == [(Cause.JOINED, "g", "classic", 2)]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "cause"),
+    [(SUBSCRIPTION, Cause.JOINED_AGAIN), (SUBSCRIPTION + b"\0", Cause.METADATA)],
+)
+def test_a_classic_member_joins_again_and_never_syncs(
+    taken: Taken, metadata: bytes, cause: Cause
+) -> None:
+    services, _ = coordinating(group_record("g"))
+    ask(services, 11, 8, classic_join(MEMBER, metadata, reason="x" * 1000))
+    assert taken("member", "client_reason") == [(cause, MEMBER, "x" * 255)]
+    services.reactor.advance(SESSION_MS * 500)
+    beat = wire.heartbeat.HeartbeatRequest(group_id="g", generation_id=2, member_id=MEMBER)
+    assert ask(services, 12, 3, beat).error_code == 0
+    services.reactor.advance(SESSION_MS * 600)
+    assert taken("member") == [(Cause.NOT_SYNCED, MEMBER)]
+
+
+def test_a_classic_member_leaves_with_its_reason(taken: Taken) -> None:
+    services, _ = coordinating(group_record("g"))
+    member = wire.leave_group.MemberIdentity(member_id=MEMBER, reason="poll timeout has expired")
+    ask(services, 13, 5, wire.leave_group.LeaveGroupRequest(group_id="g", members=[member]))
+    assert taken("client_reason") == [(Cause.LEFT, "poll timeout has expired")]
+
+
+def test_a_classic_member_falls_silent(taken: Taken) -> None:
+    services, _ = coordinating(group_record("g"))
+    services.reactor.advance(SESSION_MS * 1001)
+    assert taken("client_id", "client_host") == [(Cause.SESSION_EXPIRED, "client", "/10.0.0.1")]
+
+
+def test_the_causes_of_a_consumer_group(taken: Taken) -> None:
+    services, _ = coordinating()
+
+    def beat(epoch: int, **fields: Any) -> int:
+        answer = ask(services, 68, 1, beat_request(epoch, "one", **fields))
+        assert answer.error_code == 0
+        return answer.member_epoch
+
+    epoch = beat(ask(services, 68, 1, join_request()).member_epoch)
+    assert taken("type", "member") == [(Cause.JOINED, "consumer", "one")]
+    epoch = beat(epoch, subscribed_topic_names=["t", "later"])
+    assert taken("member") == [(Cause.SUBSCRIPTION, "one")]
+    services.add_topic("later")
+    epoch = beat(epoch)
+    assert taken("member") == [(Cause.TOPICS, None)]
+    ask(services, 68, 1, join_request(member="two"))
+    ask(services, 68, 1, beat_request(-1, "two"))
+    epoch = beat(epoch)
+    assert taken("member") == [(Cause.JOINED, "two"), (Cause.LEFT, "two")]
+    ask(services, 68, 1, join_request(member="three"))
+    beat(epoch)
+    services.reactor.advance(SESSION_MS * 1001)
+    assert taken("member") == [(Cause.JOINED, "three"), (Cause.NOT_REVOKED, "one")]
+
+
+def test_a_share_group_that_was_empty_rebalances_for_its_next_member(taken: Taken) -> None:
+    services, _ = sharing()
+    services.reactor.advance(60_000_000)
+    go_on(services)
+    heartbeat(services, GROUP, "next", 0, "t")
+    assert taken("type", "member") == [
+        (Cause.JOINED, "share", "any"),
+        (Cause.SESSION_EXPIRED, "share", "any"),
+        (Cause.JOINED, "share", "next"),
+    ]
+
+
+def test_a_group_that_never_rests_cannot_flood_the_log() -> None:
+    services, _ = coordinating()
+    with capture_logs() as lines:
+        for number in range(GROUP_LINES_MAX + 3):
+            ask(services, 68, 1, join_request(member=f"m{number}"))
+        services.reactor.advance(WINDOW_US)
+    assert len(lines) == GROUP_LINES_MAX + 1
+    assert (lines[-1]["most_from"], lines[-1]["lines"]) == ("new", 3)
