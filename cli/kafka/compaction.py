@@ -1,28 +1,36 @@
-"""How far a topic's replicas are compacted, from the metrics of their brokers."""
+"""How far a topic's replicas are compacted."""
 
 from __future__ import annotations
 
 import ssl
-import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from cli.exits import CommandFailed
-from cli.kafka.broker_metrics import AdminPort, samples
-from cli.kafka.configs import TOPIC, Change, Owner, alter, describe
-from cli.shared_options import Address
+from cli.kafka.broker_metrics import AdminPort, admin_ports, samples
+from cli.kafka.configs import TOPIC, Owner, describe
 from cli.terminal.output import note
 from metadata.input.text import hint
-from partitions.client import Client
+from partitions import wire
+from partitions.client import Client, ClientError, Node, compaction
+from partitions.errors import ErrorCode
 
-REQUEST = "compaction.requested.ms"
 LOOK_S = 0.5
 SETTLE_S = 2.0
 """Until then, the reason of an earlier failure may still be there."""
 DISABLED = "log.cleaner.enable is false on this broker"
+NOT_RUNNING = "unknown: this broker is not running"
 PREFIX = "quorate_partition_"
+_METRICS = (
+    "dirty_ratio",
+    "compacted_timestamp_seconds",
+    "compaction_request_timestamp_seconds",
+    "uncleanable",
+)
+_Told = Sequence[wire.describe_compaction.CompactedReplica] | str
+"""A broker's replicas, or why it tells nothing."""
 
 
 @dataclass
@@ -41,16 +49,13 @@ class ReplicaState:
     error: str | None = None
     """Why it cannot be compacted, or why nothing is known."""
 
-    def take(self, metric: str, value: float, reason: str) -> None:
-        """A sample of the broker's metrics."""
-        if metric == "dirty_ratio":
-            self.dirty_ratio = round(value, 3)
-        elif metric == "compacted_timestamp_seconds" and value:
-            self.compacted = datetime.fromtimestamp(value, UTC).isoformat(timespec="seconds")
-        elif metric == "compaction_request_timestamp_seconds":
-            self.requested_ms = round(value * 1000)
-        elif metric == "uncleanable":
-            self.error = reason
+    def take(self, told: wire.describe_compaction.CompactedReplica) -> None:
+        """Take over what the broker says."""
+        self.dirty_ratio = round(told.dirty_ratio, 3)
+        self.requested_ms, self.error = told.completed_time, told.failure
+        if told.ended_time:
+            ended = datetime.fromtimestamp(told.ended_time / 1000, UTC)
+            self.compacted = ended.isoformat(timespec="seconds")
 
     def row(self) -> dict[str, Any]:
         """The columns of `quorate topic compact`."""
@@ -62,59 +67,91 @@ class Watch:
 
     def __init__(
         self,
+        client: Client,
         topic: str,
         replicas: Sequence[tuple[int, int]],
-        brokers: Mapping[int, AdminPort],
-        limit_s: float,
         tls: ssl.SSLContext | None,
     ) -> None:
-        """`replicas`: (partition, broker) of each."""
-        self._topic, self._replicas, self._brokers = topic, replicas, brokers
-        self._limit_s, self._tls = limit_s, tls
+        """`replicas`: (partition, broker) of each. `tls` is for the admin ports of brokers of
+        earlier releases, which only tell this in their metrics."""
+        self._client, self._topic, self._replicas, self._tls = client, topic, replicas, tls
+        self._ports: dict[int, AdminPort] = {}
 
-    def look(self) -> list[ReplicaState]:
+    async def look(self) -> list[ReplicaState]:
         """The current state of every replica."""
         states = [ReplicaState(self._topic, *where) for where in self._replicas]
-        for broker, (port, settings) in self._brokers.items():
-            mine = {str(each.partition): each for each in states if each.broker == broker}
-            compacts = settings.get("log.cleaner.enable", "true") == "true"
-            why = self._ask(port, mine) or (None if compacts else DISABLED)
-            for state in mine.values():
-                state.error = state.error or why
+        running = await self._client.brokers()
+        for broker in sorted({each.broker for each in states}):
+            mine = {each.partition: each for each in states if each.broker == broker}
+            told = await self._ask(broker) if broker in running else NOT_RUNNING
+            if isinstance(told, str):
+                for state in mine.values():
+                    state.error = told
+                continue
+            for each in told:
+                if each.partition in mine:
+                    mine[each.partition].take(each)
         return states
 
-    def _ask(self, port: Address | None, states: dict[str, ReplicaState]) -> str | None:
-        """Ask one broker about its replicas; returns why it does not answer."""
-        if port is None:
-            return "unknown: this broker has no admin.listener"
+    async def _ask(self, broker: int) -> _Told:
         try:
-            found = samples(port, self._limit_s, self._tls)
-        except OSError as error:
-            return f"unknown: {port} does not respond: {str(error) or 'timeout'}"
-        for metric, labels, value in found:
-            state = states.get(labels.get("partition", ""))
-            if metric.startswith(PREFIX) and state and labels["topic"] == self._topic:
-                name = metric.removeprefix(PREFIX)
-                state.take(name, value, labels.get("reason", ""))
-        return None
+            told = await compaction.replicas(self._client, Node(broker), self._topic)
+        except ClientError as error:
+            if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise
+            is_off = error.code is ErrorCode.POLICY_VIOLATION
+            return error.reason if is_off else f"unknown: {error}"
+        if told is not None:
+            return told
+        if broker not in self._ports:
+            self._ports |= await admin_ports(self._client, [broker])
+        return self._from_metrics(self._ports[broker])
 
-    def wait(self, requested_ms: int, wait_s: float) -> list[ReplicaState]:
+    def _from_metrics(self, port: AdminPort) -> _Told:
+        if port.address is None:
+            return "unknown: this broker has no admin.listener"
+        if port.settings.get("log.cleaner.enable", "true") != "true":
+            return DISABLED
+        try:
+            found = samples(port.address, self._client.timeout_s, self._tls)
+        except OSError as error:
+            return f"unknown: {port.address} does not respond: {str(error) or 'timeout'}"
+        told: dict[int, wire.describe_compaction.CompactedReplica] = {}
+        for metric, labels, value in found:
+            name = metric.removeprefix(PREFIX)
+            if name not in _METRICS or labels.get("topic") != self._topic:
+                continue
+            number = int(labels["partition"])
+            new = wire.describe_compaction.CompactedReplica(partition=number)
+            each = told.setdefault(number, new)
+            if name == "dirty_ratio":
+                each.dirty_ratio = value
+            elif name == "compacted_timestamp_seconds":
+                each.ended_time = round(value * 1000)
+            elif name == "compaction_request_timestamp_seconds":
+                each.completed_time = round(value * 1000)
+            else:
+                each.failure = labels.get("reason", "")
+        return list(told.values())
+
+    async def wait(self, requested_ms: int, wait_s: float) -> list[ReplicaState]:
         """Look until all replicas have carried out a request or failed, or `wait_s` have passed.
 
         Progress is printed on stderr.
         """
-        began, told = time.monotonic(), -1
+        network = self._client.network
+        began, told = network.now_s(), -1
         while True:
-            states = self.look()
+            states = await self.look()
             left = [each for each in states if each.requested_ms < requested_ms]
             if len(left) != told:
                 told = len(left)
                 note(f"quorate: {len(states) - told} of {len(states)} replicas are compacted")
-            took_s = time.monotonic() - began
+            took_s = network.now_s() - began
             hopeless = took_s >= SETTLE_S and all(each.error for each in left)
             if not left or hopeless or took_s >= wait_s:
                 return states
-            time.sleep(LOOK_S)
+            await network.sleep(LOOK_S)
 
 
 async def request(client: Client, topic: str, states: Sequence[ReplicaState]) -> int:
@@ -131,6 +168,4 @@ async def request(client: Client, topic: str, states: Sequence[ReplicaState]) ->
             "changes that"
         )
     latest = max([each.requested_ms for each in states], default=0)
-    when_ms = max(client.network.wall_ms(), latest + 1)
-    await alter(client, owner, [Change("set", REQUEST, str(when_ms))])
-    return when_ms
+    return await compaction.request(client, topic, latest)

@@ -22,7 +22,7 @@ from jepsen.simulated.mistakes import kept_down, until
 from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
 from metadata.cluster.image import MetadataImage, Partition
 from partitions import wire
-from partitions.client import CONTROLLER, ClientError, TopicPartition, configs, topics
+from partitions.client import CONTROLLER, ClientError, TopicPartition, compaction, configs, topics
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.testing.client import SimClient
@@ -160,6 +160,7 @@ class _Operators:
             "create": (2, self._create, (*UNPLACED, ErrorCode.INVALID_CONFIG)),
             "add partitions": (1, self._grow, (*UNPLACED, ErrorCode.INVALID_PARTITIONS)),
             "delete records": (1, self._trim, (ErrorCode.POLICY_VIOLATION,)),
+            "compact": (1, self._compact, (ErrorCode.POLICY_VIOLATION,)),
             "delete": (1, self._delete, ()),
         }
         """By name: its weight, the function, and the refusals that fit it."""
@@ -413,6 +414,14 @@ class _Operators:
     async def _trim(self, client: SimClient) -> bool:
         names = self._own()
         return bool(names) and await client.delete_records(self._random.choice(names), 0) > 0
+
+    async def _compact(self, client: SimClient) -> bool:
+        names = self._own()
+        self._random.shuffle(names)
+        for name in names:
+            if "compact" in self._image.topic_config(name).get("cleanup.policy", ""):
+                return await compaction.request(client, name) > 0
+        return False
 
     async def _delete(self, client: SimClient) -> bool:
         names = self._own()

@@ -11,8 +11,9 @@ from partitions.api.registry import APIS, Api
 from partitions.api.rights import DELEGATION_TOKENS, RIGHTS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
+from partitions.wire.apikeys import OWN_SOFTWARE
 from partitions.wire.generate import OLDER
-from partitions.wire.schema import ApiRange, load_index
+from partitions.wire.schema import ApiRange, Schema, load_index, load_schema
 
 _INTRODUCTION = """\
 # APIs and error codes
@@ -31,6 +32,20 @@ supported APIs from it; it cannot be changed, and nothing else depends on it.
 
 The advertised APIs and versions are those of a broker of Kafka 4.4, so tools that guess the release
 from them say so. APIs of missing features are answered as by a Kafka on which these are off.
+"""
+
+_OWN = f"""\
+What Kafka has no API for is a request of our own, on the same port, with the same logins, access
+rules and audit log. They are encoded like Kafka's flexible versions, and their schemas are in
+`partitions/wire/schemas/quorate`. Times are milliseconds since 1970.
+
+ApiVersions lists them only to a client whose `client_software_name` is `{OWN_SOFTWARE}`, so other
+clients see exactly Kafka's list. Apache Kafka and earlier releases list none: do not send them one.
+
+Earlier releases asked for some of these through settings, which keeps working: DescribeConfigs and
+IncrementalAlterConfigs with the resource type 100 list the object store and resume tiering, the key
+`remote.log.state` of a topic gives DescribeTiers as JSON, and setting `compaction.requested.ms` is
+CompactTopic.
 """
 
 BEYOND: dict[ApiKey, dict[int, str]] = {
@@ -92,6 +107,7 @@ def document() -> str:
     """The whole page."""
     parts = [_INTRODUCTION, "## Served\n", *_served(), ""]
     parts += ["## Not served\n", *_absent(), ""]
+    parts += ["## Our own requests\n", _OWN, *_own()]
     parts += ["## Error codes\n", *_errors(), ""]
     return "\n".join(parts)
 
@@ -100,16 +116,46 @@ def _served() -> Iterable[str]:
     index = load_index()
     yield "| API | key | served | Kafka 4.4 | required permission | differences |"
     yield "|---|---|---|---|---|---|"
-    for api in sorted(APIS, key=lambda served: served.key):
+    for api in _apis(own=False):
         kafka = index[int(api.key)]
         yield _row(
             _name(kafka.name),
             str(int(api.key)),
             _range(api.first, api.last),
             _range(kafka.first + (kafka.name in OLDER), kafka.last),
-            ", ".join(f"{operation.name} on {kind.name}" for operation, kind in RIGHTS[api.key]),
+            _rights(api),
             _notes(api),
         )
+
+
+def _apis(*, own: bool) -> list[Api[Any]]:
+    return sorted([api for api in APIS if api.key.is_own == own], key=lambda api: api.key)
+
+
+def _rights(api: Api[Any]) -> str:
+    return ", ".join(f"{operation.name} on {kind.name}" for operation, kind in RIGHTS[api.key])
+
+
+def _own() -> Iterable[str]:
+    for api in _apis(own=True):
+        schema = load_schema(api.key.name.lower())
+        yield f"### {_name(schema.name)}\n"
+        yield f"{schema.about}\n"
+        yield f"Key {schema.key}, version {_range(api.first, api.last)}. It needs {_rights(api)}.\n"
+        yield "| field | type | meaning |"
+        yield "|---|---|---|"
+        yield from _fields(schema, schema.request, "request")
+        yield from _fields(schema, schema.response, "response")
+        yield ""
+
+
+def _fields(schema: Schema, struct: str, path: str) -> Iterable[str]:
+    for field in schema.structs[struct]:
+        is_nested = field.element in schema.structs
+        kind = field.type.replace(field.element, "struct") if is_nested else field.type
+        yield _row(f"`{path}.{field.name}`", kind + " or null" * bool(field.nullable), field.about)
+        if is_nested:
+            yield from _fields(schema, field.element, f"{path}.{field.name}")
 
 
 def _notes(api: Api[Any]) -> str:

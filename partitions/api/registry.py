@@ -3,6 +3,8 @@
 Clients choose their behaviour by this list, and franz-go only names a broker's release if it is
 exactly that release's. So it is the list of Kafka 4.4, and the APIs of missing features are
 answered as by a Kafka on which these are off. Before raising a version, read the KIPs in between.
+
+Our own requests stand in the same families. ApiVersions lists them only to our own client.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from partitions import wire
 from partitions.api.admin import (
     alter_configs,
     alter_replica_log_dirs,
+    compaction,
     describe_configs,
     describe_log_dirs,
     describe_quorum,
@@ -23,6 +26,7 @@ from partitions.api.admin import (
     list_config_resources,
     members,
     reassignments,
+    tiers,
     topics,
     update_features,
 )
@@ -269,6 +273,12 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.UNREGISTER_BROKER, 0, 0, members.unregister),
     _api(ApiKey.UNREGISTER_CONTROLLER, 0, 0, members.unregister_controller),
     _api(ApiKey.LIST_CONFIG_RESOURCES, 0, 1, list_config_resources.handle),
+    _api(ApiKey.LIST_STORED_FOLDERS, 0, 0, tiers.list_folders),
+    _api(ApiKey.DESCRIBE_STORED_TOPIC, 0, 0, tiers.describe_stored),
+    _api(ApiKey.DESCRIBE_TIERS, 0, 0, tiers.describe),
+    _api(ApiKey.RESUME_TIERING, 0, 0, tiers.resume),
+    _api(ApiKey.COMPACT_TOPIC, 0, 0, compaction.compact),
+    _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
 ]
 SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),

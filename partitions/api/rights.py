@@ -142,6 +142,12 @@ RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
     **dict.fromkeys(DELEGATION_TOKENS, ()),
     **dict.fromkeys(SHARE_GROUP_STATES, ((Op.CLUSTER_ACTION, Kind.CLUSTER),)),
     ApiKey.API_VERSIONS: (),
+    ApiKey.LIST_STORED_FOLDERS: ((Op.ALTER, Kind.CLUSTER),),
+    ApiKey.DESCRIBE_STORED_TOPIC: ((Op.ALTER, Kind.CLUSTER),),
+    ApiKey.DESCRIBE_TIERS: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
+    ApiKey.RESUME_TIERING: ((Op.DELETE, Kind.TOPIC),),
+    ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
+    ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }
 """Lists omit topics and groups that the client may not describe. CreateTopics, ListGroups and
 settings require the permission on the cluster or on the resource. Metadata requires CREATE, on the

@@ -242,7 +242,9 @@ class Broker:
             catch_up=control.catch_up,
             controller=control.access,
             partitions=self.partitions,
-            configs=ConfigAccess(live, image, self.upkeep.tiering, self.objects),
+            configs=ConfigAccess(
+                live, image, self.upkeep.tiering, self.objects, self.upkeep.compactions
+            ),
             coordinators=coordinators,
             quotas=control.quotas,
             listeners=login_rules(self._settings, reactor, image),

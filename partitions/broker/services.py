@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TypedDict
 
@@ -15,7 +14,6 @@ from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, Reso
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
-from metadata.settings.tiering import REMOTE_STATE
 from partitions.api import SessionServices, registry
 from partitions.api.admin.services import AdminServices
 from partitions.api.admin.store_quorum import StoreView
@@ -61,10 +59,12 @@ from partitions.coordinators.transactions.coordinators import TransactionCoordin
 from partitions.coordinators.transactions.markers import MarkerSender, MarkerWriter
 from partitions.errors import ErrorCode
 from partitions.loggers import LOGGERS
+from partitions.replicas.compaction import CompactedPartition, Compactions
 from partitions.replicas.interface import Replica
 from partitions.replicas.leadership_transfers import LeadershipTransfers
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import Redundancy
+from partitions.replicas.tier_state import PartitionTiers
 from partitions.replicas.watchers import Watchers
 from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
 from partitions.security.quotas import ClientQuotas
@@ -147,12 +147,14 @@ class ConfigAccess:
         image: Callable[[], MetadataImage],
         tiering: Tiering,
         objects: ClusterObjects,
+        compactions: Compactions,
     ) -> None:
         self._live = settings
         self._image = image
         self._topic_entries: TopicEntries | None = None
         self._tiering = tiering
         self._objects = objects
+        self._compactions = compactions
 
     def of_topic(self, name: str) -> Mapping[str, ConfigEntry]:
         """Every setting of a topic with its source."""
@@ -186,15 +188,20 @@ class ConfigAccess:
         topic_id = self._image().topic_ids.get(topic)
         return topic_id is not None and self._tiering.resume(topic_id, partition, stop_id)
 
-    def remote_state(self, topic: str | None) -> Mapping[str, str]:
-        """Of a topic, JSON for each partition that is led here. Of the broker, its problem."""
-        tiering = self._tiering
-        if topic is None:
-            return {REMOTE_STATE: problem} if (problem := tiering.problem()) else {}
+    def tiering_problem(self) -> str | None:
+        """See `Tiering.problem`."""
+        return self._tiering.problem()
+
+    def tiers(self, topic_id: bytes) -> Mapping[int, PartitionTiers]:
+        """Of the partitions that are led here."""
         return {
-            f"{REMOTE_STATE}.{replica.partition}": json.dumps(tiering.tiers_of(replica)._asdict())
-            for replica in tiering.led(self._image().topic_ids[topic])
+            each.partition: self._tiering.tiers_of(each) for each in self._tiering.led(topic_id)
         }
+
+    def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
+        """Of the replicas that the last check has seen."""
+        known = self._compactions.partitions.values()
+        return [each for each in known if each.replica.topic_id == topic_id]
 
 
 def _voter(broker: BrokerRegistered) -> Voter:

@@ -29,6 +29,7 @@ from partitions.client.routing import (
 )
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
+from partitions.wire.apikeys import OWN_SOFTWARE
 from raftlog.addresses import Address
 
 K = TypeVar("K")
@@ -49,6 +50,8 @@ _KEYS_MAX: Final = 5000
 """Of one FindCoordinator request."""
 _METADATA_VERSIONS: Final = range(4, 14)
 """Earlier ones create the topics that they ask for."""
+_NAMED_VERSION: Final = 3
+"""The first version of ApiVersions in which the client names its software."""
 
 
 class Client:
@@ -265,20 +268,33 @@ class Client:
         if offered is None:
             request = wire.api_versions.ApiVersionsRequest()
             response = await self._exchange(request, 0, timeout_s, 0, address)
-            offered = self._offered[connection] = {
-                api.api_key: range(api.min_version, api.max_version + 1)
-                for api in response.api_keys
-            }
+            offered = self._offered[connection] = _ranges(response)
+        if key.is_own and key not in offered:
+            offered.update(await self._own_versions(address, offered, timeout_s))
         theirs = offered.get(key, range(0))
         ours = [each for each in wanted or theirs if wire.supports(key, each)]
         common = [each for each in ours if each in theirs]
         if not common:
             name = key.name.title().replace("_", "")
             lacks = f"only has versions {theirs[0]} to {theirs[-1]} of" if theirs else "lacks"
+            why = ": it is not quorate, or an earlier release" if key.is_own else ""
             raise ClientError.of(
-                ErrorCode.UNSUPPORTED_VERSION, f"the broker {lacks} {name}", address
+                ErrorCode.UNSUPPORTED_VERSION, f"the broker {lacks} {name}{why}", address
             )
         return max(common)
+
+    async def _own_versions(
+        self, address: Address, offered: Mapping[int, range], timeout_s: float
+    ) -> dict[int, range]:
+        """The versions of each of our own requests, which brokers only tell a client by our name.
+        Other brokers ignore the name, and so have none."""
+        own: dict[int, range] = {key: range(0) for key in ApiKey if key.is_own}
+        if _NAMED_VERSION in offered.get(ApiKey.API_VERSIONS, ()):
+            request = wire.api_versions.ApiVersionsRequest(
+                client_software_name=OWN_SOFTWARE, client_software_version="1"
+            )
+            own |= _ranges(await self._exchange(request, _NAMED_VERSION, timeout_s, 0, address))
+        return own
 
     # --- several brokers at once
 
@@ -449,6 +465,10 @@ class Client:
                     broker = Broker(said.node_id, Address(said.host, said.port))
                     found[key] = known[Coordinator(key, kind)] = broker
         return [found[of.key] for of in wanted]
+
+
+def _ranges(response: wire.api_versions.ApiVersionsResponse) -> dict[int, range]:
+    return {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}
 
 
 async def _caught(work: Awaitable[T]) -> T | ClientError:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Awaitable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final, TypeVar
@@ -116,6 +116,16 @@ def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:
             raise result
         good[key] = result
     return good
+
+
+async def unless_lacking(work: Awaitable[T]) -> T | None:
+    """The result of a request, or None if the broker does not have its API."""
+    try:
+        return await work
+    except ClientError as error:
+        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+            raise
+        return None
 
 
 def message_of(response: wire.Message, code: int) -> str | None:

@@ -60,22 +60,18 @@ class RequestCounters:
     """The counters of one broker."""
 
     def __init__(self) -> None:
-        self._by_key: list[ApiCounters | None] = [None] * (max(ApiKey) + 1)
+        self._by_key: dict[ApiKey, ApiCounters] = {}
 
     def of(self, key: ApiKey) -> ApiCounters:
         """The counters of an API, created at its first use."""
-        found = self._by_key[key]
-        if found is None:
-            found = self._by_key[key] = ApiCounters(key)
-        return found
+        try:
+            return self._by_key[key]
+        except KeyError:
+            return self._by_key.setdefault(key, ApiCounters(key))
 
     def statistics(self) -> dict[str, ApiCounters]:
         """Counters by the API's name in Kafka's metrics (`ListOffsets`); read-only."""
-        return {
-            api_name(ApiKey(key)): found
-            for key, found in enumerate(self._by_key)
-            if found is not None
-        }
+        return {api_name(ApiKey(key)): self._by_key[key] for key in sorted(self._by_key)}
 
 
 def api_name(key: ApiKey) -> str:

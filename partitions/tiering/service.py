@@ -11,6 +11,7 @@ from metadata.cluster.image import MetadataImage, Topic
 from metadata.input.text import hint
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
+from partitions.replicas.tier_state import PartitionTiers
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
 from partitions.storage.remote.manifest import TopicFacts
 from partitions.storage.remote.segments import RemoteSegment
@@ -34,30 +35,6 @@ class ClusterAccess(NamedTuple):
     is_controller: Callable[[], bool]
     forget: Callable[[bytes], None]
     """Tells the controller that a deleted topic has no objects any more."""
-
-
-class PartitionTiers(NamedTuple):
-    """Both tiers of a partition, as its leader sees them."""
-
-    local_start: int
-    local_bytes: int
-    remote_end: int
-    remote_bytes: int
-    remote_segments: int
-    lag_segments: int
-    """Sealed, and waiting for their upload."""
-    lag_bytes: int
-    restoring: bool
-    problem: str | None
-    open_transaction: int | None
-    """The first offset of one for whose end the next upload waits."""
-    stop: dict[str, object] | None
-    """The fields of `claim.Stop`, if the leader neither uploads nor removes."""
-    pending_bytes: int
-    """All that is not uploaded, with the open segment."""
-    pending_seconds: int
-    """Since the oldest of that was written."""
-    bad_segments: int
 
 
 class Tiering:

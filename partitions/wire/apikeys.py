@@ -1,8 +1,14 @@
-"""The API keys of the Kafka protocol that have a schema."""
+"""The API keys that have a schema: those of Kafka, and our own."""
 
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import Final
+
+OWN_KEYS_FROM: Final = 21000
+"""quorate's own requests have keys from here on, far from those of Kafka and of its vendors."""
+OWN_SOFTWARE: Final = "quorate-admin"
+"""ApiVersions lists our own requests only to a client with this `client_software_name`."""
 
 
 class ApiKey(IntEnum):
@@ -99,3 +105,15 @@ class ApiKey(IntEnum):
     DELETE_SHARE_GROUP_OFFSETS = 92
     STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE = 93
     UNREGISTER_CONTROLLER = 94
+
+    LIST_STORED_FOLDERS = 21000
+    DESCRIBE_STORED_TOPIC = 21001
+    DESCRIBE_TIERS = 21002
+    RESUME_TIERING = 21003
+    COMPACT_TOPIC = 21004
+    DESCRIBE_COMPACTION = 21005
+
+    @property
+    def is_own(self) -> bool:
+        """Is it a request of quorate, which Kafka does not have?"""
+        return self >= OWN_KEYS_FROM

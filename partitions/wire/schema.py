@@ -2,8 +2,9 @@
 
 There is one file per API (and per data schema that is embedded in others' bytes fields). It has
 every struct merged over all versions; each field has its range of versions. The files are written
-by `partitions.wire.generate`, those in `schemas/coordinators` by hand. They are trusted, unlike the
-bytes they describe. A field without `versions` is in all of them.
+by `partitions.wire.generate`, those in `schemas/coordinators` and `schemas/quorate` (our own
+requests) by hand. They are trusted, unlike the bytes they describe. A field without `versions` is
+in all of them.
 """
 
 from __future__ import annotations
@@ -11,8 +12,11 @@ from __future__ import annotations
 import json
 import pkgutil
 import struct
+from contextlib import suppress
 from functools import cache
 from typing import NamedTuple
+
+from partitions.wire.apikeys import ApiKey
 
 FIXED = {
     "bool": "?",
@@ -52,6 +56,8 @@ class Field(NamedTuple):
     tag: int | None
     """Tag number (KIP-482); None: an ordinary field."""
     default: object
+    about: str = ""
+    """Its meaning, for the manual of our own requests."""
 
     @property
     def is_array(self) -> bool:
@@ -84,6 +90,8 @@ class Schema(NamedTuple):
     stored: bool = False
     """Records of our own logs, decoded from `bytes`. Arrays have no budget, a null string is empty
     unless it is nullable, and what follows the last known field is ignored."""
+    about: str = ""
+    """What one of our own requests does, for the manual."""
 
     def fields(self, struct: str, version: int) -> list[Field]:
         """The struct's fields in `version`: ordinary ones in wire order, then by tag."""
@@ -137,16 +145,23 @@ def load_index() -> dict[int, ApiRange]:
     """Every API by key, ascending."""
     rows = _read("index")["apis"]
     assert isinstance(rows, list)
-    return {key: ApiRange(name, first, last, flexible) for name, key, first, last, flexible in rows}
+    index = {key: ApiRange(name, *versions) for name, key, *versions in rows}
+    for own in [load_schema(key.name.lower()) for key in ApiKey if key.is_own]:
+        index[own.key] = ApiRange(own.name, own.first, own.last, own.flexible)
+    return index
+
+
+def _find(name: str) -> dict[str, object]:
+    for folder in ("", "quorate/"):
+        with suppress(FileNotFoundError):
+            return _read(folder + name)
+    return _read(f"coordinators/{name}")
 
 
 @cache
 def load_schema(name: str) -> Schema:
     """Read one schema by its snake_case name, for example `list_offsets`. Cached."""
-    try:
-        raw = _read(name)
-    except FileNotFoundError:
-        raw = _read(f"coordinators/{name}")
+    raw = _find(name)
     structs = raw.pop("structs")
     assert isinstance(structs, dict)
     always: dict[str, object] = {"versions": [raw["first"], raw["last"]]}
@@ -164,4 +179,5 @@ def _field(row: dict[str, object]) -> Field:
     default = row["default"] if "default" in row else implicit_default(kind)
     tag = row.get("tag")
     assert tag is None or isinstance(tag, int)
-    return Field(str(row["name"]), kind, versions[0], versions[1], nullable, tag, default)
+    name, about = str(row["name"]), str(row.get("about", ""))
+    return Field(name, kind, versions[0], versions[1], nullable, tag, default, about)

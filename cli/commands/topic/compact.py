@@ -13,6 +13,7 @@ from cli.terminal.output import emit_rows
 
 if TYPE_CHECKING:
     from cli.kafka.compaction import ReplicaState
+    from partitions.client import Client
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -36,26 +37,26 @@ def compact(name: str, now: bool, wait_s: float, output: str, target: Target) ->
     Brokers compact by themselves when enough is new (min.cleanable.dirty.ratio). With --now they
     compact everything, except records that are younger than min.compaction.lag.ms or in open
     transactions. DIRTY is the share of bytes that were never compacted, without the segment that is
-    being written, and COMPACTED the end of the last compaction since the broker's start. Brokers
-    tell this on their admin.listener.
+    being written, and COMPACTED the end of the last compaction since the broker's start.
 
     With --now, exits with 0 when all replicas are compacted, with 1 when one cannot be compacted,
     and with 4 when they are not ready after --wait. They continue then.
     """
-    from cli.kafka.broker_metrics import admin_ports
     from cli.kafka.compaction import Watch, request
     from cli.kafka.connecting import run, security
     from cli.kafka.topics import partition_rows
 
-    parts = run(target, partition_rows, [name])
-    replicas = [(row["partition"], node) for row in parts for node in row["replicas"]]
-    brokers = run(target, admin_ports, {node for _, node in replicas})
-    watch = Watch(name, replicas, brokers, target.timeout_s, security(target).tls)
-    states = watch.look()
-    requested_ms = 0
-    if now:
-        requested_ms = run(target, request, name, states)
-        states = watch.wait(requested_ms, wait_s)
+    async def work(client: Client) -> tuple[list[ReplicaState], int]:
+        parts = await partition_rows(client, [name])
+        replicas = [(row["partition"], node) for row in parts for node in row["replicas"]]
+        watch = Watch(client, name, replicas, security(target).tls)
+        states = await watch.look()
+        if not now:
+            return states, 0
+        requested_ms = await request(client, name, states)
+        return await watch.wait(requested_ms, wait_s), requested_ms
+
+    states, requested_ms = run(target, work)
     emit_rows(output, [state.row() for state in states], COLUMNS)
     if now:
         _judge(states, requested_ms, wait_s)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from cli.kafka.topics import partition_rows
-from metadata.settings.tiering import ENABLE, REMOTE_STATE
-from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs
+from metadata.settings.tiering import ENABLE
+from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiers
 from partitions.client.configs import ResourceType
 from partitions.errors import ErrorCode
 
@@ -40,22 +39,15 @@ async def states(
     for place, node in leaders.items():
         if node is not None and node in client.routes.brokers:
             led.setdefault(node, set()).add(place.topic)
-    brokers, kind = client.routes.brokers, ResourceType.TOPIC
-    asked = {
-        node: configs.describe(
-            client, kind, sorted(names), [REMOTE_STATE], brokers[node], ALL_ERRORS
-        )
-        for node, names in led.items()
-    }
-    answers = await client.gather(asked)
+    brokers = client.routes.brokers
+    answers = await client.gather(
+        {node: tiers.states(client, brokers[node], sorted(names)) for node, names in led.items()}
+    )
     found = {}
     for place, node in leaders.items():
         said = None if node is None else answers.get(node)
-        if said is not None and not isinstance(said, ClientError):
-            entry = said.get(place.topic, {}).get(f"{REMOTE_STATE}.{place.partition}")
-            if entry is not None and entry.value:
-                told = json.loads(entry.value)
-                found[place] = {name: told.get(name) for name in FIELDS}
+        if said is not None and not isinstance(said, ClientError) and place in said:
+            found[place] = {name: said[place].get(name) for name in FIELDS}
     return found
 
 

@@ -9,8 +9,7 @@ from cli.exits import CommandFailed, ExitCode
 from cli.kafka.connecting import doing
 from cli.kafka.tiers.states import states, tiered
 from cli.kafka.topics import partition_rows
-from partitions.client import Client, TopicPartition, configs
-from partitions.client.configs import ResourceType
+from partitions.client import Client, TopicPartition, tiers
 
 POLL_S: Final = 0.25
 
@@ -57,10 +56,9 @@ async def end(
         for number, each in left.items():
             if each.id == shown[number].id and (number, each.leader) not in told:
                 told.add((number, each.leader))
-                change = {name: {str(number): each.id}}
                 with doing(f"resuming partition {number} of {name!r}"):
                     leader = client.routes.brokers[each.leader]
-                    await configs.alter(client, ResourceType.STORED, change, leader)
+                    await tiers.resume(client, leader, TopicPartition(name, number), each.id)
         await client.network.sleep(POLL_S)
         found, unknown = await stopped(client, name, [*left])
         left = found | {number: left[number] for number in unknown}

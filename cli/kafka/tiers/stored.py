@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from collections.abc import Mapping
+from typing import Final, NamedTuple
 
 from cli.exits import CommandFailed, ExitCode
 from cli.kafka.connecting import doing
 from metadata.settings.tiering import TOPIC_FOLDER
-from partitions.client import Client, configs
-from partitions.client.configs import ResourceType
+from partitions import wire
+from partitions.client import Client, tiers
 
 AT_ONCE: Final = 32
 """Partitions that a broker describes in one response."""
-WAIT_S: Final = 20.0
-"""A broker waits so long for the store, and then says so."""
 _TAKES: Final = "the object store"
 
 
@@ -47,39 +44,35 @@ class StoredTopic(NamedTuple):
         return max(filter(None, [p.newest_ms for p in self.partitions.values()]), default=None)
 
 
-async def _entries(
-    client: Client, folder: str, numbers: Iterable[int] = ()
-) -> dict[str, str | None]:
-    keys = [str(number) for number in numbers]
-    found = await configs.describe(client, ResourceType.STORED, [folder], keys, wait_s=WAIT_S)
-    return {name: entry.value for name, entry in found[folder].items()}
-
-
 async def _read(client: Client, folder: str, *, whole: bool) -> StoredTopic | None:
     """Unless `whole`, only the first partitions: one that was never led has no manifest."""
-    said: dict[int, Any] = {}
+    said: list[wire.describe_stored_topic.StoredPartition] = []
     asked, count = 0, 1
     while asked < count and (whole or not said):
         numbers = range(asked, min(count, asked + AT_ONCE))
-        entries = await _entries(client, folder, numbers)
-        said |= {int(number): json.loads(value) for number, value in entries.items() if value}
-        counts = [each["partitions"] for each in said.values() if "problem" not in each]
+        said += await tiers.stored_partitions(client, folder, numbers)
+        counts = [each.partition_count for each in said if each.problem is None]
         asked, count = numbers.stop, max(counts, default=AT_ONCE)
-    good = {number: each for number, each in sorted(said.items()) if "problem" not in each}
-    problems = tuple([each["problem"] for each in said.values() if "problem" in each])
     if not said:
         return None
-    first: Mapping[str, Any] = next(iter(good.values()), {"topic": "", "settings": {}})
-    parts = {n: StoredPartition(p["start"], p["end"], p["newest_ms"]) for n, p in good.items()}
-    return StoredTopic(folder, first["topic"], count, first["settings"], parts, problems)
+    said.sort(key=lambda each: each.partition)
+    good = [each for each in said if each.problem is None]
+    first = (good or said)[0]
+    parts = {
+        p.partition: StoredPartition(p.start, p.end, None if p.newest_time < 0 else p.newest_time)
+        for p in good
+    }
+    settings = {each.name: each.value for each in first.settings}
+    problems = tuple([each.problem for each in said if each.problem is not None])
+    return StoredTopic(folder, first.topic, count, settings, parts, problems)
 
 
 async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
     """All topics by their first partitions, or those of one name with all of them."""
     found = []
     with doing("listing the object store", _TAKES):
-        for cluster in await _entries(client, ""):
-            for topic_id in await _entries(client, cluster):
+        for cluster in await tiers.folders(client):
+            for topic_id in await tiers.folders(client, cluster):
                 folder = f"{cluster}/{topic_id}"
                 if re.fullmatch(TOPIC_FOLDER, folder):
                     topic = await _read(client, folder, whole=False)

@@ -23,6 +23,7 @@ from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.wire import api_versions as schema
+from partitions.wire.apikeys import OWN_KEYS_FROM, OWN_SOFTWARE
 
 _SOFTWARE_CHARACTERS_MAX = 256
 FEATURES_VERSION = 3
@@ -65,15 +66,16 @@ class VersionRange(NamedTuple):
 
 
 class VersionsHandler:
-    """Answers with the fixed list of the registry."""
+    """Answers with the fixed list of the registry. Only our own client is told our own requests."""
 
-    __slots__ = ("_keys",)
+    __slots__ = ("_keys", "_with_own")
 
     def __init__(self, ranges: Iterable[VersionRange]) -> None:
-        self._keys = [
+        self._with_own = [
             schema.ApiVersion(api_key=r.key, min_version=r.first, max_version=r.last)
             for r in ranges
         ]
+        self._keys = [each for each in self._with_own if each.api_key < OWN_KEYS_FROM]
 
     def handle(
         self,
@@ -93,7 +95,7 @@ class VersionsHandler:
         levels = kafka_features(image.feature_level) | {LEVEL_FEATURE: image.feature_level}
         return schema.ApiVersionsResponse(
             error_code=0,
-            api_keys=self._keys,
+            api_keys=self._with_own if request.client_software_name == OWN_SOFTWARE else self._keys,
             supported_features=[
                 each
                 for each in _SUPPORTED

@@ -15,9 +15,11 @@ from partitions.api.framework.authorization import Access
 from partitions.coordinators.groups.share.share_partition import Limits
 from partitions.errors import ErrorCode
 from partitions.loggers import Loggers
+from partitions.replicas.compaction import CompactedPartition
 from partitions.replicas.interface import DiskUsage, Replica
 from partitions.replicas.leadership_transfers import Begun, Transfer
 from partitions.replicas.redundancy import Redundancy
+from partitions.replicas.tier_state import PartitionTiers
 from partitions.replicas.watchers import Watchers
 from partitions.storage.readers.pool import ReadPool
 from partitions.storage.remote.store import ObjectStore
@@ -214,8 +216,14 @@ class Configs(Protocol):
     def of_broker(self) -> Mapping[str, ConfigEntry]:
         """This broker's settings in force, by name (`metadata.settings.broker_entries`)."""
 
-    def remote_state(self, topic: str | None) -> Mapping[str, str]:
-        """The state of tiered storage, of a topic or of this broker, as names and texts."""
+    def tiering_problem(self) -> str | None:
+        """Why this broker cannot use the object store."""
+
+    def tiers(self, topic_id: bytes) -> Mapping[int, PartitionTiers]:
+        """The state of a topic's tiered partitions that are led here, by number."""
+
+    def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
+        """The compaction of a topic's replicas on this broker."""
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """End the stop of a partition that is led here; False unless it has this id."""

@@ -15,6 +15,7 @@ from . import assign_replicas_to_dirs as assign_replicas_to_dirs
 from . import begin_quorum_epoch as begin_quorum_epoch
 from . import broker_heartbeat as broker_heartbeat
 from . import broker_registration as broker_registration
+from . import compact_topic as compact_topic
 from . import consumer_group_describe as consumer_group_describe
 from . import consumer_group_heartbeat as consumer_group_heartbeat
 from . import consumer_protocol_assignment as consumer_protocol_assignment
@@ -36,6 +37,7 @@ from . import delete_topics as delete_topics
 from . import describe_acls as describe_acls
 from . import describe_client_quotas as describe_client_quotas
 from . import describe_cluster as describe_cluster
+from . import describe_compaction as describe_compaction
 from . import describe_configs as describe_configs
 from . import describe_delegation_token as describe_delegation_token
 from . import describe_groups as describe_groups
@@ -43,6 +45,8 @@ from . import describe_log_dirs as describe_log_dirs
 from . import describe_producers as describe_producers
 from . import describe_quorum as describe_quorum
 from . import describe_share_group_offsets as describe_share_group_offsets
+from . import describe_stored_topic as describe_stored_topic
+from . import describe_tiers as describe_tiers
 from . import describe_topic_partitions as describe_topic_partitions
 from . import describe_transactions as describe_transactions
 from . import describe_user_scram_credentials as describe_user_scram_credentials
@@ -68,6 +72,7 @@ from . import list_config_resources as list_config_resources
 from . import list_groups as list_groups
 from . import list_offsets as list_offsets
 from . import list_partition_reassignments as list_partition_reassignments
+from . import list_stored_folders as list_stored_folders
 from . import list_transactions as list_transactions
 from . import metadata as metadata
 from . import offset_commit as offset_commit
@@ -82,6 +87,7 @@ from . import read_share_group_state_summary as read_share_group_state_summary
 from . import record_keys as record_keys
 from . import remove_raft_voter as remove_raft_voter
 from . import renew_delegation_token as renew_delegation_token
+from . import resume_tiering as resume_tiering
 from . import sasl_authenticate as sasl_authenticate
 from . import sasl_handshake as sasl_handshake
 from . import share_acknowledge as share_acknowledge

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from heapq import heappop, heappush
 from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 from metadata.cluster.feature_levels import LEVEL_MAX
@@ -56,6 +57,7 @@ from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
+from partitions.storage.remote.store import Listing
 from raftlog.boundary import Boundary
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.types import Buffer, ReplicaId
@@ -519,14 +521,24 @@ class FakeServices(BrokerServices):
     def of_group(self, group_id: str) -> Mapping[str, ConfigEntry]:
         return group_entries({}, BrokerLayers())
 
-    def remote_state(self, topic: str | None) -> Mapping[str, str]:
+    def tiering_problem(self) -> None:
+        return None
+
+    def tiers(self, topic_id: bytes) -> dict:
         return {}
 
-    def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
-        return False
+    def compactions(self, topic_id: bytes) -> list:
+        return []
 
-    def stored(self) -> None:
-        return None
+    def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
+        return stop_id == "shown"
+
+    def stored(self) -> Any:
+        """An object store without objects."""
+        return SimpleNamespace(
+            folders=lambda prefix, done: done(()),
+            list=lambda *given, **named: given[-1](Listing((), False)),
+        )
 
     def of_broker(self) -> Mapping[str, ConfigEntry]:
         return broker_entries(BrokerLayers())

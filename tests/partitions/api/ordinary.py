@@ -82,6 +82,7 @@ def request(key: int, version: int, topic_id: bytes) -> Any:
             ]
         ),
         **_admin_requests(m),
+        **_own_requests(m),
         **_login_requests(m),
         **_acl_requests(m),
         **transaction_requests(key, topic_id),
@@ -103,6 +104,17 @@ def _requests_of_missing_features(key: int, topic_id: bytes) -> dict[int, Any]:
         return request_body(key, BY_KEY[key].last, value, lambda path: 1)
 
     return dict.fromkeys((34, 93, 94, *DELEGATION_TOKENS, *SHARE_GROUP_STATES), make)
+
+
+def _own_requests(m: Any) -> dict[int, Any]:
+    return {
+        21000: lambda: m.ListStoredFoldersRequest(folder=""),
+        21001: lambda: m.DescribeStoredTopicRequest(folder="c/" + "0" * 32, partitions=[0]),
+        21002: lambda: m.DescribeTiersRequest(topics=["t"]),
+        21003: lambda: m.ResumeTieringRequest(topic="t", stop_id="shown"),
+        21004: lambda: m.CompactTopicRequest(topic="t"),
+        21005: lambda: m.DescribeCompactionRequest(topic="t"),
+    }
 
 
 def _acl_requests(m: Any) -> dict[int, Any]:
@@ -230,6 +242,7 @@ def broker() -> tuple[FakeServices, bytes]:
     coordinate(services, transaction_record(OPEN))
     replica = services.replicas[services.topics["t"].topic_id, 0]
     replica.store(3)
+    services.topic_settings["t"] = {"cleanup.policy": "compact,delete"}
     replica.epoch_ends = {5: EpochEnd(5, 3)}
     share(services, MEMBER)
     stream(services)

@@ -122,7 +122,20 @@ def test_what_is_advertised() -> None:
     assert listed == ADVERTISED
     served = {key: (api.first, api.last) for key, api in BY_KEY.items()}
     # Kafka has no Produce below 3 either; Sarama uses OffsetCommit 1 without looking at the list.
-    assert served == ADVERTISED | {0: (3, 13), 8: (1, 10)}
+    assert served == ADVERTISED | {0: (3, 13), 8: (1, 10)} | OWN
+
+
+OWN = dict.fromkeys(range(21000, 21006), (0, 0))
+
+
+@pytest.mark.parametrize("name", ["quorate-admin", "quorate", "librdkafka"])
+def test_only_our_client_is_told_our_own_requests(name: str) -> None:
+    request = wire.api_versions.ApiVersionsRequest(
+        client_software_name=name, client_software_version="1"
+    )
+    body = Client(broker()[0]).ask(18, 3, request)
+    listed = {k.api_key: (k.min_version, k.max_version) for k in body.api_keys}
+    assert listed == ADVERTISED | (OWN if name == "quorate-admin" else {})
 
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)

@@ -1,0 +1,194 @@
+"""Our own requests about tiered storage: what the object store holds, and the state of partitions.
+
+With the first two, `quorate topic restore` needs no key to the object store. They read folders and
+manifests, and never another object.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Final
+
+from metadata.settings.tiering import TOPIC_FOLDER, URL
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import Answer, R, RequestContext, guarded
+from partitions.api.framework.controller_calls import fail
+from partitions.api.framework.gather import Gather
+from partitions.errors import ErrorCode, KafkaError
+from partitions.replicas.tier_state import PartitionTiers
+from partitions.security import CLUSTER, Operation, topic_resource
+from partitions.storage.remote.calls import run
+from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
+from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError, is_key
+from partitions.wire import (
+    describe_stored_topic,
+    describe_tiers,
+    list_stored_folders,
+    resume_tiering,
+)
+
+PARTITIONS_MAX: Final = 32
+"""In one request."""
+FOLDERS_MAX: Final = 50_000
+TIMEOUT_US: Final = 20_000_000
+_LATE: Final = "the object store did not respond in time"
+_Folders = list_stored_folders.ListStoredFoldersResponse
+_Stored = describe_stored_topic.DescribeStoredTopicResponse
+
+
+def list_folders(
+    services: AdminServices,
+    context: RequestContext,
+    request: list_stored_folders.ListStoredFoldersRequest,
+) -> Answer[_Folders]:
+    """ListStoredFolders."""
+    gather = Gather[_Folders]()
+    body = read_folders(services, context, request.folder, gather)
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+def describe_stored(
+    services: AdminServices,
+    context: RequestContext,
+    request: describe_stored_topic.DescribeStoredTopicRequest,
+) -> Answer[_Stored]:
+    """DescribeStoredTopic."""
+    gather = Gather[_Stored]()
+    body = read_manifests(services, context, request, gather)
+    return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
+
+
+def read_folders(
+    services: AdminServices, context: RequestContext, folder: str, gather: Gather[R]
+) -> _Folders:
+    """The response, which is complete when `gather` is."""
+    store = _object_store(services, context)
+    if folder and not (is_key(folder) and "/" not in folder):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "name a cluster's folder, or none")
+    body = _Folders(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
+    gather.expect()
+    store.folders(folder, guarded(context, partial(_listed, gather, body)))
+    return body
+
+
+def read_manifests(
+    services: AdminServices,
+    context: RequestContext,
+    request: describe_stored_topic.DescribeStoredTopicRequest,
+    gather: Gather[R],
+) -> _Stored:
+    """The response, which is complete when `gather` is."""
+    store, numbers = _object_store(services, context), request.partitions
+    is_topic = re.fullmatch(TOPIC_FOLDER, request.folder)
+    if not is_topic or not 0 < len(numbers) <= PARTITIONS_MAX or min(numbers) < 0:
+        text = f"name a topic's folder, with 1 to {PARTITIONS_MAX} partitions"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+    body = _Stored(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
+    unread = set(numbers)
+    for number in sorted(unread):
+        gather.expect()
+        told = guarded(context, partial(_summed_up, gather, body, number, unread))
+        run(newest_head(store, f"{request.folder}/{number}"), told)
+    return body
+
+
+def _object_store(services: AdminServices, context: RequestContext) -> ObjectStore:
+    """The right is that of a restore: the object store may have the topics of other clusters."""
+    services.access.require(context, Operation.ALTER, CLUSTER)
+    store = services.configs.stored()
+    if store is None:
+        text = f"the cluster has no object store: set {URL} for all brokers"
+        raise KafkaError(ErrorCode.INVALID_CONFIG, text)
+    return store
+
+
+def _listed(gather: Gather[R], body: _Folders, names: tuple[str, ...] | StoreError) -> None:
+    if isinstance(names, StoreError):
+        fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(names))
+    elif len(names) > FOLDERS_MAX:
+        text = f"there are more than {FOLDERS_MAX} folders: name that of the topic"
+        fail(body, ErrorCode.POLICY_VIOLATION, text)
+    else:
+        body.folders, body.error_code, body.error_message = names, 0, None
+    gather.arrived()
+
+
+def _summed_up(
+    gather: Gather[R],
+    body: _Stored,
+    number: int,
+    unread: set[int],
+    head: tuple[Manifest, Page] | StoreError,
+) -> None:
+    if isinstance(head, StoreError) and not isinstance(head, ObjectMissing | BadManifest):
+        fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(head))
+    else:
+        unread.remove(number)
+        if isinstance(head, BadManifest):
+            damaged = describe_stored_topic.StoredPartition(partition=number, problem=str(head))
+            body.partitions = [*body.partitions, damaged]
+        elif not isinstance(head, StoreError):
+            body.partitions = [*body.partitions, _summary(number, *head)]
+    if not unread:
+        body.error_code, body.error_message = 0, None
+    gather.arrived()
+
+
+def _summary(number: int, manifest: Manifest, page: Page) -> describe_stored_topic.StoredPartition:
+    last = page.segments[-1] if page.segments else page.previous
+    return describe_stored_topic.StoredPartition(
+        partition=number,
+        topic=manifest.topic,
+        partition_count=manifest.partitions,
+        settings=[
+            describe_stored_topic.StoredSetting(name=name, value=value)
+            for name, value in manifest.settings.items()
+        ],
+        start=manifest.log_start,
+        end=manifest.end,
+        newest_time=-1 if last is None else last.max_timestamp,
+    )
+
+
+def describe(
+    services: AdminServices, context: RequestContext, request: describe_tiers.DescribeTiersRequest
+) -> describe_tiers.DescribeTiersResponse:
+    """DescribeTiers. A topic that is named twice is described once."""
+    topics = [describe_tiers.TopicTiers(name=name) for name in dict.fromkeys(request.topics)]
+    for topic in topics:
+        try:
+            services.access.require(context, Operation.DESCRIBE_CONFIGS, topic_resource(topic.name))
+            led = services.configs.tiers(known_topic(services, topic.name))
+            topic.partitions = [_tiers(*each) for each in led.items()]
+        except KafkaError as error:
+            fail(topic, error.code, error.message)
+    return describe_tiers.DescribeTiersResponse(topics=topics)
+
+
+def known_topic(services: AdminServices, name: str) -> bytes:
+    """The id of a topic. Raises UNKNOWN_TOPIC_OR_PARTITION."""
+    topic_id = services.image().topic_ids.get(name)
+    if topic_id is None:
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "there is no such topic")
+    return topic_id
+
+
+def _tiers(number: int, state: PartitionTiers) -> describe_tiers.PartitionTiers:
+    values = state._asdict()
+    values["open_transaction"] = -1 if state.open_transaction is None else state.open_transaction
+    values["stop"] = None if state.stop is None else describe_tiers.Stop(**state.stop)
+    return describe_tiers.PartitionTiers(partition=number, **values)
+
+
+def resume(
+    services: AdminServices, context: RequestContext, request: resume_tiering.ResumeTieringRequest
+) -> resume_tiering.ResumeTieringResponse:
+    """ResumeTiering. It deletes records, so it takes the right of DeleteRecords."""
+    topic, number = request.topic, request.partition
+    services.access.require(context, Operation.DELETE, topic_resource(topic))
+    if not services.configs.resume_tiering(topic, number, request.stop_id):
+        text = f"partition {number} has another leader now, or other objects: look again"
+        raise KafkaError(ErrorCode.INVALID_CONFIG, text)
+    services.access.audit.changed(context, [(f"stored:{topic} {number}", ErrorCode.NONE.name)])
+    return resume_tiering.ResumeTieringResponse()

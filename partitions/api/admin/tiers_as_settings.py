@@ -1,0 +1,122 @@
+"""The requests of `tiers` as the commands of earlier releases send them: disguised as settings.
+
+DescribeConfigs with one resource of the type STORED names a folder of the object store. The entries
+of "" are the folders of clusters, and those of a cluster its topics. Of a topic, the request's keys
+name partitions, and each value sums up a manifest as JSON; it is null if there is none.
+IncrementalAlterConfigs with the same type names a topic, and each entry has a partition and the id
+of its stop.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from metadata.settings import ConfigSource
+from metadata.settings.tiering import REMOTE_STATE
+from partitions.api.admin import tiers
+from partitions.api.admin.services import AdminServices
+from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.gather import Gather
+from partitions.errors import ErrorCode, KafkaError
+from partitions.security import Operation, topic_resource
+from partitions.wire import describe_configs as schema
+from partitions.wire import describe_stored_topic, list_stored_folders, resume_tiering
+
+STORED: Final = 100
+"""Kafka's types of resources are powers of two."""
+_NUMBER = re.compile(r"0|[1-9][0-9]{0,8}")
+
+
+class _Translation(Gather[schema.DescribeConfigsResponse]):
+    """Turns the typed response into settings when it is complete."""
+
+    typed: (
+        list_stored_folders.ListStoredFoldersResponse
+        | describe_stored_topic.DescribeStoredTopicResponse
+    )
+    keys: Sequence[str] = ()
+
+    def finish(self, body: schema.DescribeConfigsResponse) -> schema.DescribeConfigsResponse:
+        (result,), typed = body.results, self.typed
+        result.error_code, result.error_message = typed.error_code, typed.error_message
+        if typed.error_code not in (ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT):
+            result.error_code = ErrorCode.INVALID_CONFIG.value
+        if isinstance(typed, list_stored_folders.ListStoredFoldersResponse):
+            result.configs = [_entry(name, None) for name in typed.folders]
+        else:
+            found = {str(each.partition): _as_json(each) for each in typed.partitions}
+            result.configs = [_entry(key, found.get(key)) for key in self.keys]
+        return body
+
+
+def describe(
+    services: AdminServices, context: RequestContext, resource: schema.DescribeConfigsResource
+) -> Answer[schema.DescribeConfigsResponse]:
+    """ListStoredFolders or DescribeStoredTopic."""
+    folder, gather = resource.resource_name, _Translation()
+    if "/" in folder:
+        gather.keys = resource.configuration_keys or ()
+        numbers = [int(key) if _NUMBER.fullmatch(key) else -1 for key in gather.keys]
+        request = describe_stored_topic.DescribeStoredTopicRequest(
+            folder=folder, partitions=numbers
+        )
+        gather.typed = tiers.read_manifests(services, context, request, gather)
+    else:
+        gather.typed = tiers.read_folders(services, context, folder, gather)
+    result = schema.DescribeConfigsResult(resource_type=STORED, resource_name=folder)
+    body = schema.DescribeConfigsResponse(results=[result])
+    return gather.start(body, services.timeouts, context.received_us + tiers.TIMEOUT_US)
+
+
+def resume(
+    services: AdminServices,
+    context: RequestContext,
+    topic: str,
+    stops: Sequence[tuple[str, str]],
+    validate_only: bool,
+) -> None:
+    """ResumeTiering, for several partitions."""
+    services.access.require(context, Operation.DELETE, topic_resource(topic))
+    if validate_only or not all(_NUMBER.fullmatch(number) for number, _ in stops):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "name partitions, and do not only validate")
+    for number, stop_id in stops:
+        request = resume_tiering.ResumeTieringRequest(
+            topic=topic, partition=int(number), stop_id=stop_id
+        )
+        tiers.resume(services, context, request)
+
+
+def states(services: AdminServices, topic: str) -> Mapping[str, str]:
+    """DescribeTiers, as JSON for each partition."""
+    led = services.configs.tiers(tiers.known_topic(services, topic))
+    return {f"{REMOTE_STATE}.{number}": json.dumps(led[number]._asdict()) for number in led}
+
+
+def _as_json(stored: describe_stored_topic.StoredPartition) -> str:
+    if stored.problem is not None:
+        return json.dumps({"problem": stored.problem})
+    summary = {
+        "topic": stored.topic,
+        "partitions": stored.partition_count,
+        "settings": {each.name: each.value for each in stored.settings},
+        "start": stored.start,
+        "end": stored.end,
+        "newest_ms": None if stored.newest_time < 0 else stored.newest_time,
+    }
+    return json.dumps(summary)
+
+
+def _entry(name: str, value: str | None) -> schema.DescribeConfigsResourceResult:
+    return schema.DescribeConfigsResourceResult(
+        name=name,
+        value=value,
+        read_only=True,
+        config_source=int(ConfigSource.DEFAULT),
+        is_sensitive=False,
+        config_type=0,
+        documentation=None,
+        synonyms=[],
+    )

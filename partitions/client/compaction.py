@@ -1,0 +1,33 @@
+"""Compaction on request, and its progress."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from partitions import wire
+from partitions.client import configs
+from partitions.client.client import Client
+from partitions.client.errors import unless_lacking
+from partitions.client.routing import CONTROLLER, Destination
+
+
+async def request(client: Client, topic: str, after_ms: int = 0) -> int:
+    """Ask all replicas to compact a topic. Returns the request's time, which is after `after_ms`.
+    Brokers of earlier releases are asked through a setting."""
+    wanted = wire.compact_topic.CompactTopicRequest(topic=topic, after_time=after_ms)
+    response = await unless_lacking(client.request(CONTROLLER, wanted, idempotent=True))
+    if response is not None:
+        return response.request_time
+    time_ms = max(client.network.wall_ms(), after_ms + 1)
+    change = {topic: {"compaction.requested.ms": str(time_ms)}}
+    await configs.alter(client, configs.ResourceType.TOPIC, change)
+    return time_ms
+
+
+async def replicas(
+    client: Client, broker: Destination, topic: str
+) -> Sequence[wire.describe_compaction.CompactedReplica] | None:
+    """How far a broker has compacted its replicas of a topic; None if it lacks the request."""
+    wanted = wire.describe_compaction.DescribeCompactionRequest(topic=topic)
+    response = await unless_lacking(client.request(broker, wanted))
+    return None if response is None else response.partitions

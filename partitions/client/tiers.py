@@ -1,0 +1,116 @@
+"""Tiered storage: what the cluster's object store holds, and the state of partitions.
+
+Brokers of earlier releases lack these requests, and are asked through settings instead.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any, Final, TypeVar
+
+from partitions import wire
+from partitions.client import configs
+from partitions.client.client import ALL_ERRORS, Client
+from partitions.client.configs import ResourceType
+from partitions.client.errors import ClientError, unless_lacking
+from partitions.client.routing import ANY, Destination, TopicPartition
+from partitions.errors import ErrorCode
+
+WAIT_S: Final = 20.0
+"""A broker waits so long for the object store, and then says so."""
+_STATE: Final = "remote.log.state"
+_R = TypeVar(
+    "_R",
+    "wire.list_stored_folders.ListStoredFoldersResponse",
+    "wire.describe_stored_topic.DescribeStoredTopicResponse",
+)
+
+
+async def folders(client: Client, folder: str = "") -> list[str]:
+    """The folders of clusters in the object store, or the topics' in a cluster's folder."""
+    request = wire.list_stored_folders.ListStoredFoldersRequest(folder=folder)
+    response = await unless_lacking(_from_object_store(client, request))
+    return list(await _entries(client, folder, []) if response is None else response.folders)
+
+
+async def stored_partitions(
+    client: Client, folder: str, numbers: Sequence[int]
+) -> list[wire.describe_stored_topic.StoredPartition]:
+    """Those of up to 32 partitions that have a manifest in a topic's folder."""
+    schema = wire.describe_stored_topic
+    request = schema.DescribeStoredTopicRequest(folder=folder, partitions=numbers)
+    if (response := await unless_lacking(_from_object_store(client, request))) is not None:
+        return list(response.partitions)
+    entries = await _entries(client, folder, numbers)
+    return [
+        schema.StoredPartition(partition=number, problem=said["problem"])
+        if "problem" in said
+        else schema.StoredPartition(
+            partition=number,
+            topic=said["topic"],
+            partition_count=said["partitions"],
+            settings=[schema.StoredSetting(name=k, value=v) for k, v in said["settings"].items()],
+            start=said["start"],
+            end=said["end"],
+            newest_time=-1 if said["newest_ms"] is None else said["newest_ms"],
+        )
+        for number, said in [(int(key), json.loads(text)) for key, text in entries.items() if text]
+    ]
+
+
+async def _from_object_store(client: Client, request: wire.Request[_R]) -> _R:
+    """A failure of the object store is not retried: the broker has done that."""
+    response = await client.request(
+        ANY, request, accept=[ErrorCode.KAFKA_STORAGE_ERROR], wait_s=WAIT_S
+    )
+    if response.error_code:
+        raise ClientError.of(response.error_code, response.error_message)
+    return response
+
+
+async def _entries(client: Client, folder: str, numbers: Sequence[int]) -> dict[str, str | None]:
+    keys = [str(number) for number in numbers]
+    found = await configs.describe(client, ResourceType.STORED, [folder], keys, wait_s=WAIT_S)
+    return {name: entry.value for name, entry in found[folder].items()}
+
+
+async def states(
+    client: Client, broker: Destination, topics: Sequence[str]
+) -> dict[TopicPartition, dict[str, Any]]:
+    """The fields of DescribeTiers, for the partitions of these topics that a broker leads. Absent
+    values are None. Apache Kafka tells none."""
+    request = wire.describe_tiers.DescribeTiersRequest(topics=topics)
+    response = await unless_lacking(client.request(broker, request, accept=ALL_ERRORS))
+    if response is not None:
+        return {
+            TopicPartition(topic.name, each.partition): _values(each)
+            for topic in response.topics
+            for each in topic.partitions
+        }
+    said = await configs.describe(client, ResourceType.TOPIC, topics, [_STATE], broker, ALL_ERRORS)
+    return {
+        TopicPartition(topic, int(name.removeprefix(f"{_STATE}."))): json.loads(entry.value)
+        for topic, entries in said.items()
+        for name, entry in entries.items()
+        if name.startswith(f"{_STATE}.") and entry.value
+    }
+
+
+def _values(state: wire.describe_tiers.PartitionTiers) -> dict[str, Any]:
+    values = {name: getattr(state, name) for name in state.__slots__ if name != "partition"}
+    if state.open_transaction < 0:
+        values["open_transaction"] = None
+    if state.stop is not None:
+        values["stop"] = {name: getattr(state.stop, name) for name in state.stop.__slots__}
+    return values
+
+
+async def resume(client: Client, leader: Destination, place: TopicPartition, stop_id: str) -> None:
+    """Have a leader give up the objects that its stop with this id names."""
+    request = wire.resume_tiering.ResumeTieringRequest(
+        topic=place.topic, partition=place.partition, stop_id=stop_id
+    )
+    if await unless_lacking(client.request(leader, request, idempotent=True)) is None:
+        change = {place.topic: {str(place.partition): stop_id}}
+        await configs.alter(client, ResourceType.STORED, change, leader)
