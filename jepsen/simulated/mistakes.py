@@ -135,7 +135,8 @@ class Mistake(Fault):
         for _ in range(CURE_US // CHANCE_US):
             if await self._drops(broker, CHANCE_US):
                 return
-            broker.start()
+            if not broker.has_given_up:
+                broker.start()
             await self._cluster.sleep(2 * US)
         raise Violation(f"the cluster cannot do without a directory of broker {broker.node}")
 
@@ -210,12 +211,12 @@ class OldCopy(Mistake):
                 return
             if not await until(cluster, lambda: self._is_superseded(promised), CHANCE_US):
                 return
-            broker.find_disk(copy)
-        self._evidence = Evidence(
-            True, f"it ran on a copy that was {self._lasts_us / US:.1f} s old"
-        )
-        await cluster.sleep(self._lasts_us)
-        async with kept_down(cluster, broker):
+            broker.find_disk(copy, is_copy=True)
+            broker.start()
+            await cluster.sleep(self._lasts_us)
+            outcome = "was refused" if broker.has_given_up else "ran"
+            age_s = self._lasts_us / US
+            self._evidence = Evidence(True, f"it {outcome} on a copy that was {age_s:.1f} s old")
             await self._drop(broker)
             self._format(broker)
 
@@ -248,11 +249,12 @@ class Clone(Mistake):
         if self.variant == "twin":
             self._format(clone)
         elif await until(cluster, self._votes_nowhere, CHANCE_US):
-            clone.find_disk(broker.disk.copy(self.random))
+            clone.find_disk(broker.disk.copy(self.random), is_copy=True)
         else:
             return
         clone.start()
-        met = await until(cluster, lambda: clone.running and clone.mesh.connected(), self._lasts_us)
+        mesh = clone.mesh
+        met = await until(cluster, lambda: mesh.refused or mesh.connected(), self._lasts_us)
         self._evidence = Evidence(met, f"the clone has {'' if met else 'not '}reached a broker")
         await cluster.sleep(max(0, self._until_us - cluster.reactor.now_us()))
         if self.variant == "twin":

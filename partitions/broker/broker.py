@@ -28,7 +28,7 @@ from partitions.broker.component_settings import (
     timing,
 )
 from partitions.broker.control_plane import Addresses, ControlPlane
-from partitions.broker.directory import OnPeers, PeerAddresses, open_wal
+from partitions.broker.directory import OLD_COPY_CURE, OnPeers, PeerAddresses, open_wal
 from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.level_mark import LevelMark
 from partitions.broker.log_cleaning import LogUpkeep
@@ -58,6 +58,7 @@ from raftlog.addresses import join
 from raftlog.boundary import Duty
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, StateMachines, Transport, open_groups
+from raftlog.engine.network.identities import Identities
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.ready import SoftState
@@ -76,6 +77,8 @@ if TYPE_CHECKING:
 
 class Peers(Transport, Protocol):
     """The host's connections to other brokers."""
+
+    identities: Identities
 
     def refuses(self, node: int) -> bool:
         """Does the node's machine refuse connections to its peer listener?"""
@@ -135,6 +138,8 @@ class Broker:
             inline_sync_below_us=INLINE_BELOW_US,
         )
         protect_state(engine.boundary)
+        self.identities = host.transport.identities
+        self.identities.attach(engine, fs, cure=OLD_COPY_CURE.format(node=me.node), end=fail)
         self.watchdog = Watchdog(
             host.reactor, lambda: engine.turns, engine.timing.heartbeat_us, fail
         )

@@ -14,6 +14,7 @@ from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.directories import partition_directories
 from raftlog.addresses import InvalidAddress, join, normal
 from raftlog.disk.forced_recovery import precedes_recovery
+from raftlog.disk.old_copy import refuse_old_copy
 from raftlog.disk.peer_addresses import read_addresses, update_addresses
 from raftlog.disk.properties import Properties
 from raftlog.disk.segment_log import SegmentLog
@@ -26,6 +27,10 @@ from raftlog.wal.wal import Recovered, Wal
 log = structlog.get_logger()
 
 WAL_DIRECTORY = "wal"
+OLD_COPY_CURE = (
+    "Move it away, format a new one with `quorate storage format --directory-id new`, start the "
+    "broker, and run `quorate broker refill {node}`"
+)
 OnPeers = Callable[[Mapping[int, str]], None]
 """Gets the address of each node."""
 
@@ -73,6 +78,7 @@ def open_wal(
     run_syncs: RunAll,
 ) -> tuple[Wal, Recovered]:
     """Preallocates before the first round: a sync that also grows its file takes twice as long."""
+    refuse_old_copy(fs)
     part_bytes = settings.integer("wal.part.bytes")
     wal, recovered = Wal.open(
         fs, WAL_DIRECTORY, part_bytes=part_bytes, random=random, run_all=run_syncs

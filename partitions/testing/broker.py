@@ -24,6 +24,7 @@ from partitions.testing.serving import ServerConnection
 from partitions.testing.tasks import Promise
 from partitions.testing.world import KAFKA_PORT, LISTENER, PEER_PORT, World, host_of, node_of
 from raftlog.addresses import split
+from raftlog.disk import old_copy
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.disk.properties import Properties, Voter, read_properties, write_properties
 from raftlog.engine.network.handshake import hello_of
@@ -108,7 +109,7 @@ class SimBroker:
         self.waits_for_disk: list[str] = []
         """The places at which the event loop has read a cold page or freed committed batches,
         after a start had ended."""
-        self._slows_loop = False
+        self._slows_loop = self._is_copy = False
         self._truncated: set[str] = set()
         self.process: VirtualProcess | None = None
         self.process_kind: type[VirtualProcess] = VirtualProcess
@@ -135,6 +136,11 @@ class SimBroker:
         """Is the broker's process running?"""
         return self.process is not None and self.process.alive
 
+    @property
+    def has_given_up(self) -> bool:
+        """Does the broker run on a copy, and has it found that out? Then it is right to end."""
+        return self._is_copy and self.disk.exists(old_copy.FILE_NAME)
+
     def format(self, voters: list[SimBroker], recovery: str = "") -> None:
         """Write `meta.properties`."""
         founders = tuple(
@@ -158,15 +164,16 @@ class SimBroker:
         assert not self.running, f"broker {self.node} runs"
         former = self.disk
         self._disks += 1
+        self._is_copy = False
         name = f"{self._world.seed}/{self.node}/{self._disks}"
         self.disk = VirtualDisk(Random(f"disk/{name}"))
         self.replica = ReplicaId(self.node, Random(f"directory/{name}").randbytes(16))
         return former
 
-    def find_disk(self, disk: VirtualDisk) -> None:
+    def find_disk(self, disk: VirtualDisk, *, is_copy: bool = False) -> None:
         """Run on `disk`, formatted before, from the next start on."""
         assert not self.running, f"broker {self.node} runs"
-        self.disk = disk
+        self.disk, self._is_copy = disk, is_copy
         self.replica = read_properties(disk).replica
 
     def clone(self, address: int) -> SimBroker:
@@ -335,7 +342,8 @@ class SimBroker:
         if not self.running:
             return
         self.failure = reason
-        self._world.endings.append((self.address, reason))
+        if not self.has_given_up:
+            self._world.endings.append((self.address, reason))
         process = self._end("failed")
         self._world.reactor.call_soon(self.disk.kill)
         self._world.streams.kill(process)

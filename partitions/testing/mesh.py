@@ -22,6 +22,7 @@ from raftlog.engine.network.handshake import (
     decode_hello,
     encode_hello,
 )
+from raftlog.engine.network.identities import Identities
 from raftlog.errors import PeerFault
 from raftlog.framing import PREFIX_BYTES, FrameSplitter
 from raftlog.testing.reactor import VirtualProcess, VirtualTimer
@@ -93,6 +94,7 @@ class SimMesh:
         self._dialled: dict[int, None] = {}
         self.refused: dict[int, str] = {}
         """Reasons of refused handshakes, by node."""
+        self.identities = Identities(lambda node: node in self.connected())
         self.events: PeerEvents
         """Set this before `start`."""
 
@@ -201,11 +203,13 @@ class SimMesh:
             stream.close()
 
     def _hello(self, lane: int, other: ReplicaId | None) -> Hello:
-        return self._me._replace(lane=lane, met=self._known_peers.met(other))
+        hello = self._me._replace(lane=lane, met=self._known_peers.met(other))
+        return self.identities.complete(hello, None if other is None else other.node)
 
     def _is_peer(self, mine: Hello, theirs: Hello, dialled_node: int | None) -> bool:
         try:
             check_hello(mine, theirs, dialled_node)
+            self.identities.check(mine, theirs, "a simulated machine")
             self._known_peers.remember(theirs.replica, theirs.formatting)
         except (PeerFault, OSError) as error:  # OSError: a full disk, retried later
             self.refused[theirs.replica.node] = str(error)
@@ -229,6 +233,7 @@ class SimMesh:
         if theirs.lane in link.lanes:
             self._take_down(link)
         link.lanes[theirs.lane] = (stream, dial)
+        self.identities.accepted(theirs)
         stream.on_item = partial(self._received, link, theirs.lane, FrameSplitter())
         stream.on_closed = partial(self._closed, link, stream)
         if len(link.lanes) == len(LANES):

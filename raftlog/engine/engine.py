@@ -443,6 +443,7 @@ class Engine:
         if self._failed:
             return
         before, self._scheduled = self._scheduled, True
+        self.links.durable_round = self.wal.durable_round
         while self.wal.references.damaged:
             group_id, reason = self.wal.references.damaged.pop()
             if group_id in self.groups:

@@ -38,6 +38,7 @@ class Reachability:
         other replica for `election_min_us` after it heard its leader, which may have been up to a
         heartbeat interval before it last heard the leader's process."""
         self._unanswered_max = max(1, timing.election_min_us // timing.heartbeat_us // 2)
+        self._election_beats = timing.election_max_us // timing.heartbeat_us
         self._me = me
 
     def is_up(self, replica: ReplicaId) -> bool:
@@ -54,6 +55,11 @@ class Reachability:
         """`replica` is connected and was heard from lately (this one always is)."""
         peer = self.peers.get(replica.node)
         return self.is_up(replica) and (peer is None or peer.unheard <= self.unheard_max)
+
+    def answers(self, replica: ReplicaId) -> bool:
+        """The peer `replica` is connected, and was heard from within an election time-out."""
+        peer = self.peers.get(replica.node)
+        return peer is not None and self.is_up(replica) and peer.unheard <= self._election_beats
 
     def keeps_up(self, replica: ReplicaId) -> bool:
         """`replica` has answered a heartbeat of the last half election time-out."""

@@ -29,6 +29,7 @@ from raftlog.engine.network.handshake import (
     decode_hello,
     encode_hello,
 )
+from raftlog.engine.network.identities import Identities
 from raftlog.errors import PeerFault
 from raftlog.framing import take_frames
 from raftlog.host.accepting import Newcomers, accept
@@ -212,6 +213,7 @@ class Mesh:
         self.bootstrap: Sequence[PeerAddress] = ()
         """Nodes with unknown ids, to find the first peer. Must be set before `run`."""
         self.guests: Guests | None = None
+        self.identities = Identities(lambda node: node in self.connected())
         self.founders_of: dict[int, tuple[ReplicaId, ...]] = {}
         """The first quorum that each of `voters` named when it was last dialled."""
 
@@ -419,7 +421,7 @@ class Mesh:
                     context = self._tls.context(server=node is None)
                     sock = secured = TlsSocket(sock, context, server=node is None)
                     await secured.shake_hands()
-                theirs = await self._handshake(sock, node, lane)
+                theirs = await self._handshake(sock, node, lane, peer)
         except BaseException as error:
             sock.close()
             if not isinstance(error, (trio.TooSlowError, PeerFault, OSError)):
@@ -474,7 +476,7 @@ class Mesh:
             self._ended(theirs.replica.node, stream)
 
     async def _handshake(
-        self, sock: socket.socket, node: int | None, lane: int
+        self, sock: socket.socket, node: int | None, lane: int, peer: str
     ) -> Hello | _ClientHello:
         nonce = draw_nonce(self._secret)
         if node is not None:
@@ -487,8 +489,8 @@ class Mesh:
                 self.founders_of[node] = theirs.voters
             mine = self._hello(lane, theirs.replica, nonce)
             check_hello(mine, theirs, None if node == ANYBODY else node)
-            self._check_unique(theirs)
             await prove(sock, self._secret, sent, heard)
+            self.identities.check(mine, theirs, peer)
             self._known_peers.remember(theirs.replica, theirs.formatting)
             return theirs
         heard = await read_hello_frame(sock)
@@ -498,11 +500,15 @@ class Mesh:
         mine = self._hello(theirs.lane, theirs.replica, nonce)
         try:
             check_hello(mine, theirs, None)
-            self._check_unique(theirs)
         except IncompatibleDirectory:
             sock.sendall(encode_hello(mine))  # so that the other side logs the reason too
             raise
         last = await demand_proof(sock, self._secret, heard, encode_hello(mine))
+        try:
+            self.identities.check(mine, theirs, peer)
+        except PeerFault:
+            sock.sendall(last)  # the other side draws the same conclusion from the hellos
+            raise
         self._known_peers.remember(theirs.replica, theirs.formatting)
         sock.sendall(last)
         return theirs
@@ -514,20 +520,10 @@ class Mesh:
             self._tls.check(sock.session, theirs.replica.node)
         return theirs
 
-    def _check_unique(self, theirs: Hello) -> None:
-        """Raise PeerFault if another directory with the same node id is connected."""
-        node = theirs.replica.node
-        link = self._links.get(node)
-        if link is not None and link.up and link.replica != theirs.replica:
-            raise PeerFault(
-                f"node {node} is running with directory {link.replica.directory.hex()}, and now "
-                f"another one comes with {theirs.replica.directory.hex()}: two brokers have the "
-                "same node.id"
-            )
-
     def _hello(self, lane: int, other: ReplicaId | None, nonce: bytes) -> Hello:
         """The hello for `other`, which is None if the peer is not known yet."""
-        return self._me._replace(lane=lane, met=self._known_peers.met(other), nonce=nonce)
+        hello = self._me._replace(lane=lane, met=self._known_peers.met(other), nonce=nonce)
+        return self.identities.complete(hello, None if other is None else other.node)
 
     def _established(self, theirs: Hello, stream: Stream) -> None:
         node = theirs.replica.node
@@ -541,6 +537,7 @@ class Mesh:
                 self._take_down(link)
             link = self._links[node] = _Link(theirs.replica, theirs.incarnation)
         link.lanes[theirs.lane] = stream
+        self.identities.accepted(theirs)
         if len(link.lanes) == 2 and not link.up:
             link.up = True
             log.info("peer connected", peer=node)

@@ -25,6 +25,7 @@ from raftlog import former_names
 from raftlog.core import Timing
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.known_peers import FORMATTING_BYTES
+from raftlog.disk.old_copy import refuse_old_copy
 from raftlog.disk.properties import (
     DIRECTORY_ID_BYTES,
     FILE_NAME,
@@ -45,7 +46,14 @@ from raftlog.engine import (
 )
 from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAPSHOT_ENTRIES
 from raftlog.engine.wal_sync import INLINE_BELOW_US
-from raftlog.errors import Misconfigured, NotLeader, OutcomeUnknown, Overloaded, RaftError
+from raftlog.errors import (
+    CorruptLog,
+    Misconfigured,
+    NotLeader,
+    OutcomeUnknown,
+    Overloaded,
+    RaftError,
+)
 from raftlog.host import peer_listener
 from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
@@ -58,6 +66,7 @@ from raftlog.wal.wal import Recovered, Wal
 
 WAL_PART_BYTES = 16 * 1024 * 1024
 """Size of a part of the write-ahead log; two parts are allocated at the start."""
+_OLD_COPY_CURE = "Replace this member by one with an empty directory"
 
 R = TypeVar("R")
 
@@ -278,7 +287,8 @@ class RaftHost:
 
         Before that it raises Misconfigured (the directory is in use, or holds other groups; the
         address is taken) and CorruptLog. DiskFailed and exceptions of a state machine end it at any
-        time. The process should then end. No promise was sent that is not on the disk.
+        time, and so does CorruptLog if a peer shows the directory to be an old copy. The process
+        should then end. No promise was sent that is not on the disk.
         """
         with keep_from_children(DirectoryLock(self._fs.root)), await self._bind() as listener:
             reactor = TrioReactor()
@@ -344,6 +354,7 @@ class RaftHost:
         finished = trio.Event()
 
         def read() -> None:
+            refuse_old_copy(self._fs)
             size = self._wal_part_bytes
             wal, recovered = Wal.open(self._fs, "wal", part_bytes=size, random=reactor.random)
             self._unstarted.callback(wal.close, clean=False)
@@ -379,6 +390,9 @@ class RaftHost:
             )
             self._engine = mesh.events = engine
             self._unstarted.pop_all()
+            mesh.identities.attach(
+                engine, self._fs, cure=_OLD_COPY_CURE, end=lambda text: self._fail(CorruptLog(text))
+            )
             self.on_engine(engine)
             open_groups(engine, recovered, machines)
         except (RaftError, OSError) as error:

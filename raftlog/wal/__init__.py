@@ -31,8 +31,8 @@ Damage that is detected when files are cut, zeroed, removed or corrupted while n
   damage after the last claim that reached the disk looks like a torn write and is not detected.
   Claims reach the disk with the first round of every part, and whenever the kernel writes back
   (within seconds).
-- Never detected: a directory replaced by an older copy of itself, or the `witness` file removed
-  together with the end of the log.
+- Not detected here: a directory replaced by an older copy of itself, or the `witness` file removed
+  together with the end of the log. Peers may notice that (`raftlog.engine.network.identities`).
 
 Where to start: `wal` for the log's interface and the rules of its records; `format` for the file
 format; `recovery` for scanning and verifying the files, `recovered_groups` for the state of each

@@ -124,6 +124,8 @@ class Wal:
         self._owed = False
         """True if a round must be written although nothing is staged, because `low` rose."""
         self._last_round = self._durable = opening.last_round
+        self.first_round = opening.last_round
+        """Number of the newest round of earlier runs."""
         self._completed: list[int] = []
         """Rounds covered by sync jobs that returned; appended to by storage threads."""
         self._unsynced: deque[tuple[int, int]] = deque()

@@ -21,14 +21,33 @@ APP = 66
 """Opaque to raftlog: the embedding application's own traffic."""
 OFFLINE = 67
 """The sender's offline groups; see `heartbeats.encode_offline`."""
+ROUND = 68
+"""The last durable round of the sender's write-ahead log; see `identities`."""
+TWIN = 69
+"""The address of a second process with the receiver's node id, which the sender has refused."""
 
 _HEAD = Struct(">IBB")
+_ROUND = Struct(">IBBQ")
+_ROUND_BODY = Struct(">Q")
 _FIRST_OWN_TYPE = 64
 
 
 def header(kind: int, body: list[Buffer]) -> bytes:
     """The header of a frame with this body."""
     return _HEAD.pack(2 + sum(map(len, body)), VERSION, kind)
+
+
+def encode_round(number: int) -> bytes:
+    """A whole frame of the type ROUND."""
+    return _ROUND.pack(2 + _ROUND_BODY.size, VERSION, ROUND, number)
+
+
+def decode_round(body: memoryview) -> int:
+    """The number in the body of such a frame; PeerFault if it has another length."""
+    if len(body) != _ROUND_BODY.size:
+        raise PeerFault("the number of a round does not fill its frame")
+    number: int = _ROUND_BODY.unpack(body)[0]
+    return number
 
 
 def is_bulk(message: Message) -> bool:
@@ -54,7 +73,7 @@ def kind(frame: memoryview) -> int:
     type_ = frame[1]
     if type_ < _FIRST_OWN_TYPE:
         return RAFT
-    if frame[0] != VERSION or type_ > OFFLINE:
+    if frame[0] != VERSION or type_ > TWIN:
         raise PeerFault(f"frame of version {frame[0]} and type {type_}; this node knows neither")
     return type_
 

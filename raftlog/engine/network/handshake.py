@@ -35,6 +35,8 @@ PROOF_BYTES = 32
 
 _LENGTH = Struct(">I")
 _VOTER = Struct(">i16s")
+_ROUND = Struct(">Q")
+_PROCESS = Struct(">16sqQ?")
 RECOVERY_CHARACTERS_MAX = 64
 _ITEMS_MAX = 64
 """A later release may add fields to the map; unknown ones are ignored."""
@@ -56,6 +58,8 @@ _FIELDS = Table(
         "formatting": Id(16, or_empty=True),
         "met": Id(32, or_empty=True),
         "nonce": Id(NONCE_BYTES, or_empty=True),
+        "first_round": Id(_ROUND.size, or_empty=True),
+        "knows": Id(_PROCESS.size, or_empty=True),
     },
     defaults={  # missing in former releases
         "voters": b"",
@@ -64,6 +68,8 @@ _FIELDS = Table(
         "formatting": b"",
         "met": b"",
         "nonce": b"",
+        "first_round": b"",
+        "knows": b"",
     },
 )
 
@@ -71,6 +77,17 @@ _FIELDS = Table(
 class IncompatibleDirectory(PeerFault):
     """Two directories of one cluster must not connect. The refusing side still sends its hello, so
     that the other logs the reason too."""
+
+
+class Process(NamedTuple):
+    """The last process of a node that a peer was connected to."""
+
+    directory: bytes
+    incarnation: int
+    round: int
+    """The last round of the write-ahead log that the directory has reported as durable."""
+    answers: bool
+    """It is still connected, and was heard from lately."""
 
 
 class Hello(NamedTuple):
@@ -95,6 +112,11 @@ class Hello(NamedTuple):
     """The other node's last known directory id, and its `formatting` at that time."""
     nonce: bytes = b""
     """Drawn for this connection if the node has a secret; see `proof`."""
+    first_round: int | None = None
+    """The last round of the write-ahead log when this process opened it; see `identities`. None in
+    earlier releases, which also do not know the frames ROUND and TWIN."""
+    knows: Process | None = None
+    """What this node knows about the other one."""
 
 
 def hello_of(properties: Properties, incarnation: int) -> Hello:
@@ -130,6 +152,10 @@ def encode_hello(hello: Hello) -> bytes:
     }
     if hello.nonce:
         fields["nonce"] = hello.nonce
+    if hello.first_round is not None:
+        fields["first_round"] = _ROUND.pack(hello.first_round)
+    if hello.knows is not None:
+        fields["knows"] = _PROCESS.pack(*hello.knows)
     body = MAGIC + cbor2.dumps(_FIELDS.pack(fields))
     return _LENGTH.pack(len(body)) + body
 
@@ -172,6 +198,8 @@ def decode_hello(body: bytes) -> Hello:
             formatting=fields["formatting"],
             met=(fields["met"][:16], fields["met"][16:]),
             nonce=fields["nonce"],
+            first_round=_ROUND.unpack(fields["first_round"])[0] if fields["first_round"] else None,
+            knows=Process(*_PROCESS.unpack(fields["knows"])) if fields["knows"] else None,
         )
     except (InvalidCbor, SchemaError, StructError) as error:
         raise PeerFault(f"unreadable hello: {error}") from error

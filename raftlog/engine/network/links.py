@@ -81,6 +81,12 @@ class Links:
         self.tells_commits = False
         self.committed: dict[int, None] = {}
         """With `tells_commits`: the groups whose commit index rose since the last heartbeat."""
+        self.durable_round = 0
+        """The last round of the write-ahead log that anything sent from here may rely on."""
+        self.heard_rounds: dict[int, int] = {}
+        """By node id, the `durable_round` that it has last reported."""
+        self._told_rounds: dict[int, int] = {}
+        self.on_twin: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
         self._beat_us = reactor.now_us() + timing.heartbeat_us
         reactor.call_at(self._beat_us, self._beat)
 
@@ -107,6 +113,13 @@ class Links:
             self._reach.version += 1
             peer.disconnected(self._reactor.now_us(), self._groups, self._touch)
             self._succeed(replica)
+
+    def tell_rounds(self, node: int, *, wanted: bool) -> None:
+        """Say whether the next connection to `node` is told `durable_round`."""
+        if wanted:
+            self._told_rounds[node] = 0
+        else:
+            self._told_rounds.pop(node, None)
 
     def tell_offline(self) -> None:
         """Send the changed list of offline groups to all peers."""
@@ -188,7 +201,11 @@ class Links:
         if not self._outgoing:
             return
         outgoing, self._outgoing = self._outgoing, {}
+        durable = self.durable_round
         for (node, bulk), buffers in outgoing.items():
+            if not bulk and self._told_rounds.get(node, durable) < durable:
+                self._told_rounds[node] = durable
+                buffers.insert(0, frames.encode_round(durable))
             self.traffic[node].sent_bytes += sum(map(len, buffers))
             self._transport.send(node, buffers, bulk=bulk)
 
@@ -233,9 +250,15 @@ class Links:
         return not (stopped and self._transport.answers(peer.replica.node))
 
     def receive(self, replica: ReplicaId, kind: int, body: memoryview) -> None:
-        """Handle a heartbeat, a heartbeat reply, or the list of the peer's offline groups."""
+        """Handle a frame that concerns the connection as a whole."""
         peer = self._peers.get(replica.node)
         if peer is None or peer.replica != replica:
+            return
+        if kind == frames.ROUND:
+            self.heard_rounds[replica.node] = frames.decode_round(body)
+            return
+        if kind == frames.TWIN:
+            self.on_twin(replica, bytes(body))
             return
         if kind == frames.OFFLINE:
             self._peer_offline(peer, body)

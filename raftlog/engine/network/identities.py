@@ -1,0 +1,204 @@
+"""Keeps out a process that is not what its identity says: an old copy, or the second of two.
+
+A directory id stands for all that its directory has voted for and acknowledged. A copy of the
+directory has the same id, and lacks what came later. The rounds of the write-ahead log show that,
+because their numbers only rise, also across crashes:
+
+- A node sends the number of its last durable round ahead of its acknowledgements and votes
+  (`Links.flush`). Every peer remembers it, whichever groups it leads then or later.
+- A hello has the round at which its process found the directory. If a peer has heard a later one
+  from another process, the directory is an old copy. The peer refuses it before any frame, and the
+  copy marks itself and ends.
+
+A peer that has restarted remembers nothing, so an old copy is not always found.
+
+Of two processes with one node id, the connected one stays while it answers. Both are told.
+
+Only authenticated hellos may be checked here, because one can end the process.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum
+from typing import Final
+
+from raftlog.disk.old_copy import mark_old_copy
+from raftlog.engine.engine import Engine
+from raftlog.engine.network import frames
+from raftlog.engine.network.handshake import Hello, Process
+from raftlog.errors import DiskFailed, PeerFault
+from raftlog.logs import get_logger
+from raftlog.seams import FileSystem
+from raftlog.types import ReplicaId
+
+log = get_logger()
+
+TWIN_SHOWN_US: Final = 60_000_000
+"""A second process is reported for this long after its last attempt to connect."""
+LAST_HELLO_US: Final = 100_000
+"""An old copy stops its engine at once, and ends this much later: the peer needs its hello."""
+_ADDRESS_BYTES_MAX: Final = 300
+
+
+class Refusal(Enum):
+    """Why a process of a node is kept out."""
+
+    OLD_COPY = "old_copy"
+    TWIN = "twin"
+
+
+def is_old_copy(hello: Hello, known: Process | None) -> bool:
+    """Has the process of `hello` found less in its directory than `known` had made durable?"""
+    return (
+        known is not None
+        and hello.first_round is not None
+        and known.directory == hello.replica.directory
+        and known.incarnation != hello.incarnation
+        and known.round > hello.first_round
+    )
+
+
+def is_twin(hello: Hello, known: Process | None) -> bool:
+    """Is `known` another process than that of `hello`, and still there?"""
+    return (
+        known is not None
+        and known.answers
+        and (known.directory, known.incarnation) != (hello.replica.directory, hello.incarnation)
+    )
+
+
+class Identities:
+    """What a node knows about the last process of each peer. Its mesh asks at each handshake."""
+
+    def __init__(self, is_connected: Callable[[int], bool]) -> None:
+        self._is_connected = is_connected
+        self._accepted: dict[int, Hello] = {}
+        self._engine: Engine | None = None
+        self._first_round: int | None = None
+        self._given_up = ""
+        self._old_copies: set[int] = set()
+        self._twins: dict[int, tuple[int, int]] = {}
+        """By node: the incarnation of its second process, and the time of its last attempt."""
+
+    def attach(
+        self, engine: Engine, fs: FileSystem, *, cure: str, end: Callable[[str], None]
+    ) -> None:
+        """Call it before the first connection. If this directory turns out to be an old copy, `end`
+        gets the reason, which closes with the sentence `cure`."""
+        self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
+        self._first_round = engine.wal.first_round
+        engine.links.on_twin = _log_twin
+
+    def complete(self, hello: Hello, node: int | None) -> Hello:
+        """This node's hello, with what it knows about `node`."""
+        return hello._replace(first_round=self._first_round, knows=self._known(node))
+
+    def check(self, mine: Hello, theirs: Hello, address: str) -> None:
+        """Raise PeerFault unless both processes may speak for their nodes."""
+        if self._given_up:
+            raise PeerFault(self._given_up)
+        self._check_own(mine, theirs)
+        node = theirs.replica.node
+        known = self._known(node)
+        if known is not None and known.directory != theirs.replica.directory:
+            known = known._replace(answers=self._is_connected(node))  # no restart looks like this
+        if is_twin(theirs, known):
+            self._tell_first(theirs, address)
+            raise PeerFault(
+                f"node {node} is connected and answers, and now another process comes as node "
+                f"{node}, with {_which_directory(theirs, known)}: two brokers have the same "
+                "node.id. The first one stays"
+            )
+        if is_old_copy(theirs, known):
+            self._old_copies.add(node)
+            raise PeerFault(
+                f"node {node} comes with an old copy of its directory, which lacks what it has "
+                "acknowledged or voted for since. It counts as a lost disk"
+            )
+
+    def accepted(self, theirs: Hello) -> None:
+        """A lane to this process is up. Call it before any frame of that lane is handled."""
+        node = theirs.replica.node
+        before, self._accepted[node] = self._accepted.get(node), theirs
+        self._old_copies.discard(node)
+        if self._engine is not None:
+            links = self._engine.links
+            if before is None or before.replica != theirs.replica:
+                links.heard_rounds.pop(node, None)
+            links.tell_rounds(node, wanted=theirs.first_round is not None)
+
+    def refusals(self) -> list[tuple[int, Refusal]]:
+        """The nodes of which a process is kept out."""
+        found = [(node, Refusal.OLD_COPY) for node in sorted(self._old_copies)]
+        if self._engine is not None:
+            since_us = self._engine.reactor.now_us() - TWIN_SHOWN_US
+            twins = [node for node, (_, at_us) in self._twins.items() if at_us > since_us]
+            found += [(node, Refusal.TWIN) for node in sorted(twins)]
+        return found
+
+    def _known(self, node: int | None) -> Process | None:
+        if node is None or (hello := self._accepted.get(node)) is None:
+            return None
+        heard, answers = 0, False
+        if self._engine is not None:
+            heard = self._engine.links.heard_rounds.get(node, 0)
+            answers = self._engine.reachability.answers(hello.replica)
+        return Process(hello.replica.directory, hello.incarnation, heard, answers)
+
+    def _check_own(self, mine: Hello, theirs: Hello) -> None:
+        node, known = theirs.replica.node, theirs.knows
+        twin = (
+            f"node {node} is connected to another process with node.id {mine.replica.node}, which "
+            "was there first and stays: two brokers have the same node.id"
+        )
+        if is_old_copy(mine, known):
+            reason = (
+                f"this directory is an old copy: node {node} has seen it in a later state, so it "
+                "lacks what it has acknowledged or voted for since. It counts as a lost disk. "
+                f"{self._cure}"
+            )
+            if is_twin(mine, known):
+                reason = (
+                    f"{twin}. This directory was copied from that one, and must never be used. A "
+                    "further node needs an id of its own, and an empty directory"
+                )
+            self._give_up(reason)
+            raise PeerFault(reason)
+        if is_twin(mine, known):
+            raise PeerFault(f"{twin}. Stop this one")
+
+    def _give_up(self, reason: str) -> None:
+        assert self._engine is not None
+        self._engine.stop()
+        self._given_up = reason
+        try:
+            mark_old_copy(self._fs, reason)
+        except (OSError, DiskFailed) as error:
+            log.error("cannot mark the directory as an old copy", error=str(error))
+        reactor = self._engine.reactor
+        reactor.call_at(reactor.now_us() + LAST_HELLO_US, lambda: self._end(reason))
+
+    def _tell_first(self, second: Hello, address: str) -> None:
+        if self._engine is None:
+            return
+        node, links = second.replica.node, self._engine.links
+        told, _ = self._twins.get(node, (None, 0))
+        self._twins[node] = second.incarnation, self._engine.reactor.now_us()
+        if told != second.incarnation and self._accepted[node].first_round is not None:
+            links.send_frame(node, frames.TWIN, [address.encode()[:_ADDRESS_BYTES_MAX]])
+
+
+def _which_directory(hello: Hello, known: Process | None) -> str:
+    if known is not None and known.directory == hello.replica.directory:
+        return "a directory that was copied from it"
+    return f"directory {hello.replica.directory.hex()}"
+
+
+def _log_twin(sender: ReplicaId, address: bytes) -> None:
+    log.warning(
+        "another process has this node.id",
+        refused_by=sender.node,
+        comes_from=address[:_ADDRESS_BYTES_MAX].decode(errors="replace"),
+        action="This one stays while it answers. Stop the other one: was this machine cloned?",
+    )

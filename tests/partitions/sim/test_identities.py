@@ -1,0 +1,169 @@
+"""An old copy of a directory counts as a lost disk, and of two brokers the first one stays."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+from structlog.testing import capture_logs
+
+from jepsen.simulated.mistakes import until
+from partitions.testing import SimCluster
+from raftlog.disk import old_copy
+from raftlog.engine.network import identities
+from raftlog.engine.network.identities import Refusal
+from raftlog.errors import CorruptLog
+from tests.partitions.storage.kit import batch
+
+US = 1_000_000
+
+
+def with_topic(seed: int = 1):
+    """A cluster with a record in t, its client, and a broker that leads nothing."""
+    cluster = SimCluster(seed)
+    cluster.start()
+    client = cluster.client()
+    cluster.run(client.create_topic("t", 1, 3))
+    cluster.run(client.produce("t", 0, batch(-1, -1)))
+    wait(cluster, US)
+    idle = min({1, 2, 3} - {cluster.leader("t", 0).node, cluster.controller().node})
+    return cluster, client, cluster.brokers[idle]
+
+
+def wait(cluster, delay_us):
+    cluster.run(until(cluster, lambda: False, delay_us))
+
+
+def acknowledge_one_more(cluster, client, broker):
+    """Returns in the very pass in which the leader gets this broker's acknowledgement."""
+    node = cluster.replicas("t", 0)[cluster.leader("t", 0).node].group_handle.node
+    progress, before = node.progress[broker.replica], node.last_index
+    cluster.spawn(client.produce("t", 0, batch(-1, -1)))
+    limit_us = cluster.reactor.now_us() + US
+    assert cluster.reactor.run_until(lambda: progress.match > before, limit_us=limit_us)
+
+
+def restart_on(cluster, broker, copy):
+    broker.kill()
+    broker.find_disk(copy)
+    broker.start()
+    wait(cluster, 3 * US)
+
+
+def assert_is_lost(cluster, broker):
+    assert not broker.running and "this directory is an old copy" in broker.failure
+    assert f"quorate broker refill {broker.node}" in broker.failure
+    refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
+    assert set(refusals) == {(broker.node, Refusal.OLD_COPY)}
+
+
+def test_a_copy_that_lacks_one_acknowledged_entry_is_a_lost_disk():
+    cluster, client, broker = with_topic()
+    copy = broker.disk.copy(Random(1))
+    acknowledge_one_more(cluster, client, broker)
+    restart_on(cluster, broker, copy)
+    assert_is_lost(cluster, broker)
+
+
+def test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record():
+    """The record is on the leader, which is gone, and on the directory that goes back in time."""
+    cluster, client, broker = with_topic()
+    leader = cluster.leader("t", 0)
+    (third,) = {1, 2, 3} - {leader.node, broker.node}
+    copy = broker.disk.copy(Random(1))
+    cluster.cut_link(leader.node, third)
+    acknowledge_one_more(cluster, client, broker)
+    wait(cluster, US // 4)
+    leader.kill()
+    restart_on(cluster, broker, copy)
+    assert cluster.leader("t", 0) is None
+    assert_is_lost(cluster, broker)
+    cluster.heal()
+    leader.start()
+    assert cluster.run(until(cluster, lambda: cluster.leader("t", 0), 10 * US))
+    assert cluster.replicas("t", 0)[cluster.leader("t", 0).node].high_watermark == 2
+
+
+def test_a_mutant_that_believes_every_directory_is_caught(monkeypatch):
+    monkeypatch.setattr(identities, "is_old_copy", lambda hello, known: False)
+    with pytest.raises(AssertionError):
+        test_an_old_copy_does_not_elect_a_replica_that_lacks_a_committed_record()
+
+
+def test_the_copy_stays_out_when_nobody_remembers_until_its_mark_is_removed():
+    cluster, client, broker = with_topic()
+    copy = broker.disk.copy(Random(1))
+    acknowledge_one_more(cluster, client, broker)
+    restart_on(cluster, broker, copy)
+    for other in cluster.running():
+        other.kill()
+    with pytest.raises(CorruptLog, match="this directory is an old copy"):
+        broker.start()
+    broker.kill()
+    broker.disk.unlink(old_copy.FILE_NAME)
+    cluster.start()
+    wait(cluster, 5 * US)
+    assert [each.high_watermark for each in cluster.replicas("t", 0).values()] == [2, 2, 2]
+
+
+def test_a_new_directory_ends_the_refusal():
+    cluster, client, broker = with_topic()
+    copy = broker.disk.copy(Random(1))
+    acknowledge_one_more(cluster, client, broker)
+    restart_on(cluster, broker, copy)
+    broker.lose_disk()
+    broker.format(cluster.running())
+    broker.start()
+    assert cluster.run(until(cluster, lambda: broker.broker.registered, 20 * US))
+    assert not any(each.mesh.identities.refusals() for each in cluster.running())
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_no_crash_makes_a_directory_an_old_copy(seed):
+    cluster, client, broker = with_topic(seed)
+    random = Random(seed)
+    for _ in range(6):
+        acknowledge_one_more(cluster, client, broker)
+        if (end := random.choice([broker.crash, broker.kill, None])) is None:
+            cluster.run(broker.stop())
+        else:
+            end()
+        broker.start()
+        assert cluster.run(until(cluster, lambda b=broker: b.broker.registered, 10 * US))
+        wait(cluster, US // 2)
+        if cluster.leader("t", 0) is broker:
+            broker = cluster.brokers[broker.node % 3 + 1]
+    assert cluster.world.endings == []
+
+
+@pytest.mark.parametrize("directory", ["copy", "older copy", "its own"])
+def test_of_two_brokers_with_one_id_the_first_stays_and_both_are_told(directory):
+    cluster, client, _ = with_topic()
+    first = cluster.brokers[1]
+    clone = first.clone(cluster.new_address())
+    if directory == "its own":
+        clone.format([cluster.brokers[2], cluster.brokers[3]])
+    else:
+        clone.find_disk(first.disk.copy(Random(1)))
+    if directory == "older copy":
+        cluster.run(client.produce("t", 0, batch(-1, -1)))
+        wait(cluster, US)
+    with capture_logs() as lines:
+        clone.start()
+        wait(cluster, 5 * US)
+    assert not any("peer-down" in line for line in cluster.trace.lines())
+    assert first.running and clone.running == (directory != "older copy")
+    assert "another process has this node.id" in [line["event"] for line in lines]
+    assert all("the same node.id" in each for each in clone.mesh.refused.values())
+    refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
+    assert clone.mesh.refused and set(refusals) == {(1, Refusal.TWIN)}
+
+
+def test_a_broker_that_no_longer_answers_gives_way_to_its_directory_on_another_machine():
+    cluster, _, _ = with_topic()
+    first = cluster.brokers[1]
+    first.crash()  # its connections stay open
+    moved = first.clone(cluster.new_address())
+    moved.find_disk(first.disk)
+    moved.start()
+    assert cluster.run(until(cluster, lambda: moved.mesh.connected() == [2, 3], 10 * US))
