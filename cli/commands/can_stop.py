@@ -7,9 +7,7 @@ import click
 from cli.exits import CommandFailed
 from cli.kafka.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
-from cli.terminal.output import echo, emit_json, emit_rows
-
-COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "reason": "NEEDS THE BROKER BECAUSE"}
+from cli.terminal.output import echo, emit_json
 
 
 @click.command(
@@ -30,14 +28,16 @@ def can_stop(
 ) -> None:
     """Check that writes go on if this broker is stopped now.
 
-    Lists the partitions that would lose their majority, or their min.insync.replicas. The metadata
-    quorum is listed as __cluster_metadata, and the brokers' store as __store. A replica counts only
-    if it has caught up. Exits with 0 if nothing needs the broker, and else with 1.
+    Names the partitions that would lose their majority, or their min.insync.replicas, with a line
+    for each reason; --output json lists them all. The metadata quorum is called __cluster_metadata,
+    and the brokers' store __store. A replica counts only if it has caught up. Exits with 0 if
+    nothing needs the broker, and else with 1.
 
     The answer holds for one broker at a time: it reserves nothing.
     """
     from cli.kafka.connecting import run
     from cli.kafka.redundancy import TOO_FEW_REPLICAS, risks
+    from partitions.stop_risks import by_reason
 
     found = run(target, risks, broker, wait_s, strict=not ignore_unreplicated)
     lasting = sum(risk.cause == TOO_FEW_REPLICAS for risk in found)
@@ -46,7 +46,7 @@ def can_stop(
     if output == "json":
         emit_json({"broker": broker, "can_stop": not needing, "risks": rows})
     elif rows:
-        emit_rows("table", rows, COLUMNS)
+        echo(*by_reason([(risk.topic, risk.partition, risk.reason) for risk in found]))
     else:
         echo(f"broker {broker} can be stopped: all its partitions and quorums keep their majority")
     if needing:

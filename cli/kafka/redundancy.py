@@ -38,6 +38,8 @@ class Risk(NamedTuple):
     partition: int
     cause: str
     reason: str
+    brokers: list[int]
+    """Those of its other replicas that are down or behind."""
 
 
 async def lagging(client: Client, address: Address) -> tuple[Lag, ...] | None:
@@ -90,6 +92,7 @@ async def _risks(client: Client, broker: int) -> list[Risk]:
             part.partition_index,
             CAUSES.get(part.error_code, "unknown"),
             part.error_message or "",
+            [each.replica_id for each in part.observers],
         )
         for topic, part in found
     ]

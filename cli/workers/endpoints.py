@@ -1,4 +1,4 @@
-"""The machine's admin port: /metrics, /livez and /readyz of all its workers together.
+"""The machine's admin port: /metrics, /livez, /readyz and /can-stop of all its workers together.
 
 Every worker has a port of its own on loopback. All are asked at the same time, and none is waited
 for longer than WORKER_S, which is less than Prometheus' usual time-out.
@@ -19,7 +19,7 @@ import trio
 from cli import admin_port
 from cli.workers.worker import Worker
 from metadata.settings.addresses import Endpoint
-from partitions.ops import health, http
+from partitions.ops import health, http, stopping
 from partitions.ops.endpoints import PATHS, Answer, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
 from raftlog.host.threads import in_thread
@@ -48,7 +48,20 @@ class MachineEndpoints:
             first = self._workers[0].admin
             body = b"" if first is None else await get(first, request.path, http.JSON)
             return Answer(200 if body else 503, http.JSON, iter((body,)))
-        return text_answer(404, f"there are {', '.join(PATHS)}\n")
+        if request.path == stopping.PATH:
+            return await self._can_stop(request)
+        return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
+
+    async def _can_stop(self, request: http.Request) -> Answer:
+        """The workers stop together, so one of them answers for all."""
+        others = [f"{stopping.WITH}={worker.node}" for worker in self._workers]
+        path = f"{stopping.PATH}?{'&'.join(filter(None, [request.query, *others]))}"
+        kind = http.JSON if http.JSON in request.accept else http.PLAIN
+        for worker in self._workers:
+            if worker.admin is not None and worker.pid is not None:
+                if response := await _respond(worker.admin, path, kind, WORKER_S, None):
+                    return Answer(response.status, kind, iter((response.body,)))
+        return text_answer(503, "no worker responds, so it is unknown what needs them\n")
 
     async def _metrics(self, *, openmetrics: bool) -> Answer:
         kind = exposition.OPENMETRICS if openmetrics else exposition.TEXT
@@ -131,6 +144,13 @@ async def get(
     tls: ssl.SSLContext | None = None,
 ) -> bytes:
     """The body of a complete response, whatever its status; empty if there is none in time."""
+    response = await _respond(address, path, accept, timeout_s, tls)
+    return b"" if response is None else response.body
+
+
+async def _respond(
+    address: Endpoint, path: str, accept: str, timeout_s: float, tls: ssl.SSLContext | None
+) -> admin_port.Response | None:
     deadline = time.monotonic() + timeout_s
 
     def read(plain: socket.socket) -> admin_port.Response:
@@ -143,5 +163,5 @@ async def get(
             plain = socket.socket(fileno=stream.socket.detach())
             # With a limiter of its own, so that silent ports do not keep others waiting.
             response = await in_thread(partial(read, plain), trio.CapacityLimiter(1))
-        return response.body if response.is_whole else b""
-    return b""
+        return response if response.is_whole else None
+    return None

@@ -3,14 +3,27 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Final
 
-from partitions.replicas.redundancy import Cause, Risk
+from partitions.replicas.redundancy import NODES_MAX, Cause, Risk
+from partitions.stop_risks import by_reason
 
 PATH: Final = "/can-stop"
 IGNORE: Final = "ignore-unreplicated"
 """With this in the query, groups that have too few replicas to spare one are only listed."""
-SHOWN: Final = 100
+WITH: Final = "with"
+"""`with=ID` in the query names another broker that stops at the same time."""
+_OTHER: Final = re.compile(rf"{WITH}=([0-9]{{1,10}})")
+
+
+def nodes_of(node: int, query: str) -> list[int]:
+    """The brokers that the query is about. Raises ValueError with a sentence."""
+    given = [each for each in query.split("&") if each.partition("=")[0] == WITH]
+    others = [int(found[1]) for each in given if (found := _OTHER.fullmatch(each))]
+    if len(others) < len(given) or len(others) >= NODES_MAX:
+        raise ValueError(f"each {WITH}= needs the id of a broker, for fewer than {NODES_MAX}")
+    return sorted({node, *others})
 
 
 def can_stop(risks: list[Risk], query: str) -> bool:
@@ -20,17 +33,21 @@ def can_stop(risks: list[Risk], query: str) -> bool:
 
 
 def as_text(verdict: bool, risks: list[Risk]) -> str:
-    """The verdict, and a line for each of the first risks."""
-    lines = ["can be stopped" if verdict else "cannot be stopped"]
-    lines += [f"{risk.topic}-{risk.partition}: {risk.cause.value}" for risk in risks[:SHOWN]]
-    lines += [f"and {len(risks) - SHOWN} more"] if len(risks) > SHOWN else []
-    return "\n".join(lines) + "\n"
+    """The verdict, and a line for each reason."""
+    lines = by_reason([(risk.topic, risk.partition, risk.reason) for risk in risks])
+    return "\n".join(["can be stopped" if verdict else "cannot be stopped", *lines, ""])
 
 
 def as_json(node: int, verdict: bool, risks: list[Risk]) -> str:
     """The same document as that of `quorate broker can-stop`."""
     rows = [
-        {"topic": topic, "partition": number, "cause": cause.name.lower(), "reason": cause.value}
-        for topic, number, cause in risks
+        {
+            "topic": risk.topic,
+            "partition": risk.partition,
+            "cause": risk.cause.name.lower(),
+            "reason": risk.reason,
+            "brokers": sorted(risk.down + risk.behind),
+        }
+        for risk in risks
     ]
     return json.dumps({"broker": node, "can_stop": verdict, "risks": rows}) + "\n"

@@ -7,16 +7,16 @@ question share one rule, `is_in_sync`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from enum import Enum
 from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
-from metadata.rpc import UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.rpc import UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
 from partitions.replicas.interface import Replica
-from raftlog.cbor_schema import Int, Items
+from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.core.progress import ProgressState
 from raftlog.engine import Engine, Group
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
@@ -27,18 +27,24 @@ ASK_US: Final = 2_000_000
 OPERATION: Final = "redundancy"
 QUORUMS: Final = {METADATA_GROUP: "__cluster_metadata", STORE_GROUP: "__store"}
 """The names of the groups that are no partitions."""
-_GROUPS: Final = Items(Int(0), 500_000)
-_ANSWER: Final = Items(_GROUPS, 3, 3)
-"""The groups that can spare the broker, those that cannot yet, and those that never can."""
+NODES_MAX: Final = 256
+_NODES: Final = Items(Int(0), NODES_MAX)
+_GROUPS_MAX: Final = 500_000
+_ANSWER: Final = tuple_of(
+    safe=Items(Int(0), _GROUPS_MAX),
+    waiting=Items(tuple_of(group=Int(0), behind=_NODES), _GROUPS_MAX),
+    too_few=Items(Int(0), _GROUPS_MAX),
+)
+"""The groups that can spare the brokers, those that cannot yet, and those that never can."""
 
 
 class Cause(Enum):
     """Why a group needs a broker. The values are for people."""
 
     OTHERS_BEHIND = "too few of the other replicas are running and have caught up"
-    TOO_FEW_REPLICAS = "it has too few replicas to spare one"
-    NO_LEADER = "no leader has answered for it"
-    EARLIER_RELEASE = "its leader may run an earlier release, which cannot tell"
+    TOO_FEW_REPLICAS = "too few replicas to spare one"
+    NO_LEADER = "no leader has answered"
+    EARLIER_RELEASE = "the leader may run an earlier release, which cannot tell"
 
 
 class Risk(NamedTuple):
@@ -47,6 +53,18 @@ class Risk(NamedTuple):
     topic: str
     partition: int
     cause: Cause
+    down: tuple[int, ...] = ()
+    """The brokers of its other replicas that do not answer."""
+    behind: tuple[int, ...] = ()
+    """Those that answer, and whose replicas are not in sync."""
+
+    @property
+    def reason(self) -> str:
+        """The cause for people, with the brokers that are missed."""
+        missed = [f"broker {node} is down" for node in self.down]
+        missed += [f"broker {node} has not caught up" for node in self.behind]
+        is_explained = self.cause is Cause.OTHERS_BEHIND and bool(missed)
+        return ", and ".join(missed if is_explained else [self.cause.value, *missed])
 
 
 class Lag(NamedTuple):
@@ -85,7 +103,7 @@ class Redundancy:
         self._rpc = rpc
         self._image = image
         self._replica = replica
-        rpc.serve(OPERATION, Int(0), self._serve)
+        rpc.serve(OPERATION, _NODES, self._serve)
 
     def lagging(self) -> list[Lag]:
         """Of the groups that this broker leads. A replica that is being added counts too."""
@@ -98,80 +116,100 @@ class Redundancy:
                 found.append(Lag(*name, tuple(behind)))
         return found
 
-    def risks(self, node: int, on_done: Callable[[list[Risk]], None]) -> None:
-        """Call back with all that may take no writes once `node` has stopped."""
-        waiting = set(self._image().brokers)
-        answers: list[Answer] = []
+    def risks(self, nodes: Collection[int], on_done: Callable[[list[Risk]], None]) -> None:
+        """Call back with all that may take no writes once these brokers have stopped."""
+        brokers = sorted(self._image().brokers)
+        answers: dict[int, Answer] = {}
 
         def answered(asked: int, answer: Answer) -> None:
-            waiting.remove(asked)
-            answers.append(answer)
-            if not waiting:
-                on_done(self._risks(node, answers))
+            answers[asked] = answer
+            if len(answers) == len(brokers):
+                on_done(self._risks(nodes, answers))
 
-        if not waiting:
+        if not brokers:
             on_done([Risk(QUORUMS[METADATA_GROUP], 0, Cause.NO_LEADER)])
-        for asked in sorted(waiting):
-            self._rpc.call(asked, OPERATION, node, partial(answered, asked), ASK_US, _ANSWER)
+        for asked in brokers:
+            if self._engine.reachability.is_up_node(asked):
+                take = partial(answered, asked)
+                self._rpc.call(asked, OPERATION, list(nodes), take, ASK_US, _ANSWER)
+            else:
+                answered(asked, Answer(error=UNREACHABLE))
 
     def _led(self) -> Iterator[Group]:
         for group in self._engine.groups.values():
             if group.node.role is Role.LEADER and group.node.confirmed:
                 yield group
 
-    def _serve(self, sender: ReplicaId, node: int, on_answer: OnAnswer) -> None:
+    def _serve(self, sender: ReplicaId, nodes: Collection[int], on_answer: OnAnswer) -> None:
         image = self._image()
         safe: list[int] = []
-        behind: list[int] = []
+        waiting: list[tuple[int, list[int]]] = []
         too_few: list[int] = []
         for group in self._led():
-            cause = self._cause(image, group, node)
-            kind = safe if cause is None else behind if cause is Cause.OTHERS_BEHIND else too_few
-            kind.append(group.id)
-        on_answer(Answer([safe, behind, too_few]))
+            behind = self._missed(image, group, nodes)
+            if behind is None:
+                too_few.append(group.id)
+            elif behind:
+                waiting.append((group.id, behind))
+            else:
+                safe.append(group.id)
+        on_answer(Answer([safe, waiting, too_few]))
 
-    def _cause(self, image: MetadataImage, group: Group, node: int) -> Cause | None:
-        """During a change of members, both the old and the new voters need their majority."""
+    def _missed(
+        self, image: MetadataImage, group: Group, nodes: Collection[int]
+    ) -> list[int] | None:
+        """The brokers that have to catch up before the group can spare `nodes`; None if it never
+        can. During a change of members, both the old and the new voters need their majority."""
         configuration, assigned = group.node.configuration, image.group(group.id)
         replica = None if assigned is None else self._replica(assigned[0].topic_id, assigned[1])
         minimum = 0 if replica is None else replica.config.min_insync_replicas
         for voters in (configuration.voters, configuration.outgoing):
-            others = [each for each in voters if each.node != node]
+            others = [each for each in voters if each.node not in nodes]
             needed = max(len(voters) // 2 + 1, minimum)
             if len(others) == len(voters):
                 continue
             if len(others) < needed:
-                return Cause.TOO_FEW_REPLICAS
-            if sum(is_in_sync(self._engine, group, each) for each in others) < needed:
-                return Cause.OTHERS_BEHIND
-        return None
+                return None
+            behind = [each.node for each in others if not is_in_sync(self._engine, group, each)]
+            if len(others) - len(behind) < needed:
+                return sorted(behind)
+        return []
 
-    def _risks(self, node: int, answers: list[Answer]) -> list[Risk]:
-        """A group of the broker is at risk unless its leader has said that it is not."""
+    def _risks(self, nodes: Collection[int], answers: dict[int, Answer]) -> list[Risk]:
+        """A group of these brokers is at risk unless its leader has said that it is not."""
         image = self._image()
-        is_mixed = any(answer.error == UNSUPPORTED for answer in answers)
+        is_mixed = any(answer.error == UNSUPPORTED for answer in answers.values())
         unknown = Cause.EARLIER_RELEASE if is_mixed else Cause.NO_LEADER
-        causes = dict.fromkeys(self._groups_of(image, node), unknown)
-        given = [answer.value for answer in answers if answer.error is None]
+        up = {node for node, answer in answers.items() if answer.error != UNREACHABLE}
+        found = {
+            group: (unknown, sorted(holders - up))
+            for group, holders in self._holders(image)
+            if not holders.isdisjoint(nodes)
+        }
+        given = [answer.value for answer in answers.values() if answer.error is None]
         for safe, _, _ in given:
             for group in safe:
-                causes.pop(group, None)
-        for _, behind, too_few in given:
-            causes |= dict.fromkeys(behind, Cause.OTHERS_BEHIND)
-            causes |= dict.fromkeys(too_few, Cause.TOO_FEW_REPLICAS)
-        named = [(_name(image, group), cause) for group, cause in causes.items()]
-        return sorted([Risk(*name, cause) for name, cause in named if name], key=lambda r: r[:2])
+                found.pop(group, None)
+        for _, waiting, too_few in given:
+            found |= {group: (Cause.OTHERS_BEHIND, behind) for group, behind in waiting}
+            found |= {group: (Cause.TOO_FEW_REPLICAS, []) for group in too_few}
+        risks = []
+        for group, (cause, missed) in found.items():
+            if name := _name(image, group):
+                down = tuple([node for node in missed if node not in up])
+                behind = tuple([node for node in missed if node in up])
+                risks.append(Risk(*name, cause, down, behind))
+        return sorted(risks, key=lambda risk: risk[:2])
 
-    def _groups_of(self, image: MetadataImage, node: int) -> Iterator[int]:
+    def _holders(self, image: MetadataImage) -> Iterator[tuple[int, set[int]]]:
+        """Each group, with the brokers that vote in it or are about to."""
         for number in QUORUMS:
             if (group := self._engine.groups.get(number)) is not None:
                 members = group.node.configuration
-                if any(each.node == node for each in (*members.voters, *members.outgoing)):
-                    yield number
+                yield number, {each.node for each in (*members.voters, *members.outgoing)}
         for topic in image.topics.values():
-            for partition in topic.partitions:
-                if any(each.node == node for each in (*partition.replicas, *partition.former)):
-                    yield partition.group
+            for one in topic.partitions:
+                yield one.group, {each.node for each in (*one.replicas, *one.former)}
 
 
 def _name(image: MetadataImage, group: int) -> tuple[str, int] | None:

@@ -142,6 +142,8 @@ def test_clients_use_all_workers_and_one_that_is_killed_returns(machine: Machine
         client.create_topic("t", PARTITIONS)
         wait_for(lambda: machine.each("quorate_partitions_led") == [2, 2, 2], PATIENCE_S, "leaders")
         exchange(client, 0)
+        assert get(machine.admin, "/can-stop").status == 503  # Each partition has one replica.
+        assert get(machine.admin, "/can-stop?ignore-unreplicated").status == 200
 
         os.kill(pids[2001], signal.SIGKILL)
         wait_for(lambda: machine.starts() == [1, 1, 2], PATIENCE_S, "a restart")

@@ -5,7 +5,8 @@ The response lists the groups that the answer is about, in place of the name tha
 - `__lagging`, partition 0: the groups that this broker leads, and in which a replica is not in
   sync. These replicas are the `observers`.
 - `__needing`, with a broker's id as the partition: the groups that may take no writes once that
-  broker has stopped. Each has an error code of `CODES`, and a sentence.
+  broker has stopped. Each has an error code of `CODES`, and a sentence. Its `observers` are the
+  brokers that are down or behind.
 
 Apache Kafka and earlier releases answer both with UNKNOWN_TOPIC_OR_PARTITION.
 """
@@ -36,7 +37,7 @@ _UNKNOWN: Final = -1
 def lagging(services: AdminServices) -> schema.DescribeQuorumResponse:
     """The answer for `__lagging`."""
     found = services.partitions.redundancy.lagging()
-    return _response([(lag.topic, _partition(lag.partition, behind=lag.behind)) for lag in found])
+    return _response([(lag.topic, _partition(lag.partition, lag.behind)) for lag in found])
 
 
 def needing(
@@ -47,21 +48,24 @@ def needing(
 
     def found(risks: list[Risk]) -> None:
         if not pending.done:
-            pending.resolve_with(
-                lambda: _response([(r.topic, _partition(r.partition, r.cause)) for r in risks])
-            )
+            pending.resolve_with(lambda: _response([(r.topic, _at_risk(r)) for r in risks]))
 
-    services.partitions.redundancy.risks(node, found)
+    services.partitions.redundancy.risks([node], found)
     return pending
 
 
+def _at_risk(risk: Risk) -> schema.ResponsePartitionData:
+    missed = [ReplicaId(node, bytes(16)) for node in sorted(risk.down + risk.behind)]
+    return _partition(risk.partition, missed, risk)
+
+
 def _partition(
-    number: int, cause: Cause | None = None, behind: Iterable[ReplicaId] = ()
+    number: int, behind: Iterable[ReplicaId], risk: Risk | None = None
 ) -> schema.ResponsePartitionData:
     return schema.ResponsePartitionData(
         partition_index=number,
-        error_code=0 if cause is None else CODES[cause].value,
-        error_message=None if cause is None else cause.value,
+        error_code=0 if risk is None else CODES[risk.cause].value,
+        error_message=None if risk is None else risk.reason,
         leader_id=_UNKNOWN,
         leader_epoch=_UNKNOWN,
         high_watermark=_UNKNOWN,

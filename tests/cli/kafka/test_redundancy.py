@@ -7,7 +7,8 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from partitions.ops import endpoints, http
+from jepsen.simulated.mistakes import until
+from partitions.ops import endpoints, http, stopping
 from partitions.replicas import redundancy
 from partitions.replicas.redundancy import LAG_MAX_US, Cause, Risk, is_in_sync
 from partitions.testing import SimCluster
@@ -56,6 +57,7 @@ def test_a_replica_that_is_behind_is_not_healthy_and_its_peers_may_not_stop(quor
     assert document(quorate, "cluster health")[1]["verdict"] == "degraded"
     code, found = document(quorate, f"broker can-stop {other}")
     assert (code, found["can_stop"], risks_of(found)) == (1, False, [("t", "others_behind")])
+    assert found["risks"][0]["reason"] == f"broker {slow} has not caught up"
     assert quorate("broker", "can-stop", str(slow)).code == ExitCode.OK
     waited = quorate("broker", "can-stop", str(other), "--wait", "1m")
     assert waited.code == ExitCode.OK and "still need broker" in waited.err
@@ -101,8 +103,29 @@ def test_with_a_broker_down_the_others_are_needed_and_it_is_not(quorate, simulat
     code, found = document(quorate, f"broker can-stop {other} --wait 15s")
     needing = [(topic, "others_behind") for topic in ("__cluster_metadata", "t", "t")]
     assert (code, risks_of(found)) == (ExitCode.FAILED, needing)
+    assert {tuple(each["brokers"]) for each in found["risks"]} == {(down,)}
     assert quorate("broker", "can-stop", str(down)).code == ExitCode.OK
     assert "no broker 9" in quorate("broker", "can-stop", "9").err
+
+
+def test_many_partitions_with_one_cause_are_one_line_that_names_the_broker(quorate, simulated):
+    simulated.run(simulated.client().create_topic("t", 12, 3))
+    down, other = sorted({1, 2, 3} - {simulated.controller().node})
+    simulated.brokers[down].kill()
+    assert quorate("broker", "can-stop", str(other), "--wait", "5s").out == (
+        f"broker {down} is down: __cluster_metadata-0, t-0, t-1, t-2, t-3 and 8 more\n"
+    )
+
+
+def test_brokers_that_stop_together_are_judged_together(simulated):
+    found = []
+    for query in ("", "ignore-unreplicated&with=1&with=2"):
+        nodes = stopping.nodes_of(1, query)
+        simulated.brokers[1].broker.partitions.redundancy.risks(nodes, found.append)
+        simulated.run(until(simulated, lambda: False, SECOND_US))
+    assert found == [[], [Risk("__cluster_metadata", 0, Cause.TOO_FEW_REPLICAS)]]
+    with pytest.raises(ValueError, match="needs the id of a broker"):
+        stopping.nodes_of(1, "with=two")
 
 
 def test_groups_without_a_leader_need_every_broker(quorate, simulated):
@@ -135,7 +158,7 @@ def test_no_wait_helps_a_partition_without_a_spare_replica(quorate, simulated, o
 def test_the_route_has_the_verdict_in_its_status(cause, query, status):
     request = http.parse(f"GET /can-stop{query} HTTP/1.0\r\n\r\n".encode())
     answer = endpoints.stop_answer(1, request, [Risk("t", 0, cause)])
-    assert answer.status == status and f"t-0: {cause.value}" in next(answer.body).decode()
+    assert answer.status == status and f"{cause.value}: t-0" in next(answer.body).decode()
 
 
 @pytest.mark.parametrize("simulated", [CLOSED], indirect=True)
