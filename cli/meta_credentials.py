@@ -16,6 +16,8 @@ from metadata.input.text import printable
 SECRET_VARIABLE = "QUORATE_META_SECRET"
 """The secret is not an option, because every user of the machine can read a command's arguments."""
 PEER_SECRET_VARIABLE = "QUORATE_META_PEER_SECRET"
+ALTERNATE_SECRET_VARIABLE = "QUORATE_META_ALTERNATE_SECRET"
+ALTERNATE_PEER_SECRET_VARIABLE = "QUORATE_META_ALTERNATE_PEER_SECRET"
 KEY_PASSWORD_VARIABLE = "QUORATE_META_KEY_PASSWORD"
 USER_VARIABLE = "QUORATE_META_USER"
 PASSWORD_VARIABLE = "QUORATE_META_PASSWORD"
@@ -27,6 +29,7 @@ _FILES = {
 }
 VARIABLES = (
     *(SECRET_VARIABLE, PEER_SECRET_VARIABLE, KEY_PASSWORD_VARIABLE),
+    *(ALTERNATE_SECRET_VARIABLE, ALTERNATE_PEER_SECRET_VARIABLE),
     *[f"QUORATE_META_{name.upper()}" for name in (*_FILES, "user", "password")],
 )
 """Those of the environment, which are no settings of a broker."""

@@ -14,7 +14,10 @@ import click
 from cli.exits import CommandFailed, ExitCode
 from metadata.input.text import is_utf8
 
-_SECRETS = ("SECRET", "PEER_SECRET", "PASSWORD", "KEY_PASSWORD")
+_SECRETS = (
+    *("SECRET", "PEER_SECRET", "ALTERNATE_SECRET", "ALTERNATE_PEER_SECRET"),
+    *("PASSWORD", "KEY_PASSWORD"),
+)
 """Of `quorate meta`, which has no options for them."""
 
 

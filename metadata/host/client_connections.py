@@ -307,7 +307,9 @@ class Guests:
 
     async def _admit(self, sock: socket.socket, hello: bytes) -> Guest:
         protection = self.connections.protection
-        secret = protection.peer_secret if _says(hello, "member") else protection.secret
+        secret, alternate = protection.secret, protection.alternate_secret
+        if _says(hello, "member"):
+            secret, alternate = protection.peer_secret, protection.alternate_peer_secret
         mine = encode_hello(cluster=self._cluster_id, nonce=draw_nonce(secret.encode()))
         try:
             decode_hello(hello, secret.encode())
@@ -316,7 +318,7 @@ class Guests:
             raise
         if len(self.connections) >= guests_max():
             raise PeerFault(f"{guests_max()} clients are already connected")
-        sock.sendall(await demand_proof(sock, secret.encode(), hello, mine))
+        sock.sendall(await demand_proof(sock, secret.encode(), hello, mine, alternate.encode()))
         user = "" if _says(hello, "login") else protection.user(sock)
         return Guest(protection.admits_member(sock, secret), user)
 

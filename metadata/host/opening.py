@@ -125,6 +125,8 @@ async def open_store(
     tls: Tls | None = None,
     peer_secret: str = "",
     moved: Mapping[str, str] | None = None,
+    alternate_secret: str = "",
+    alternate_peer_secret: str = "",
 ) -> AsyncIterator[LocalStore]:
     """Run a member of a store. `peers` are the addresses of all members: the same for each.
 
@@ -134,6 +136,7 @@ async def open_store(
 
     With a `secret`, members and clients authenticate each other when they connect. With a
     `peer_secret`, members use that one among themselves. Only `tls` encrypts the traffic.
+    `alternate_secret` and `alternate_peer_secret` are accepted too, while a secret is changed.
 
     `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
     Without `sync`, writes do not wait for the disk: a power loss may lose acknowledged ones.
@@ -150,11 +153,19 @@ async def open_store(
     if objects is not None and not hasattr(objects, "captured"):
         raise arguments.wrong_type("objects", "the table of `metadata.syncobj`", objects)
     protection = Protection.of_member(secret, peer_secret, tls)
+    protection.accept_also(alternate_secret, alternate_peer_secret)
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
     await ensure_founded(directory, address, peers, protection, where)
     peer_tls = protection if tls else None
-    host = RaftHost(directory, listen=where, secret=protection.peer_secret, sync=sync, tls=peer_tls)
+    host = RaftHost(
+        directory,
+        listen=where,
+        secret=protection.peer_secret,
+        sync=sync,
+        tls=peer_tls,
+        alternate_secret=protection.alternate_peer_secret,
+    )
     others = Peers(OsFileSystem(directory), host, address, moved)
     opened = _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 

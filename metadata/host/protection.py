@@ -35,6 +35,8 @@ class Protection:
     def __init__(self, secret: str = "") -> None:
         """Without TLS. `secret` is for `raftlog.host.authentication`."""
         self.secret = self.peer_secret = secret
+        self.alternate_secret = self.alternate_peer_secret = ""
+        """Also accepted from the other side, while a secret is being changed."""
         self.is_member = False
         """Whether this side dials as a member."""
         self.logs_in = False
@@ -70,6 +72,15 @@ class Protection:
             made.required, made._names_users = not tls.optional, tls.client_cert_auth
         return made
 
+    def accept_also(self, secret: str, peer_secret: str) -> None:
+        """Set a member's alternate secrets. Raises Misconfigured."""
+        self.alternate_secret = arguments.text_option("alternate_secret", secret)
+        peer_secret = arguments.text_option("alternate_peer_secret", peer_secret)
+        is_shared = self.peer_secret == self.secret
+        self.alternate_peer_secret = peer_secret or (secret if is_shared else "")
+        if (secret and not self.secret) or (peer_secret and not self.peer_secret):
+            raise Misconfigured("an alternate secret needs the secret that it stands beside")
+
     @classmethod
     def of_broker(cls, secret: str, context: TlsContext | None) -> Protection:
         """For a port that only clients use."""
@@ -81,7 +92,9 @@ class Protection:
     def keeps_clients_out(self) -> bool:
         """Whether a member has something that clients lack."""
         encrypts = self.accepting is not None and self.required
-        return encrypts or self.peer_secret != self.secret or not self._members_connect
+        of_clients = {self.secret, self.alternate_secret or self.secret}
+        of_members = {self.peer_secret, self.alternate_peer_secret or self.peer_secret}
+        return encrypts or of_members.isdisjoint(of_clients) or not self._members_connect
 
     async def follow_files(self) -> NoReturn:
         """Use renewed certificates, until cancelled."""

@@ -115,7 +115,8 @@ IDENTITY: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Parsed(_founders, "a list of node@host:port or node@host:port:directory"),
         "The initial voters of the metadata quorum, by their peer listeners. Read when a "
-        "directory is formatted; later changes of the quorum are in the metadata log.",
+        "directory is formatted; later changes of the quorum are in the metadata log. A broker "
+        "that reaches no other also looks for them at these addresses.",
         kafka_note="The directory id may follow the port.",
     ),
     ConfigDef(
@@ -126,7 +127,7 @@ IDENTITY: tuple[ConfigDef, ...] = (
         Parsed(_bootstrap, "a list of host:port"),
         "Peer listeners of brokers in an existing cluster. A new broker joins it through the first "
         "that responds, and learns the addresses of all others.",
-        kafka_note="The brokers' peer listeners. Only used until the broker has joined.",
+        kafka_note="The brokers' peer listeners. Only used while it reaches no other broker.",
     ),
     ConfigDef(
         "broker.rack",
@@ -217,6 +218,16 @@ LISTENERS: tuple[ConfigDef, ...] = (
         Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
         "Shared secret with which brokers authenticate each other: the same on all, or not set. "
         "It encrypts nothing: `security.inter.broker.protocol` does. Use a long random value.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "peer.alternate.secret",
+        ConfigType.PASSWORD,
+        None,
+        Scope.BROKER,
+        Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
+        "A second secret that this broker accepts from others, while `peer.secret` is being "
+        "changed. It has no effect without `peer.secret`.",
         kafka=False,
     ),
     ConfigDef(

@@ -124,7 +124,9 @@ class Broker:
         self._when_ready: list[Callable[[], None]] = []
         self._is_stranded = self._recovered = False
         own = join(host.addresses.peer_host, host.addresses.peer_port)
-        peers = self.peers = PeerAddresses(fs, properties, own, host.peers_changed)
+        peers = self.peers = PeerAddresses(
+            fs, properties, own, host.peers_changed, settings=settings
+        )
         wal, recovered = open_wal(
             settings, properties, peers, fs, random=host.reactor.random, run_syncs=host.run_syncs
         )

@@ -15,7 +15,7 @@ from partitions.replicas.directories import partition_directories
 from raftlog.addresses import InvalidAddress, join, normal
 from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.old_copy import refuse_old_copy
-from raftlog.disk.peer_addresses import read_addresses, update_addresses
+from raftlog.disk.peer_addresses import FORMER_NAME, read_addresses, update_addresses
 from raftlog.disk.properties import Properties
 from raftlog.disk.segment_log import SegmentLog
 from raftlog.errors import CorruptLog, Misconfigured
@@ -38,12 +38,41 @@ OnPeers = Callable[[Mapping[int, str]], None]
 class PeerAddresses:
     """`known` has the address of each node: from the metadata, and from the last run until then."""
 
-    def __init__(self, fs: FileSystem, properties: Properties, own: str, changed: OnPeers) -> None:
+    def __init__(
+        self,
+        fs: FileSystem,
+        properties: Properties,
+        own: str,
+        changed: OnPeers,
+        *,
+        settings: BrokerSettings,
+    ) -> None:
         """A new directory only has the addresses that it was formatted with."""
         self._node, self._own, self._changed = properties.node_id, own, changed
         self._fs = fs
         founders = {voter.node_id: voter.address for voter in properties.voters}
         self.known = read_addresses(fs) or founders
+        self._bootstrap = settings.bootstrap
+        self._voters = {voter.node: join(voter.host, voter.port) for voter in settings.voters}
+        self._configured = {normal(each) for each in (*self._bootstrap, *self._voters.values())}
+        self._former = read_addresses(fs, FORMER_NAME)
+        """Addresses in the settings at which a broker was registered, and that it has left. Any
+        other difference to a registration may be a second name of the same machine."""
+
+    def to_search(self) -> list[str]:
+        """Where to look while no peer is connected: all may have moved since the last run."""
+        moved = [
+            address
+            for node, address in self._voters.items()
+            if node != self._node and normal(address) != self.known.get(node)
+        ]
+        return list(dict.fromkeys([*self._bootstrap, *moved]))
+
+    def outdated(self) -> dict[int, str]:
+        """By node id, the former addresses that the settings still have."""
+        left = self._configured - {*self.known.values()}
+        former = self._former.items()
+        return {node: address for node, address in former if node in self.known and address in left}
 
     def address_of(self, node: int) -> str:
         """Empty if it is not known."""
@@ -52,7 +81,7 @@ class PeerAddresses:
     def update(self, delta: ImageDelta) -> None:
         """Registrations may have changed the addresses. Earlier releases have accepted mistyped
         ones: then the former address stays until the broker registers again."""
-        known = dict(self.known)
+        known, former = dict(self.known), dict(self._former)
         for before, after in delta.brokers:
             if after is not None:
                 address = join(after.registration.peer_host, after.registration.peer_port)
@@ -60,8 +89,15 @@ class PeerAddresses:
                     known[after.node] = normal(address)
                 except InvalidAddress as error:
                     log.warning("cannot connect to a broker", peer=after.node, reason=str(error))
+                was = self.known.get(after.node, "")
+                if before is not None and was in self._configured and was != known[after.node]:
+                    former[after.node] = was
             elif before is not None:
                 known.pop(before.node, None)
+                former.pop(before.node, None)
+        if former != self._former:
+            self._former = former
+            update_addresses(self._fs, former, FORMER_NAME)
         if known != self.known:
             self.known = known
             update_addresses(self._fs, known)

@@ -18,35 +18,37 @@ from raftlog.seams import FileSystem
 log = get_logger()
 
 FILE_NAME: Final = "members"
+FORMER_NAME: Final = "former-members"
+"""A file of the same format, with addresses that peers have left."""
 
 
-def write_addresses(fs: FileSystem, addresses: Mapping[int, str]) -> None:
+def write_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = FILE_NAME) -> None:
     """Store the addresses by node id. Raises OSError and DiskFailed."""
     lines = [f"{node} {address}\n" for node, address in addresses.items()]
-    replace_file(fs, FILE_NAME, "".join(lines).encode())
+    replace_file(fs, name, "".join(lines).encode())
 
 
-def update_addresses(fs: FileSystem, addresses: Mapping[int, str]) -> None:
+def update_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = FILE_NAME) -> None:
     """The same while running: the next start can do with older addresses. Raises DiskFailed."""
     try:
-        write_addresses(fs, addresses)
+        write_addresses(fs, addresses, name)
     except OSError as error:
         log.warning("cannot store the peers' addresses", error=str(error))
 
 
-def read_addresses(fs: FileSystem) -> dict[int, str]:
+def read_addresses(fs: FileSystem, name: str = FILE_NAME) -> dict[int, str]:
     """The stored addresses by node id; empty if there are none. Raises Misconfigured.
 
     Earlier releases may have stored a mistyped address, which is left out.
     """
-    if not fs.exists(FILE_NAME):
+    if not fs.exists(name):
         return {}
-    file = fs.open(FILE_NAME)
+    file = fs.open(name)
     try:
         pairs = [line.split(" ") for line in file.pread(file.size(), 0).decode().splitlines()]
         return _usable({int(node): address for node, address in pairs})
     except ValueError as error:
-        raise Misconfigured(f"{FILE_NAME}: {error}; restore the file from a copy") from error
+        raise Misconfigured(f"{name}: {error}; restore the file from a copy") from error
     finally:
         file.close()
 

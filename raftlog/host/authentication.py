@@ -4,6 +4,9 @@ The hellos are those of `raftlog.engine.network.handshake`, or of the applicatio
 secret, each hello has a nonce, and the side that dialled sends its proof first. Neither side
 accepts anything else before the other's proof.
 
+While a secret is being changed, the side that accepts knows an alternate one too. It answers with
+the secret that the other side has proved.
+
 This authenticates only the start of a connection, and encrypts nothing. Without TLS, an attacker
 who can modify the traffic between two nodes can take over the connection. An attacker who recorded
 a handshake can guess secrets offline, so use a long random secret.
@@ -20,6 +23,8 @@ from trio.lowlevel import wait_readable
 from raftlog.engine.network.handshake import NONCE_BYTES, PROOF_BYTES, hello_bytes, proof
 from raftlog.errors import PeerFault
 from raftlog.framing import PREFIX
+
+_DIFFERENT = "the other side has a different secret"
 
 
 async def read_hello_frame(sock: socket.socket) -> bytes:
@@ -39,10 +44,14 @@ async def prove(sock: socket.socket, secret: bytes, sent: bytes, heard: bytes) -
     if secret:
         hellos = (sent[PREFIX.size :], heard)
         sock.sendall(proof(secret, True, *hellos))
-        await _check(sock, proof(secret, False, *hellos))
+        given = await _read_exactly(sock, PROOF_BYTES)
+        if not compare_digest(given, proof(secret, False, *hellos)):
+            raise PeerFault(_DIFFERENT)
 
 
-async def demand_proof(sock: socket.socket, secret: bytes, heard: bytes, hello: bytes) -> bytes:
+async def demand_proof(
+    sock: socket.socket, secret: bytes, heard: bytes, hello: bytes, alternate: bytes = b""
+) -> bytes:
     """Demand a proof as the side that accepted, after the hello `heard`, answering with the frame
     `hello`. Returns the bytes that are left to send once the other side is authenticated. Raises
     PeerFault and OSError."""
@@ -50,17 +59,12 @@ async def demand_proof(sock: socket.socket, secret: bytes, heard: bytes, hello: 
         return hello
     sock.sendall(hello)
     hellos = (heard, hello[PREFIX.size :])
-    try:
-        await _check(sock, proof(secret, True, *hellos))
-    except PeerFault:
-        sock.sendall(bytes(PROOF_BYTES))  # so that the other side logs it too
-        raise
-    return proof(secret, False, *hellos)
-
-
-async def _check(sock: socket.socket, expected: bytes) -> None:
-    if not compare_digest(await _read_exactly(sock, PROOF_BYTES), expected):
-        raise PeerFault("the other side has a different secret")
+    given = await _read_exactly(sock, PROOF_BYTES)
+    for each in filter(None, (secret, alternate)):
+        if compare_digest(given, proof(each, True, *hellos)):
+            return proof(each, False, *hellos)
+    sock.sendall(bytes(PROOF_BYTES))  # so that the other side logs it too
+    raise PeerFault(_DIFFERENT)
 
 
 async def _read_exactly(sock: socket.socket, count: int) -> bytes:

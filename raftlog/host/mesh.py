@@ -173,16 +173,18 @@ class Mesh:
         run_pass: RunPass | None = None,
         complaints: Complaints,
         secret: str = "",
+        alternate_secret: str = "",
         tls: PeerTls | None = None,
         acquaintances: KnownPeers | None = None,
         finish_pass: Callable[[], None] | None = None,
     ) -> None:
         """`voters`: the node ids whose addresses every broker is formatted with.
 
-        With a `secret`, only nodes that know it are accepted; see `authentication`.
+        With a `secret`, only nodes that know it or the alternate are accepted; see
+        `authentication`.
         """
         self._tls = tls
-        self._secret = secret.encode()
+        self._secret, self._alternate_secret = secret.encode(), alternate_secret.encode()
         self._me = me
         self._voters = voters
         self._listener = listener
@@ -338,6 +340,12 @@ class Mesh:
         others = [each for node, each in self._dialling.items() if node not in self._links]
         found = {self._connector.unresolved(*each) for each in (*others, *self.bootstrap)}
         return sorted(found - {""})
+
+    def unanswered(self) -> list[str]:
+        """The nodes that are not connected, each with the address at which it is dialled."""
+        known = {self._me.replica.node, *self.connected()}
+        missing = sorted(self._dialling.keys() - known)
+        return [f"{node}@{join(*self._dialling[node])}" for node in missing]
 
     def connected(self) -> list[int]:
         """Nodes with both lanes up."""
@@ -503,7 +511,9 @@ class Mesh:
         except IncompatibleDirectory:
             sock.sendall(encode_hello(mine))  # so that the other side logs the reason too
             raise
-        last = await demand_proof(sock, self._secret, heard, encode_hello(mine))
+        last = await demand_proof(
+            sock, self._secret, heard, encode_hello(mine), self._alternate_secret
+        )
         try:
             self.identities.check(mine, theirs, peer)
         except PeerFault:

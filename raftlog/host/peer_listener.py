@@ -114,10 +114,11 @@ def make_mesh(
     payload_bytes_max: int,
     secret: str = "",
     tls: PeerTls | None = None,
+    alternate_secret: str = "",
 ) -> Mesh:
     """Make the mesh of the node with directory `fs`, which holds the founders' addresses.
 
-    `secret` is shared by all nodes; "" for none.
+    `secret` is shared by all nodes; "" for none. Others may also prove `alternate_secret`.
     """
     mesh = Mesh(
         hello_of(properties, reactor.random.getrandbits(63)),
@@ -129,6 +130,7 @@ def make_mesh(
         run_pass=reactor.run_pass,
         complaints=complaints,
         secret=secret,
+        alternate_secret=alternate_secret,
         tls=tls,
     )
     mesh.set_peers({v.node_id: PeerAddress(v.host, v.port) for v in properties.voters})

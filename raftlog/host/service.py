@@ -210,10 +210,12 @@ class RaftHost:
         secret: str = "",
         sync: bool = True,
         tls: PeerTls | None = None,
+        alternate_secret: str = "",
     ) -> None:
         """`listen` overrides the node's address in the directory's properties. `secret` is shared
         by all nodes, or empty; see `raftlog.host.authentication`. Without `sync` nothing waits for
         the disk, so that a power loss can lose acknowledged commands. `tls` encrypts connections.
+        `alternate_secret` is accepted too, while the secret is being changed.
 
         Misconfigured when the directory is not formatted.
         """
@@ -229,6 +231,7 @@ class RaftHost:
         self._listen = listen
         self._wal_part_bytes = wal_part_bytes
         self.secret = secret
+        self._alternate_secret = alternate_secret
         self._tls = tls
         self._machines: dict[int, MachineReplica[Any]] = {}
         self._peers = {
@@ -328,6 +331,7 @@ class RaftHost:
             Complaints(reactor),
             payload_bytes_max=largest,
             secret=self.secret,
+            alternate_secret=self._alternate_secret,
             tls=self._tls,
         )
         mesh.set_peers(self._peers)

@@ -4,7 +4,7 @@ import pytest
 
 from tests.pages.blocks import Block
 from tests.pages.cluster import DESK, checkout, deploy, install
-from tests.pages.reader import block_of, follow, numbered, reading
+from tests.pages.reader import block_of, follow, numbered, reading, wait_until_shown
 from tests.releases import last_release
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
@@ -100,3 +100,53 @@ def test_tiered_storage(site):
         page.start("quorate dev --tiered")
         page.machine.run("until quorate cluster status; do sleep 0.2; done")
         page.repeat("topic describe")
+
+
+@pytest.mark.guard
+def test_a_new_secret_and_new_addresses(site):
+    desk, brokers = deploy(site, checkout(site.directory / "checkout"))
+    desk.run("quorate topic create orders --partitions 6")
+    numbers = "n=0; until [ -e enough ]; do n=$((n + 1)); echo $n; sleep 0.05; done; echo $n > sent"
+    writing = desk.start(f"({numbers}) | quorate produce orders")
+    follow(block_of("operate/peers.md", "restart_with"), desk)
+    desk.run("touch enough")
+    assert writing.wait() == 0, writing.output
+    (secret,) = {each.run(f"grep secret /etc/quorate/{each.number}.toml") for each in brokers}
+    assert secret.count("\n") == 1 and "5d0f1c6a" not in secret
+
+    follow(block_of("operate/peers.md", "systemctl stop"), desk)
+    for machine in brokers:
+        name, address = f"broker{machine.number}.new", f"10.0.0.{machine.number + 10}"
+        (site.directory / name).symlink_to(machine.home)
+        machine.run(f"ip address add {address}/24 dev eth0")
+        for each in (desk, *brokers):
+            each.run(f"echo {address} {name}.example >> /etc/hosts")
+    assert "warning" not in follow(block_of("operate/peers.md", "systemctl start"), desk)
+    printed = desk.run("quorate consume orders --until-end 2> /dev/null")
+    assert sorted(map(int, printed.split())) == list(range(1, int(desk.run("cat sent")) + 1))
+
+
+def test_a_new_secret_of_a_store(site):
+    desk, members = site.machine(DESK), [site.machine(number) for number in (1, 2, 3)]
+    block = block_of("operate/peers.md", "meta serve")
+
+    def start(machine, secret, alternate):
+        values = {
+            "SECRET=old": f"SECRET={secret}",
+            "SECRET=new quorate": f"SECRET={alternate} quorate",
+        }
+        (command,) = numbered(block.replaced(values), machine).commands()
+        return command, machine.start(command.text)
+
+    running = [start(machine, "old", "") for machine in members]
+    for each in running:
+        wait_until_shown(*each)
+    desk.run("export QUORATE_META=10.0.0.1:7001,10.0.0.2:7001,10.0.0.3:7001")
+    for secrets in (("old", "new"), ("new", "old"), ("new", "")):
+        for at, machine in enumerate(members):
+            running[at][1].interrupt()
+            desk.run(f"quorate meta put key {at}")  # The other two are the majority.
+            running[at] = start(machine, *secrets)
+            wait_until_shown(*running[at])
+            desk.run("until quorate meta status; do sleep 1; done")
+    assert not any("different secret" in process.output for _, process in running)

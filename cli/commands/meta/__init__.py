@@ -33,8 +33,9 @@ def meta() -> None:
     read as far back as the history goes.
 
     If QUORATE_META_SECRET is set, members only accept clients and members with the same secret.
-    With QUORATE_META_PEER_SECRET, members use that one among themselves. QUORATE_META_KEY_PASSWORD
-    is the password of an encrypted private key.
+    With QUORATE_META_PEER_SECRET, members use that one among themselves. While these are changed,
+    members also accept QUORATE_META_ALTERNATE_SECRET and QUORATE_META_ALTERNATE_PEER_SECRET.
+    QUORATE_META_KEY_PASSWORD is the password of an encrypted private key.
     """
 
 

@@ -16,6 +16,8 @@ from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
 from cli.meta_credentials import (
+    ALTERNATE_PEER_SECRET_VARIABLE,
+    ALTERNATE_SECRET_VARIABLE,
     KEY_PASSWORD_VARIABLE,
     PEER_SECRET_VARIABLE,
     PEM_FILE,
@@ -319,6 +321,8 @@ async def _run(
                 limits=limits,
                 secret=os.environ.get(SECRET_VARIABLE, ""),
                 peer_secret=os.environ.get(PEER_SECRET_VARIABLE, ""),
+                alternate_secret=os.environ.get(ALTERNATE_SECRET_VARIABLE, ""),
+                alternate_peer_secret=os.environ.get(ALTERNATE_PEER_SECRET_VARIABLE, ""),
                 tls=tls.own,
             )
             async with background(watch), member as store:

@@ -29,7 +29,7 @@ from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
 from partitions.broker.operations import sources_of
 from partitions.ops import stopping
-from partitions.ops.endpoints import Answer, answer, stop_answer
+from partitions.ops.endpoints import Answer, answer, stop_answer, text_answer
 from partitions.ops.http import Request
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
@@ -241,6 +241,8 @@ class _Process:
         mesh.events, compactor.boundary = broker, broker.engine.boundary
         LeadershipLog(broker.engine.reactor, broker.me.node, broker.metadata, broker.leader_notices)
         host.peers_changed(broker.peers.known)
+        elsewhere = broker.peers.to_search()
+        mesh.bootstrap = [PeerAddress(*split(each)) for each in elsewhere]
         return broker
 
     def _request_limits(self) -> tuple[SessionLimits, RequestBudget]:
@@ -269,9 +271,9 @@ class _Process:
                 self._settings.integer("socket.request.max.bytes"), BATCH_BYTES_MAX
             ),
             secret=self._settings.optional_text("peer.secret") or "",
+            alternate_secret=self._settings.optional_text("peer.alternate.secret") or "",
             tls=self._tls.peers,
         )
-        mesh.bootstrap = [PeerAddress(*split(each)) for each in self._settings.bootstrap]
         mesh.limit_handshakes(self._descriptors.budget.handshakes)
         return mesh
 
@@ -366,7 +368,11 @@ def _admin_port(
             return answer(sources, request)
         send, receive = trio.open_memory_channel[Answer](1)
         node = sources.node
-        sources.redundancy.risks(node, lambda r: send.send_nowait(stop_answer(node, request, r)))
+        try:
+            nodes = stopping.nodes_of(node, request.query)
+        except ValueError as error:
+            return text_answer(400, f"{error}\n")
+        sources.redundancy.risks(nodes, lambda r: send.send_nowait(stop_answer(node, request, r)))
         return await receive.receive()
 
     return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)
@@ -447,9 +453,11 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
         log.warning(
             "not serving clients yet: the metadata quorum does not respond",
             reason="; ".join(mesh.unresolved())
-            or "is a majority of the voters running and connected?",
+            or "is a majority of the voters running and connected? If they have new addresses, "
+            "put these into controller.quorum.voters",
             controller=broker.control.access.node(),
             connected=mesh.connected(),
+            looks_at=mesh.unanswered(),
         )
         wait_s = min(wait_s * 2, READY_LOG_MAX_S)
 

@@ -64,6 +64,7 @@ OF_OPTIONS = {
     "limits": (*NEVER, 5, (1, 2)),
     "secret": (*NO_TEXT, None, "\ud800"),
     "peer_secret": (*NO_TEXT, "\ud800"),
+    **dict.fromkeys(("alternate_secret", "alternate_peer_secret"), (*NO_TEXT, "\ud800", "alone")),
     "listen": (*NO_TEXT, "x", "[127.0.0..1]:1"),
     "sync": (*NO_FLAG, None),
     "moved": (*NEVER, "a:1=b:1", {"a:1": "x"}, {"a:1": "b:1", "b:1": "a:1"}),

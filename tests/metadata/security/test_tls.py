@@ -126,6 +126,20 @@ async def test_what_a_client_has_makes_no_member(
     assert ("peer connected", 2) not in [(line["event"], line.get("peer")) for line in logs]
 
 
+async def test_members_and_clients_meet_while_both_secrets_are_changed(tmp_path: Path) -> None:
+    where = addresses(2)
+    names = ("secret", "alternate_secret", "peer_secret", "alternate_peer_secret")
+    first = dict(zip(names, ("old", "new", "our old", "our new"), strict=True))
+    second = dict(zip(names, ("new", "old", "our new", "our old"), strict=True))
+    async with opened(tmp_path, where, first, second) as stores:
+        for address, secret in zip(where, ("new", "old"), strict=True):
+            async with metadata.connect(address, timeout=60, secret=secret) as remote:
+                await remote.put("key", "value")
+        await until(lambda: len(stores) == 2)
+        assert (await is_needed(where[0], Protection.of_client("new", None))).error is not None
+        assert (await is_needed(where[0], Protection.of_member("", "our new", None))).value is False
+
+
 async def is_needed(address: str, protection: Protection) -> Any:
     """The answer to a request that only members send."""
     reactor = TrioReactor()

@@ -8,6 +8,7 @@ import struct
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
+from itertools import pairwise
 from random import Random
 from typing import Any
 
@@ -61,7 +62,9 @@ class Events:
 class Peer:
     """One mesh on a port of loopback."""
 
-    def __init__(self, me: Hello, secret: str = "", tls: PeerTls | None = None) -> None:
+    def __init__(
+        self, me: Hello, secret: str = "", tls: PeerTls | None = None, alternate: str = ""
+    ) -> None:
         self.events = Events()
         self.sock = socket.create_server(("127.0.0.1", 0))
         self.port: int = self.sock.getsockname()[1]
@@ -75,6 +78,7 @@ class Peer:
             run_pass=lambda consume, view: consume(view),
             complaints=Complaints(VirtualReactor(1).process("broker")),
             secret=secret,
+            alternate_secret=alternate,
             tls=tls,
         )
         self.mesh.events = self.events
@@ -254,8 +258,16 @@ async def test_two_meshes_connect_and_frames_arrive_on_both_lanes() -> None:
         assert not one.lines("peer refused")
 
 
-async def test_who_shares_a_secret_connects() -> None:
-    one, two = Peer(hello(1), "secret"), Peer(hello(2), "secret")
+ROUNDS = [("old", ""), ("old", "new"), ("new", "old"), ("new", "")]
+"""The secret and the alternate one, while the secret is changed."""
+
+
+@pytest.mark.parametrize(
+    ("first", "second"), [(0, 0), *pairwise(range(4)), *pairwise((3, 2, 1, 0))]
+)
+async def test_who_shares_a_secret_connects(first: int, second: int) -> None:
+    one = Peer(hello(1), ROUNDS[first][0], alternate=ROUNDS[first][1])
+    two = Peer(hello(2), ROUNDS[second][0], alternate=ROUNDS[second][1])
     one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
     async with running(one, two):
         await until(lambda: one.events.up == [2] and two.events.up == [1])
@@ -429,6 +441,17 @@ async def test_a_second_process_with_the_same_id_is_refused() -> None:
             await until(lambda: second.lines("peer refused"))
         assert "two brokers have the same node.id" in second.lines("peer refused")[0]
         assert one.events.down == []
+
+
+async def test_only_who_knows_the_secret_can_call_a_directory_an_old_copy() -> None:
+    one, two = Peer(hello(1), "other"), Peer(hello(2), "secret", alternate="former")
+    one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
+    believed: list[object] = []
+    for peer in (one, two):
+        peer.mesh.identities.check = lambda *hellos: believed.append(hellos)
+    async with running(one, two):
+        await until(lambda: len(two.lines("peer refused")) > 1)
+    assert believed == []
 
 
 class NodeTls:
