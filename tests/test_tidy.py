@@ -117,3 +117,16 @@ def test_every_directory_of_tests_is_a_package() -> None:
         if directory.is_relative_to(tests) and not (directory / "__init__.py").exists()
     ]
     assert not offenders, report(offenders)
+
+
+def test_a_package_defines_nothing_in_its_init() -> None:
+    """Nobody looks there for code: it has the package's docstring and its exported names."""
+    offenders = [
+        f"{path.relative_to(ROOT)}: {node.name}"
+        for path in python_files("raftlog", "metadata", "partitions")
+        if path.name == "__init__.py"
+        for node in ast.parse(path.read_text(encoding="utf-8")).body
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef)
+        and node.name != "__getattr__"
+    ]
+    assert not offenders, report(offenders)

@@ -30,6 +30,11 @@ def command(module: str, *arguments: str) -> list[str]:
     return [sys.executable, *build, "-P", SCRIPT, module, *arguments]
 
 
+def quorate(*arguments: str) -> list[str]:
+    """The command line to use instead of `quorate`."""
+    return command("cli.main", *arguments)
+
+
 def prefer_own_modules() -> None:
     """Search our packages, then the standard library and installed packages, then PYTHONPATH.
 

@@ -21,6 +21,7 @@ import pytest
 from raftlog import free_ports, system
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import LOCK_NAME, DirectoryLock
+from raftlog.system import kernel
 from tests.live.waiting import wait_for
 from tests.platforms.portable.sitecustomize import F_FULLFSYNC, NOT_PORTABLE, remove
 
@@ -85,7 +86,7 @@ def test_that_rule_finds(line):
 def way(request, monkeypatch):
     if request.param == "portable":
         remove(monkeypatch.delattr)
-        monkeypatch.setattr(system, "_read", lambda path: "")
+        monkeypatch.setattr(kernel, "read", lambda path: "")
     return request.param
 
 

@@ -5,19 +5,11 @@ A single group's settings begin with its kind, and most of them override a broke
 are limited by brokers' settings, too: `group.consumer.min.session.timeout.ms` and
 `group.consumer.max.session.timeout.ms`. `overrides` makes such a definition of a broker's one.
 
-To add a kind of groups, write a module with both tables, and add them here.
+To add a kind of groups, write a module with both tables, and add them to `definitions`.
 """
 
 from __future__ import annotations
 
-from metadata.settings.definition import ConfigDef
-from metadata.settings.groups import consumer, share, streams
+from metadata.settings.groups.definitions import GROUPS, OF_ONE_GROUP
 
-GROUPS: tuple[ConfigDef, ...] = (
-    consumer.CONSUMER_GROUPS + share.SHARE_GROUPS + streams.STREAMS_GROUPS
-)
-"""The brokers' settings."""
-OF_ONE_GROUP: tuple[ConfigDef, ...] = (
-    consumer.OF_ONE_GROUP + share.OF_ONE_GROUP + streams.OF_ONE_GROUP
-)
-"""The settings that a single group can have."""
+__all__ = ["GROUPS", "OF_ONE_GROUP"]

@@ -2,298 +2,44 @@
 
 The cluster has one URL, which is in the metadata log. How a broker reaches the store, with its
 credentials, is only in that broker's file or environment: no client can read it, or send the
-credentials to another server. `url` parses these addresses. The rules that involve several
-settings are in `metadata.cluster.decisions.tiering`.
+credentials to another server. `definitions` has the settings, and `url` parses the addresses.
+The rules that involve several settings are in `metadata.cluster.decisions.tiering`.
 """
 
 from __future__ import annotations
 
-import re
-from functools import lru_cache
-
-from metadata.settings.definition import (
-    Boolean,
-    ConfigDef,
-    ConfigType,
-    Parsed,
-    Pattern,
-    Scope,
-    Whole,
-)
-from metadata.settings.tiering.url import plain_endpoint, plain_url
-
-INT64 = 2**63 - 1
-AS_RETENTION = -2
-UPLOADS_MAX, READS_MAX = 16, 64
-"""Of a broker at the same time."""
-ENABLE = "remote.storage.enable"
-RESTORE_FROM = "remote.log.restore.from"
-RESTORE_OFFSETS = "remote.log.restore.offsets"
-URL = "remote.log.storage.url"
-MOVED_FROM = "remote.log.storage.moved.from"
-UPLOAD_AGE = "remote.log.storage.upload.max.age.ms"
-SCRUB_RATE = "remote.log.storage.scrub.bytes.per.second"
-REMOTE_STATE = "remote.log.state"
-"""No setting: DescribeConfigs answers this name with the state of tiered storage."""
-TOPIC_FOLDER = r"[A-Za-z0-9_=+-][A-Za-z0-9._+-]{0,99}/[0-9a-f]{32}"
-"""The ids of the cluster and of the topic."""
-_URL = Parsed(plain_url, "a URL like s3://BUCKET/PATH")
-_RANGE = re.compile(r"([0-9]{1,18})-([0-9]{1,18})")
-
-
-@lru_cache(maxsize=16)
-def restored_offsets(text: str) -> tuple[tuple[int, int], ...]:
-    """The value of RESTORE_OFFSETS: start and end by partition. Raises ValueError."""
-    ranges = []
-    for each in text.split(",") if text else ():
-        found = _RANGE.fullmatch(each)
-        if found is None or int(found[1]) > int(found[2]):
-            raise ValueError
-        ranges.append((int(found[1]), int(found[2])))
-    return tuple(ranges)
-
-
-def _offsets(text: str) -> str:
-    restored_offsets(text)
-    return text
-
-
-_OF_TOPICS = (
-    ConfigDef(
-        "local.retention.bytes",
-        ConfigType.LONG,
-        str(AS_RETENTION),
-        Scope.BOTH,
-        Whole(AS_RETENTION, INT64),
-        "Size of a tiered partition on each broker's disk, above which its oldest uploaded "
-        "segments are deleted there; -2: as `retention.bytes`.",
-        dynamic=True,
-        synonym="log.local.retention.bytes",
-    ),
-    ConfigDef(
-        "local.retention.ms",
-        ConfigType.LONG,
-        str(AS_RETENTION),
-        Scope.BOTH,
-        Whole(AS_RETENTION, INT64),
-        "Age above which the uploaded segments of a tiered topic are deleted from the brokers' "
-        "disks; -2: as `retention.ms`.",
-        dynamic=True,
-        synonym="log.local.retention.ms",
-    ),
-    ConfigDef(
-        "remote.log.copy.disable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.TOPIC,
-        Boolean(),
-        "Whether a tiered topic uploads no further segments. Those in the store are still read.",
-        dynamic=True,
-    ),
-    ConfigDef(
-        "remote.log.delete.on.disable",
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.TOPIC,
-        Boolean(),
-        "Must be `true` for `remote.storage.enable` to be turned off, which deletes the records "
-        "that are only in the store.",
-        dynamic=True,
-    ),
-    ConfigDef(
-        RESTORE_FROM,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Pattern(f"({TOPIC_FOLDER})?", "a topic's folder, as `quorate topic restore --list` shows"),
-        "The folder below `remote.log.storage.url` whose records a new topic begins with "
-        "(`quorate topic restore`). It can only be given when the topic is created, with the right "
-        "ALTER on the cluster.",
-        dynamic=True,
-        kafka=False,
-    ),
-    ConfigDef(
-        RESTORE_OFFSETS,
-        ConfigType.STRING,
-        "",
-        Scope.TOPIC,
-        Parsed(_offsets, "a list of START-END"),
-        "The first offset and the end of what is restored, for each partition in order. It goes "
-        "with `remote.log.restore.from`, and neither of them ever changes.",
-        dynamic=True,
-        kafka=False,
-    ),
-    ConfigDef(
-        ENABLE,
-        ConfigType.BOOLEAN,
-        "false",
-        Scope.TOPIC,
-        Boolean(),
-        "Whether closed segments are uploaded to the [object store](../operate/tiered-storage.md). "
-        "Not for compacted topics. From feature level 7 on.",
-        dynamic=True,
-    ),
+from metadata.settings.tiering.definitions import (
+    AS_RETENTION,
+    ENABLE,
+    INT64,
+    MOVED_FROM,
+    READS_MAX,
+    REMOTE_STATE,
+    RESTORE_FROM,
+    RESTORE_OFFSETS,
+    SCRUB_RATE,
+    TIERING,
+    TOPIC_FOLDER,
+    UPLOAD_AGE,
+    UPLOADS_MAX,
+    URL,
+    restored_offsets,
 )
 
-_OF_THE_STORE = (
-    ConfigDef(
-        URL,
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        _URL,
-        "The object store of tiered topics: `s3://BUCKET/PATH`, `gs://BUCKET/PATH`, "
-        "`az://CONTAINER/PATH`, or `file:///PATH` for a folder that all brokers share. It is set "
-        "for all brokers; the value in the controller's file becomes that with the first tiered "
-        "topic.",
-        dynamic=True,
-        kafka=False,
-        hides_refused=True,
-    ),
-    ConfigDef(
-        MOVED_FROM,
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        _URL,
-        "While the store has data, `remote.log.storage.url` can only be changed together with this "
-        "setting, which names the former URL, and says that you have copied all objects.",
-        dynamic=True,
-        kafka=False,
-        hides_refused=True,
-    ),
-    ConfigDef(
-        "remote.log.storage.endpoint",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Parsed(plain_endpoint, "an address like https://HOST:PORT"),
-        "The store's server, if it is not the cloud's own: that of MinIO, Ceph or an emulator.",
-        kafka=False,
-        hides_refused=True,
-    ),
-    ConfigDef(
-        "remote.log.storage.region",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Pattern(r"[A-Za-z0-9_-]{0,64}", "the name of a region"),
-        "The region of an S3 bucket. Not set: `AWS_REGION`, or else `us-east-1`.",
-        kafka=False,
-    ),
-    ConfigDef(
-        "remote.log.storage.access.key",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[!-~]{0,256}", "up to 256 characters of ASCII, without spaces"),
-        "The id of the access key for S3, or the name of Azure's storage account.",
-        kafka=False,
-    ),
-    ConfigDef(
-        "remote.log.storage.secret.key",
-        ConfigType.PASSWORD,
-        None,
-        Scope.BROKER,
-        Pattern(r"[\s!-~]*", "text of ASCII"),
-        "The secret access key for S3, the JSON of a service account's key for GCS, or the key of "
-        "Azure's storage account. Not set: the cloud's usual variables, or the machine's role.",
-        kafka=False,
-    ),
-    ConfigDef(
-        "remote.log.storage.truststore.location",
-        ConfigType.STRING,
-        None,
-        Scope.BROKER,
-        Pattern(r"[^\x00-\x1f]{0,4096}", "a path"),
-        "A PEM file with authorities that are trusted for the store, beside those of the system. "
-        "Not set: for S3, `AWS_CA_BUNDLE`.",
-        kafka=False,
-    ),
-    ConfigDef(
-        "remote.log.storage.request.timeout.ms",
-        ConfigType.INT,
-        "30000",
-        Scope.BROKER,
-        Whole(100, 600_000),
-        "Time limit of a request to the store, with its retries. An upload has it for each 8 MiB.",
-        kafka=False,
-    ),
-)
-
-_OF_BROKERS = (
-    ConfigDef(
-        UPLOAD_AGE,
-        ConfigType.LONG,
-        "3600000",
-        Scope.BROKER,
-        Whole(-1, INT64),
-        "The open segment of a tiered topic is closed and uploaded when its first record was "
-        "written so long ago; -1: no limit. Changing it while brokers run needs feature level 8.",
-        dynamic=True,
-        kafka=False,
-    ),
-    ConfigDef(
-        SCRUB_RATE,
-        ConfigType.LONG,
-        str(1024 * 1024),
-        Scope.BROKER,
-        Whole(0, INT64),
-        "The rate at which a broker reads the objects of the partitions that it leads, to find "
-        "damage; 0: it only lists them. Changing it while brokers run needs feature level 8.",
-        dynamic=True,
-        kafka=False,
-    ),
-    ConfigDef(
-        "remote.log.manager.copier.thread.pool.size",
-        ConfigType.INT,
-        "4",
-        Scope.BROKER,
-        Whole(1, 2**31 - 1),
-        "Segments that a broker uploads at the same time; more than 16 count as 16. Each takes up "
-        "to 32 MiB of memory.",
-        dynamic=True,
-        kafka_note="Kafka's default is 10.",
-    ),
-    ConfigDef(
-        "remote.log.manager.copy.max.bytes.per.second",
-        ConfigType.LONG,
-        str(INT64),
-        Scope.BROKER,
-        Whole(1, INT64),
-        "Bytes per second that a broker uploads, for all partitions together.",
-        dynamic=True,
-    ),
-    ConfigDef(
-        "remote.log.manager.task.interval.ms",
-        ConfigType.LONG,
-        "30000",
-        Scope.BROKER,
-        Whole(1, INT64),
-        "How often a leader looks for segments to upload, and for objects to remove.",
-        dynamic=True,
-    ),
-    ConfigDef(
-        "remote.log.reader.cache.bytes",
-        ConfigType.LONG,
-        str(128 * 1024 * 1024),
-        Scope.BROKER,
-        Whole(1024 * 1024, INT64),
-        "Memory for what a broker has read from the store, and reads ahead.",
-        dynamic=True,
-        kafka=False,
-    ),
-    ConfigDef(
-        "remote.log.reader.threads",
-        ConfigType.INT,
-        "16",
-        Scope.BROKER,
-        Whole(1, 2**31 - 1),
-        "Reads from the store that a broker does at the same time for consumers; more than 64 "
-        "count as 64.",
-        dynamic=True,
-        kafka_note="Kafka's default is 10.",
-    ),
-)
-
-TIERING: tuple[ConfigDef, ...] = _OF_TOPICS + _OF_THE_STORE + _OF_BROKERS
+__all__ = [
+    "AS_RETENTION",
+    "ENABLE",
+    "INT64",
+    "MOVED_FROM",
+    "READS_MAX",
+    "REMOTE_STATE",
+    "RESTORE_FROM",
+    "RESTORE_OFFSETS",
+    "SCRUB_RATE",
+    "TIERING",
+    "TOPIC_FOLDER",
+    "UPLOADS_MAX",
+    "UPLOAD_AGE",
+    "URL",
+    "restored_offsets",
+]

@@ -5,57 +5,11 @@ logs in over any `Connection`; a mechanism only turns the broker's messages into
 OAUTHBEARER there, `scram`, and `kerberos`. `tokens` gets the tokens of OAUTHBEARER.
 
 Rules: what another setting would cure is a ClientError with `Failure.SETTINGS`, whose sentence has
-the setting, by librdkafka's name. Connections without TLS and logins import only this module.
+the setting, by librdkafka's name. Connections without TLS and logins import only `protection`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Generator
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from partitions.client.security.protection import Blocking, Exchange, Login, Security
 
-if TYPE_CHECKING:
-    import ssl
-
-T = TypeVar("T")
-Exchange = Generator[bytes, bytes, None]
-"""Yields the client's messages of one login, and is sent the broker's."""
-
-
-class Blocking(Protocol):
-    """Makes calls that may block: at once, or in a thread."""
-
-    def __call__(self, call: Callable[[], T], /) -> Awaitable[T]:
-        """The result of the call."""
-
-
-class Login(Protocol):
-    """Who a client is, and how it proves that."""
-
-    @property
-    def mechanism(self) -> str:
-        """The name in SASL."""
-
-    @property
-    def refusal(self) -> str:
-        """What to say if the broker does not accept it."""
-
-    def exchange(self, host: str) -> Exchange:
-        """A login at this host. It may block for a token or a ticket, and raise ClientError."""
-
-
-class Security(NamedTuple):
-    """What protects a connection."""
-
-    tls: ssl.SSLContext | None = None
-    login: Login | None = None
-
-    def why_closed(self) -> str:
-        """Advice when a broker closes the connection at the first request."""
-        if self.login is not None:
-            return "" if self.tls else "; if this port has TLS, set security.protocol to SASL_SSL"
-        if self.tls is not None:
-            return (
-                "; if its clients log in, set security.protocol to SASL_SSL, and if they need a "
-                "certificate, ssl.certificate.location"
-            )
-        return "; if this port has TLS or logins, set security.protocol (see --client-config)"
+__all__ = ["Blocking", "Exchange", "Login", "Security"]

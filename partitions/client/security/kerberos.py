@@ -5,8 +5,8 @@ from __future__ import annotations
 import gssapi
 from gssapi.exceptions import GSSError
 
-from partitions.client.security import Exchange
 from partitions.client.security.logins import refused
+from partitions.client.security.protection import Exchange
 
 NO_PROTECTION = b"\1\0\0\0"
 """Later messages are neither signed nor encrypted, as in Kafka: TLS does this."""

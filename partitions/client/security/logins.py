@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from partitions import wire
 from partitions.client import ClientError, Connection, Failure
-from partitions.client.security import Blocking, Exchange, Login
+from partitions.client.security.protection import Blocking, Exchange, Login
 from partitions.errors import ErrorCode
 
 VERSION: Final = 1

@@ -176,7 +176,7 @@ def test_writes(message: Any, text: str) -> None:
 KINDS = [
     kind
     for kind in vars(messages).values()
-    if hasattr(kind, "DESCRIPTOR") and kind.DESCRIPTOR.file.package == messages.PACKAGE
+    if hasattr(kind, "DESCRIPTOR") and kind.DESCRIPTOR.file.package == messages.proto_files.PACKAGE
 ]
 EXAMPLES = {FieldDescriptor.TYPE_BYTES: b"\xfb\xff\n", FieldDescriptor.TYPE_STRING: '<é">'}
 

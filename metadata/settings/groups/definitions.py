@@ -1,0 +1,15 @@
+"""The settings of all kinds of groups, in two tables."""
+
+from __future__ import annotations
+
+from metadata.settings.definition import ConfigDef
+from metadata.settings.groups import consumer, share, streams
+
+GROUPS: tuple[ConfigDef, ...] = (
+    consumer.CONSUMER_GROUPS + share.SHARE_GROUPS + streams.STREAMS_GROUPS
+)
+"""The brokers' settings."""
+OF_ONE_GROUP: tuple[ConfigDef, ...] = (
+    consumer.OF_ONE_GROUP + share.OF_ONE_GROUP + streams.OF_ONE_GROUP
+)
+"""The settings that a single group can have."""

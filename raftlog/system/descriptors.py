@@ -1,0 +1,81 @@
+"""The limit of open files, and descriptors that wake a loop or show a closed pipe."""
+
+from __future__ import annotations
+
+import os
+import resource
+import select
+import sys
+from typing import Final
+
+from raftlog.system import kernel
+
+
+def raise_descriptor_limit(most: int) -> None:
+    """Raise the soft limit as far as the system allows, up to `most`.
+
+    macOS begins with 256, and refuses more than kern.maxfilesperproc without a hard limit.
+    """
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = most if hard == resource.RLIM_INFINITY else min(hard, most)
+    while soft != resource.RLIM_INFINITY and soft < wanted:
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+        except (OSError, ValueError):
+            wanted = wanted * 3 // 4
+        else:
+            return
+
+
+def spare_descriptor() -> int:
+    """Open a descriptor that is only kept to be closed when another one is needed."""
+    return os.open("/", getattr(os, "O_PATH", os.O_RDONLY))
+
+
+class Wakeup:
+    """A descriptor that other threads make readable: an eventfd, or a pipe."""
+
+    def __init__(self) -> None:
+        try:
+            self.descriptor = self._writing = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        except (AttributeError, OSError):
+            self.descriptor, self._writing = os.pipe()
+            os.set_blocking(self.descriptor, False)
+            os.set_blocking(self._writing, False)
+
+    _ONE: Final = (1).to_bytes(8, sys.byteorder)
+
+    def set(self) -> None:
+        """Make it readable. Never blocks."""
+        try:
+            os.write(self._writing, self._ONE)
+        except BlockingIOError:
+            pass  # the pipe is full, and so readable
+
+    def clear(self) -> None:
+        """Call this when it is readable. It may be so once more afterwards."""
+        os.read(self.descriptor, 256)
+
+    def close(self) -> None:
+        for descriptor in {self.descriptor, self._writing}:
+            os.close(descriptor)
+
+
+def poll_now(descriptor: int, events: int) -> int:
+    """Those of `events` that a descriptor has now, with its errors."""
+    poll = select.poll()
+    poll.register(descriptor, events)
+    return sum(found for _, found in poll.poll(0))
+
+
+def reader_left(descriptor: int) -> bool:
+    """True for a pipe whose reader has gone. Without poll, only the next write shows that."""
+    if not hasattr(select, "poll"):
+        return False
+    return bool(poll_now(descriptor, select.POLLOUT) & (select.POLLERR | select.POLLHUP))
+
+
+def open_descriptors() -> int | None:
+    """Their number; None if the system does not tell."""
+    names = kernel.names("/proc/self/fd") or kernel.names("/dev/fd")
+    return len(names) - 1 if names else None  # less the one that lists them

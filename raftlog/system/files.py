@@ -1,0 +1,124 @@
+"""Syncs, writes and locks of files."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import tempfile
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from raftlog.system import kernel
+from raftlog.types import Buffer
+
+VECTORS_MAX: Final = 1000
+"""Buffers per write or send. IOV_MAX is 1024 on Linux, macOS and the BSDs."""
+_UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
+
+
+def sync(descriptor: int, *, data_only: bool = False) -> None:
+    """Make a file or directory durable. `data_only`: its times need not be.
+
+    On macOS, fsync leaves the data in the drive's cache, and F_FULLFSYNC does not. Only a file
+    system that does not know it gets an fsync; a failed sync is never repeated in another way.
+    """
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        try:
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            if error.errno not in _UNSUPPORTED:
+                raise
+            os.fsync(descriptor)
+    elif data_only and hasattr(os, "fdatasync"):
+        os.fdatasync(descriptor)
+    else:
+        os.fsync(descriptor)
+
+
+def write_at(descriptor: int, buffers: Sequence[Buffer], offset: int) -> int:
+    """Write at most VECTORS_MAX buffers with one call; returns the number of bytes written."""
+    if hasattr(os, "pwritev"):
+        return os.pwritev(descriptor, buffers, offset)
+    return os.pwrite(descriptor, b"".join(buffers), offset)
+
+
+@contextmanager
+def secret_file(data: bytes) -> Iterator[str]:
+    """A path from which a library can read `data` once, without a copy on a disk.
+
+    A system that has no paths for descriptors gets a temporary file that only this user can read.
+    """
+    if hasattr(os, "memfd_create") and kernel.has_proc():
+        try:
+            descriptor = os.memfd_create("secret")
+        except OSError:
+            pass
+        else:
+            with open(descriptor, "wb") as file:
+                file.write(data)
+                file.flush()
+                yield f"/proc/self/fd/{descriptor}"
+            return
+    with _filled_pipe(data) as descriptor:
+        if os.path.exists(f"/dev/fd/{descriptor}"):
+            yield f"/dev/fd/{descriptor}"
+            return
+    with tempfile.NamedTemporaryFile() as temporary:
+        temporary.write(data)
+        temporary.flush()
+        yield temporary.name
+
+
+@contextmanager
+def _filled_pipe(data: bytes) -> Iterator[int]:
+    """The end for reading. A thread writes, because a pipe may hold less than `data`."""
+    reading, writing = os.pipe()
+
+    def fill() -> None:
+        with suppress(BrokenPipeError), open(writing, "wb") as file:
+            file.write(data)
+
+    thread = threading.Thread(target=fill, name="secret", daemon=True)
+    with open(reading, "rb") as rest:
+        thread.start()
+        try:
+            yield reading
+        finally:
+            rest.read()
+            thread.join()
+
+
+def lock_holder(path: Path) -> int | None:
+    """The process that holds an flock on a file, into which holders write their id; else None.
+
+    Trying the lock could keep another process from taking it at that moment. So it is tried only
+    without /proc, and only if the last holder still runs.
+    """
+    try:
+        if not kernel.has_proc():
+            return _recorded_holder(path)
+        about = path.stat()
+    except (OSError, ValueError, OverflowError):
+        return None
+    place = f"{os.major(about.st_dev):02x}:{os.minor(about.st_dev):02x}:{about.st_ino}"
+    for line in kernel.read("/proc/locks").splitlines():
+        fields = line.split()  # number, FLOCK, ADVISORY, WRITE, pid, device:inode, start, end
+        if len(fields) >= 6 and fields[1] == "FLOCK" and fields[5] == place:
+            return int(fields[4])
+    return None
+
+
+def _recorded_holder(path: Path) -> int | None:
+    with path.open("rb") as file:
+        pid = int(file.read(32))
+        with suppress(PermissionError):  # it runs as another user
+            os.kill(pid, 0)
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return pid
+    return None

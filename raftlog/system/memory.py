@@ -1,0 +1,64 @@
+"""The memory of this process: what it uses, what it may use, and its allocator."""
+
+from __future__ import annotations
+
+import resource
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from raftlog.system import kernel
+
+
+class Memory(NamedTuple):
+    """Bytes that this process uses."""
+
+    virtual: int
+    resident: int
+    data: int
+
+
+def memory_used(root: Path = Path("/")) -> Memory | None:
+    """None if the system does not tell."""
+    pages = kernel.read(root / "proc/self/statm").split()
+    return Memory(*(int(pages[n]) * resource.getpagesize() for n in (0, 1, 5))) if pages else None
+
+
+def trim_heap() -> None:
+    """Give the free pages of the heap back. Allocators other than glibc's do so by themselves."""
+    with suppress(ImportError, OSError, AttributeError):
+        import ctypes  # few processes need it
+
+        ctypes.CDLL(None).malloc_trim(0)
+
+
+def keep_heap(block_bytes: int, spare_bytes: int) -> bool:
+    """Let glibc's allocator take blocks up to `block_bytes` from the heap, and keep `spare_bytes`
+    of it when they are freed. Returns False for other allocators, which are left as they are."""
+    with suppress(ImportError, OSError, AttributeError):
+        import ctypes  # few processes need it
+
+        mallopt, trim_threshold, mmap_threshold = ctypes.CDLL(None).mallopt, -1, -3
+        return bool(mallopt(mmap_threshold, block_bytes) and mallopt(trim_threshold, spare_bytes))
+    return False
+
+
+def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
+    """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2."""
+    for line in kernel.read(root / "proc/self/cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        if controllers not in ("", "memory"):
+            continue
+        name = "memory.limit_in_bytes" if controllers else "memory.max"
+        own = Path(path.lstrip("/"))
+        for group in (own, *own.parents):
+            size = kernel.read(root / "sys/fs/cgroup" / controllers / group / name).strip()
+            if size.isdecimal():  # else it is not mounted here, or "max"
+                yield int(size), name
+
+
+def die_first() -> None:
+    """Without memory, the kernel shall end this process rather than others, if it can be told."""
+    with suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
+        file.write("1000")

@@ -1,0 +1,54 @@
+"""When processes begin and end, and what they run."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from raftlog.system import kernel
+
+_IMPORTED: Final = time.time()
+
+
+def start_time() -> float:
+    """When this process began, or else when it imported this module: seconds since 1970."""
+    fields = kernel.read("/proc/self/stat").rpartition(")")[2].split()
+    for line in kernel.read("/proc/stat").splitlines():
+        if fields and line.startswith("btime "):
+            return int(line.split()[1]) + int(fields[19]) / os.sysconf("SC_CLK_TCK")
+    return _IMPORTED
+
+
+def can_preload() -> bool:
+    """Whether LD_PRELOAD replaces functions of the C library."""
+    return sys.platform != "darwin"
+
+
+def exit_descriptor(pid: int) -> int | None:
+    """Open a descriptor that is readable when the child has ended. If None, poll the child."""
+    try:
+        return os.pidfd_open(pid)
+    except (AttributeError, OSError):
+        return None
+
+
+class Process(NamedTuple):
+    """A running process."""
+
+    name: str
+    parent: int
+    arguments: list[str]
+
+
+def describe(pid: int) -> Process | None:
+    """None if there is no such process, or the system does not tell."""
+    if kernel.has_proc():
+        # The name is in parentheses, and may contain anything. The state and the parent follow.
+        name, _, rest = kernel.read(f"/proc/{pid}/stat").partition("(")[2].rpartition(")")
+        arguments = kernel.read(f"/proc/{pid}/cmdline").split("\0")[:-1]
+        return Process(name, int(rest.split()[1]), arguments) if rest else None
+    words = kernel.output("ps", "-ww", "-o", "ppid=", "-o", "args=", "-p", str(pid)).split()
+    return Process(Path(words[1]).name, int(words[0]), words[1:]) if words[1:] else None
