@@ -14,6 +14,8 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import TYPE_CHECKING, NamedTuple
 
+from raftlog.addresses import Address, InvalidAddress, split
+
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
@@ -108,3 +110,13 @@ def ask(
     line = f"HTTP/{response.version / 10} {response.status} {response.reason}"
     has_length = response.chunked or length == len(body)
     return Response(line, body, has_length and len(body) <= bytes_max)
+
+
+def address_of(text: object) -> Address | None:
+    """`host:port`, with or without `http://` before and a path behind; None for anything else."""
+    if not isinstance(text, str):
+        return None
+    try:
+        return Address(*split(text.removeprefix("http://").partition("/")[0]))
+    except InvalidAddress:
+        return None

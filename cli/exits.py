@@ -1,13 +1,11 @@
-"""The exit codes of commands, and the exception that carries them."""
+"""The exit codes of commands, and which failure has which."""
 
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import IO, Any
+from typing import Final
 
-import click
-
-from metadata.input.text import printable
+from cli import errors
 
 
 class ExitCode(IntEnum):
@@ -36,23 +34,16 @@ class ExitCode(IntEnum):
     """SIGTERM, likewise. `consume --group` commits and leaves its group before it exits."""
 
 
-class CommandFailed(click.ClickException):
-    """Ends a command. The message is one line: what is wrong, with which thing, what to do."""
-
-    def __init__(self, message: str, code: ExitCode = ExitCode.FAILED) -> None:
-        super().__init__(message)
-        # click declares it per class, but it differs per instance.
-        self.exit_code = int(code)  # type: ignore[misc]
-
-    def show(self, file: IO[Any] | None = None) -> None:
-        """Print the line to stderr."""
-        click.echo(f"quorate: {printable(self.format_message())}", file=file, err=file is None)
+_CODES: Final = (
+    (errors.Invalid, ExitCode.USAGE),
+    (errors.NoSuchPartition, ExitCode.USAGE),
+    (errors.Unreachable, ExitCode.UNREACHABLE),
+    (errors.TimedOut, ExitCode.TIMED_OUT),
+    (errors.PreconditionFailed, ExitCode.PRECONDITION),
+    (errors.Terminated, ExitCode.TERMINATED),
+)
 
 
-class SettingsRefused(CommandFailed):
-    """A failure with a line for each problem."""
-
-    def show(self, file: IO[Any] | None = None) -> None:
-        """Print the lines to stderr."""
-        lines = printable(self.format_message(), keep="\n")
-        click.echo(f"quorate: {lines}", file=file, err=file is None)
+def exit_code(failure: errors.Failed) -> ExitCode:
+    """The exit code of a command that ends with this failure."""
+    return next((code for kind, code in _CODES if isinstance(failure, kind)), ExitCode.FAILED)

@@ -11,9 +11,18 @@ from typing import TYPE_CHECKING, NamedTuple
 import click
 from click.exceptions import NoArgsIsHelpError
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, PreconditionFailed, error_fields
+from cli.exits import ExitCode, exit_code
 from cli.input.encoding import require_text
-from cli.terminal.output import echo, flush_stdout, is_of_output, output_failed, tolerate_any_text
+from cli.terminal.output import (
+    echo,
+    flush_stdout,
+    is_of_output,
+    note_json,
+    output_failed,
+    show_failure,
+    tolerate_any_text,
+)
 from metadata.input.text import printable
 
 if TYPE_CHECKING:
@@ -93,7 +102,7 @@ def _use_compiled() -> bool:
     try:
         return compiled.use()
     except compiled.NotCompiled as error:
-        raise CommandFailed(str(error), ExitCode.PRECONDITION) from None
+        raise PreconditionFailed(str(error)) from None
 
 
 def _runs_compiled(arguments: Sequence[str]) -> bool:
@@ -180,20 +189,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
     code = _run(arguments)
     problem = flush_stdout()
     if problem is not None and code == ExitCode.OK:
-        output_failed(problem).show()
+        show_failure(output_failed(problem))
         return ExitCode.FAILED
     return code
 
 
 def _run(arguments: Sequence[str] | None) -> int:
     if VARIABLE in os.environ:
-        importlib.import_module("cli.terminal.shells")  # click finds them there
+        importlib.import_module("cli.input.shells")  # click finds them there
+    given: dict[str, str] = {}  # `output_option` puts its value here
     try:
-        result = cli.main(args=arguments, prog_name="quorate", standalone_mode=False)
-    except click.ClickException as error:
-        return _show(error)
+        result = cli.main(args=arguments, prog_name="quorate", standalone_mode=False, obj=given)
+    except (Failed, click.ClickException) as error:
+        return _show(error, given.get("output"))
     except ValueError as error:
-        return _show(_of_input(error))
+        return _show(_of_input(error), given.get("output"))
     except (click.Abort, KeyboardInterrupt):
         return ExitCode.INTERRUPTED
     except BrokenPipeError:
@@ -204,27 +214,37 @@ def _run(arguments: Sequence[str] | None) -> int:
         if not is_of_output(error):
             raise
         flush_stdout()
-        output_failed(error).show()
+        show_failure(output_failed(error))
         return ExitCode.FAILED
     return result if isinstance(result, int) else ExitCode.OK
 
 
-def _of_input(error: ValueError) -> CommandFailed:
+def _of_input(error: ValueError) -> Failed:
     """The failure for invalid input. Any other error is raised again."""
     from metadata.input.files import InvalidFile
 
     if isinstance(error, InvalidFile):
-        return CommandFailed(str(error), ExitCode.USAGE)
+        return Invalid(str(error))
     if isinstance(error, UnicodeError):  # from a library, which does not say whose text it is
-        return CommandFailed(f"a name or value is not valid text: {error}")
+        return Failed(f"a name or value is not valid text: {error}")
     raise error
 
 
-def _show(error: click.ClickException) -> int:
-    if isinstance(error, click.UsageError) and not isinstance(error, NoArgsIsHelpError):
-        error.message = printable(error.message)  # type: ignore[misc]
-    error.show()
-    return error.exit_code
+def _show(error: Failed | click.ClickException, output: str | None) -> int:
+    """Print the failure for people, and with `--output json` also for programs, as the last line of
+    stderr. stdout has results only."""
+    if isinstance(error, Failed):
+        show_failure(error)
+        failure, code = error, int(exit_code(error))
+    else:
+        is_usage = isinstance(error, click.UsageError)
+        if is_usage and not isinstance(error, NoArgsIsHelpError):
+            error.message = printable(error.message)  # type: ignore[misc]
+        error.show()
+        failure, code = (Invalid if is_usage else Failed)(error.format_message()), error.exit_code
+    if output == "json":
+        note_json(error_fields(failure))
+    return code
 
 
 if __name__ == "__main__":

@@ -11,28 +11,15 @@ from typing import Any
 import click
 
 from cli.input.paths import InputFile
+from cli.variables import KEY_PASSWORD_VARIABLE, PASSWORD_VARIABLE, SECRET_VARIABLE, USER_VARIABLE
 from metadata.input.text import printable
 
-SECRET_VARIABLE = "QUORATE_META_SECRET"
-"""The secret is not an option, because every user of the machine can read a command's arguments."""
-PEER_SECRET_VARIABLE = "QUORATE_META_PEER_SECRET"
-ALTERNATE_SECRET_VARIABLE = "QUORATE_META_ALTERNATE_SECRET"
-ALTERNATE_PEER_SECRET_VARIABLE = "QUORATE_META_ALTERNATE_PEER_SECRET"
-KEY_PASSWORD_VARIABLE = "QUORATE_META_KEY_PASSWORD"
-USER_VARIABLE = "QUORATE_META_USER"
-PASSWORD_VARIABLE = "QUORATE_META_PASSWORD"
 PEM_FILE = InputFile()
 _FILES = {
     "cacert": "Use TLS, and trust the CAs in this PEM file.",
     "cert": "Use TLS, and present the certificate in this PEM file.",
     "key": "The private key of --cert, if it is in another file.",
 }
-VARIABLES = (
-    *(SECRET_VARIABLE, PEER_SECRET_VARIABLE, KEY_PASSWORD_VARIABLE),
-    *(ALTERNATE_SECRET_VARIABLE, ALTERNATE_PEER_SECRET_VARIABLE),
-    *[f"QUORATE_META_{name.upper()}" for name in (*_FILES, "user", "password")],
-)
-"""Those of the environment, which are no settings of a broker."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +32,7 @@ class Credentials:
     user: str = ""
     password: str = field(default="", repr=False)
     kept: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False, kw_only=True)
-    """The profile's values of `VARIABLES`."""
+    """The profile's values of the variables."""
 
     @classmethod
     def take(cls, given: dict[str, Any], kept: Mapping[str, str]) -> Credentials:

@@ -3,28 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from math import isnan
 from typing import Any, TypeVar
 
 import click
 from click.core import ParameterSource
 
-from cli.input import destination, profiles, registries
+from cli import variables
+from cli.client_settings import profiles, registries
+from cli.input import destination
 from cli.input.addresses import DEFAULT_BOOTSTRAP, DEFAULT_META, AddressList, AddressText
 from cli.input.encoding import not_text
 from cli.input.paths import UserPath
-from cli.input.registries import RegistrySettings
 from cli.input.values import Seconds
 from cli.meta_credentials import Credentials, credential_options
+from cli.target import DEFAULT_TIMEOUT_S, Target
 from cli.terminal.output import note
 from metadata.input.text import is_utf8
 from raftlog.addresses import Address
 
-__all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText"]
+__all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText", "Target"]
 """What commands import from here, besides what is defined here."""
 
-DEFAULT_TIMEOUT_S = 10.0
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -90,26 +91,6 @@ class Header(Setting):
         return header
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
-    """The cluster that a command uses, and the time limit of requests."""
-
-    bootstrap: tuple[Address, ...]
-    timeout_s: float
-    client_settings: tuple[tuple[str, str], ...] = ()
-    registry: RegistrySettings = RegistrySettings()
-
-    @property
-    def servers(self) -> str:
-        """The addresses as Kafka clients write them."""
-        return ",".join(map(str, self.bootstrap))
-
-    def without(self, *names: str) -> Target:
-        """The same without these client settings, so that the command's own values count."""
-        rest = tuple([each for each in self.client_settings if each[0] not in names])
-        return replace(self, client_settings=rest)
-
-
 def is_given(parameter: str) -> bool:
     """Whether this parameter of the running command is on the command line."""
     source = click.get_current_context().get_parameter_source(parameter)
@@ -133,20 +114,21 @@ def kafkas_property_option(advice: str) -> Callable[[Command], Command]:
     )
 
 
-def step_s(usual_s: float, timeout_s: float) -> float:
-    """The time for a step that gets `usual_s` with the default `--timeout`: it grows with that."""
-    return min(timeout_s, usual_s * max(1.0, timeout_s / DEFAULT_TIMEOUT_S))
-
-
 def output_option(command: Command) -> Command:
-    """Add `--output`, passed on as `output`."""
+    """Add `--output`, passed on as `output`. `cli.main` reports a failure in that format."""
+
+    def remember(ctx: click.Context, parameter: click.Parameter, output: str) -> str:
+        ctx.ensure_object(dict)["output"] = output
+        return output
+
     return click.option(
         "--output",
         "-o",
         type=click.Choice(["table", "json"]),
         default="table",
         show_default=True,
-        envvar="QUORATE_OUTPUT",
+        envvar=variables.OUTPUT_VARIABLE,
+        callback=remember,
         help="Format of the result: for people, or for programs.",
     )(command)
 
@@ -282,7 +264,7 @@ def _address_option() -> Callable[[Any], Any]:
         multiple=True,
         default=[DEFAULT_META],
         show_default=True,
-        envvar=destination.META_VARIABLE,
+        envvar=variables.META_VARIABLE,
         help="Addresses of the store's members; one that responds is enough. May be repeated. "
         "[env: QUORATE_META]",
     )
@@ -303,7 +285,7 @@ def _profile_option() -> Callable[[Any], Any]:
     return click.option(
         "--profile",
         metavar="NAME",
-        envvar=destination.PROFILE_VARIABLE,
+        envvar=variables.PROFILE_VARIABLE,
         shell_complete=complete_profiles,
         help="Address and login of `quorate profile`. [env: QUORATE_PROFILE]",
     )
@@ -321,7 +303,7 @@ def _target_options() -> list[Callable[[Any], Any]]:
             metavar="HOST:PORT,...",
             default=DEFAULT_BOOTSTRAP,
             show_default=True,
-            envvar=destination.BOOTSTRAP_VARIABLE,
+            envvar=variables.BOOTSTRAP_VARIABLE,
             help="Addresses of the cluster; one that responds is enough. [env: QUORATE_BOOTSTRAP]",
         ),
         _timeout_option(),
@@ -333,7 +315,7 @@ def _target_options() -> list[Callable[[Any], Any]]:
             cls=Respelled,
             also=("--producer.config", "--consumer.config", "--admin.config"),
             type=UserPath(dir_okay=False),
-            envvar=destination.CLIENT_CONFIG_VARIABLE,
+            envvar=variables.CLIENT_CONFIG_VARIABLE,
             help="A file with the settings of a Java or librdkafka client. Put passwords there: "
             "other users can read the arguments of commands. [env: QUORATE_CLIENT_CONFIG]",
         ),

@@ -23,10 +23,10 @@ from cli.bench.plan import Plan, Span
 from cli.bench.producing import LOOK_S, PATIENCE_S, Look, Produced
 from cli.bench.reading import Batches, Reader
 from cli.bench.topics import Topic, offsets, topic_for
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, TimedOut
 from cli.kafka import clients, connecting
 from cli.kafka.connecting import complete
-from cli.shared_options import Target
+from cli.target import Target
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S, Progress, run_in_background, started
 from partitions import errors
@@ -77,16 +77,16 @@ def run_round(target: Target, plan: Plan, title: str, check: Callable[[], object
         except KafkaException as error:
             raise _refused(error.args[0]) from error
         except BufferError as error:
-            raise CommandFailed("the producer's queue has no room for a record") from error
+            raise Failed("the producer's queue has no room for a record") from error
         except errors.KafkaError as error:
-            raise CommandFailed(f"a batch of {topic.name} cannot be read: {error}") from error
+            raise Failed(f"a batch of {topic.name} cannot be read: {error}") from error
 
 
-def _refused(error: KafkaError) -> CommandFailed:
+def _refused(error: KafkaError) -> Failed:
     text = f"the producer refuses a record: {clients.told(error)}"
     if error.code() == KafkaError.MSG_SIZE_TOO_LARGE:
         text += "; raise -X message.max.bytes, and the topic's --config max.message.bytes"
-    return CommandFailed(text)
+    return Failed(text)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ class _Measuring:
             with self._reader(self._offsets(EARLIEST)) as reader:
                 found.consumed = self._consume(reader, self._offsets(), plan.counted, "consuming")
             if not found.consumed.records:
-                raise CommandFailed(f"topic {self.topic.name} has no records to read")
+                raise Failed(f"topic {self.topic.name} has no records to read")
             return found
         if plan.at_full_speed:
             first = self._offsets()
@@ -138,7 +138,7 @@ class _Measuring:
             stalled_s = time.monotonic() - since_s - gap_s
             if stalled_s > PATIENCE_S:
                 text = f"{doing}: no progress for {PATIENCE_S:g} s ({self.target.servers})"
-                raise CommandFailed(text, ExitCode.TIMED_OUT)
+                raise TimedOut(text)
             if stalled_s > SILENT_S and not is_said:
                 is_said = True
                 note(f"quorate: {doing}: waiting for the cluster")
@@ -153,7 +153,7 @@ class _Measuring:
             name, partitions, _ = self.topic
             look = self._watch("connecting")
             if problem := producing.greet(producer, name, partitions, self.plan.values[0], look):
-                raise CommandFailed(f"cannot write to {name} ({self.target.servers}): {problem}")
+                raise Failed(f"cannot write to {name} ({self.target.servers}): {problem}")
             yield producer
         finally:
             producer.purge()

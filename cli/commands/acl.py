@@ -7,8 +7,8 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.completion import complete_groups, complete_topics
+from cli.errors import Failed, Invalid
+from cli.input.completion import complete_groups, complete_topics
 from cli.shared_options import Command, Target, output_option, passed_as, target_options
 from cli.terminal.output import emit_rows, note
 from metadata.cluster.access_rules import (
@@ -76,10 +76,7 @@ def rule_options(command: Command) -> Command:
             *([("CLUSTER", CLUSTER)] if given.pop("cluster") else []),
         ]
         if operations and (produce or consume):
-            raise CommandFailed(
-                "give --operation with --topic, or --produce and --consume without it",
-                ExitCode.USAGE,
-            )
+            raise Invalid("give --operation with --topic, or --produce and --consume without it")
         found = [Right("TOPIC", name, "write") for name in produce]
         found += [Right("TOPIC", name, "read") for name in consume]
         if operations:
@@ -97,7 +94,7 @@ def _usual(resources: Sequence[tuple[str, str]]) -> list[Right]:
     for kind, name in resources:
         if kind not in usual:
             option = "--cluster" if kind == "CLUSTER" else f"--topic {name}"
-            raise CommandFailed(f"{option} needs --operation", ExitCode.USAGE)
+            raise Invalid(f"{option} needs --operation")
     return [Right(kind, name, usual[kind]) for kind, name in resources]
 
 
@@ -195,7 +192,7 @@ def remove(principal: str, output: str, target: Target, **rule: Any) -> None:
     removed = run(target, access_rules.remove, principal, wanted)
     _show(output, removed)
     if not removed:
-        raise CommandFailed(f"{principal} has no such rule; `quorate acl list` shows all")
+        raise Failed(f"{principal} has no such rule; `quorate acl list` shows all")
 
 
 @acl.command("list", epilog="Example: quorate acl list --topic orders")
@@ -212,7 +209,7 @@ def list_(
     from cli.security import access_rules
 
     if topic is not None and group is not None:
-        raise CommandFailed("give --topic or --group, not both", ExitCode.USAGE)
+        raise Invalid("give --topic or --group, not both")
     kind, name = (ResourceType.GROUP, group) if topic is None else (ResourceType.TOPIC, topic)
     wanted = AclFilter() if name is None else AclFilter(kind, name, MATCH)
     if principal is not None:
@@ -231,7 +228,7 @@ def _rules(
 ) -> list[Acl]:
     if not rights:
         text = "say what: for example --produce TOPIC, or --consume TOPIC --group GROUP"
-        raise CommandFailed(text, ExitCode.USAGE)
+        raise Invalid(text)
     return [
         Acl(
             ResourceType[kind],

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from cli.bench.plan import Plan, Span, random_values, values_in
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from cli.input import destination
+from cli.input.completion import complete_topics
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Amount, Seconds
-from cli.kafka.completion import complete_topics
 from cli.shared_options import (
     Number,
     Respelled,
@@ -218,11 +218,11 @@ def bench(
     finally:  # whole rounds are worth showing, whatever has ended the run
         is_ok = bool(sides[0].rounds) and _show(plan, targets[0], sides, output, html)
     if not is_ok:
-        raise CommandFailed("the load did not go as planned; the remarks say why")
+        raise Failed("the load did not go as planned; the remarks say why")
 
 
-def _usage(message: str) -> CommandFailed:
-    return CommandFailed(message, ExitCode.USAGE)
+def _usage(message: str) -> Failed:
+    return Invalid(message)
 
 
 def _check_options(load: dict[str, Any]) -> None:
@@ -322,6 +322,6 @@ def _show(
         try:
             html.write_bytes(page.render(found, sides, time.strftime("%Y-%m-%d %H:%M %Z")))
         except OSError as error:
-            raise CommandFailed(f"cannot write {html}: {error.strerror}") from error
+            raise Failed(f"cannot write {html}: {error.strerror}") from error
         note(f"quorate: the plots are in {html}")
     return all(each["ok"] for each in found["clusters"])

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import gc
-import os
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from cli import parent_exit
+from cli.broker_settings import load
 from cli.commands.can_stop import can_stop
 from cli.commands.reassign import decommission, refill, remove, replace
-from cli.container import variables as container_variables
-from cli.exits import CommandFailed, ExitCode, SettingsRefused
-from cli.input import registries
+from cli.errors import Failed, PreconditionFailed
+from cli.input.completion import complete_assignments, complete_brokers
 from cli.input.paths import InputFile
-from cli.kafka.completion import complete_assignments, complete_brokers
 from cli.logs import FORMATS, configure
-from cli.meta_credentials import VARIABLES as META_VARIABLES
 from cli.shared_options import (
     Setting,
     Target,
@@ -28,21 +24,7 @@ from cli.shared_options import (
 )
 from cli.stacks import write_on_request
 from cli.terminal.output import emit_record, note
-from raftlog import launcher
-
-if TYPE_CHECKING:
-    from metadata.settings.loading import BrokerSettings
-
-LOG_FORMAT_VARIABLE = "QUORATE_LOG_FORMAT"
-COMMAND_LINE_VARIABLES = (
-    *("QUORATE_BOOTSTRAP", "QUORATE_CLIENT_CONFIG", "QUORATE_OUTPUT", LOG_FORMAT_VARIABLE),
-    *("QUORATE_META", *META_VARIABLES, "QUORATE_LOCK_TOKEN", "QUORATE_PROFILE"),
-    *container_variables.ALL,
-    launcher.VARIABLE,
-    registries.VARIABLE,
-)
-"""Variables with the prefix of settings that belong to other commands."""
-
+from cli.variables import LOG_FORMAT_VARIABLE
 
 log_format_option = click.option(
     "--log-format",
@@ -128,11 +110,11 @@ def start(
         else:
             run_broker(settings)
     except Misconfigured as error:
-        raise CommandFailed(str(error), ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(str(error)) from error
     except (CorruptLog, DiskFailed, OSError) as error:
         where = settings.text("log.dirs")  # the messages name paths below it
-        code = ExitCode.PRECONDITION if isinstance(error, CorruptLog) else ExitCode.FAILED
-        raise CommandFailed(f"log.dirs {where}: {type(error).__name__}: {error}", code) from error
+        kind = PreconditionFailed if isinstance(error, CorruptLog) else Failed
+        raise kind(f"log.dirs {where}: {type(error).__name__}: {error}") from error
 
 
 @broker.command(epilog="Example: quorate broker drain 2 && ssh host2 systemctl restart quorate@2")
@@ -168,48 +150,13 @@ def drain(broker: int, undo: bool, wait_s: float, output: str, target: Target) -
     record = {"broker": broker, "draining": True, "controller": leads.controller}
     emit_record(output, {**record, "leads": list(leads.partitions)})
     if leads.stuck:
-        raise CommandFailed(
+        raise Failed(
             f"broker {broker} still leads {leads}, because no other broker has a replica. "
             f"`quorate broker drain {broker:d} --undo` ends the draining"
         )
     if not leads.nothing:
-        raise CommandFailed(
+        raise Failed(
             f"broker {broker} still leads {leads} after {wait_s:g} s: no other replica can lead "
             "now (`quorate cluster status` shows which brokers are missing). The broker keeps "
             f"trying; `quorate broker drain {broker:d} --undo` ends the draining"
         )
-
-
-def may_stay_open(directory: str) -> bool:
-    """For `load_settings`, which seldom asks."""
-    from partitions.recover import open_peers
-
-    return open_peers.may_stay_open(directory)
-
-
-def load(
-    config: Path | None,
-    overrides: tuple[tuple[str, str], ...],
-    workers: int | None = None,
-    environment: dict[str, str] | None = None,
-) -> BrokerSettings:
-    """Load the settings from file, environment and flags, and check them together. `workers`: as in
-    `workers_option`."""
-    from socket import getfqdn
-
-    from metadata.input.settings_files import read_settings
-    from metadata.settings.loading import load_settings
-    from raftlog.errors import Misconfigured
-
-    try:
-        return load_settings(
-            None if config is None else read_settings(config),
-            dict(os.environ) if environment is None else environment,
-            dict(overrides) | ({} if workers is None else {"broker.workers": str(workers)}),
-            file_name=str(config or "no file"),
-            ignored_environment=COMMAND_LINE_VARIABLES,
-            may_stay_open=may_stay_open,
-            host_name=getfqdn,
-        )
-    except Misconfigured as error:
-        raise SettingsRefused(str(error), ExitCode.USAGE) from error

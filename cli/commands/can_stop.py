@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from cli.exits import CommandFailed
-from cli.kafka.completion import complete_brokers
+from cli.errors import Failed
+from cli.input.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json
 
@@ -53,6 +53,4 @@ def can_stop(
         advice = "start the brokers that are down, and let the replicas catch up (--wait)"
         if lasting and not ignore_unreplicated:
             advice = "those with too few replicas always will; --ignore-unreplicated accepts that"
-        raise CommandFailed(
-            f"partitions and quorums that need broker {broker}: {needing}; {advice}"
-        )
+        raise Failed(f"partitions and quorums that need broker {broker}: {needing}; {advice}")

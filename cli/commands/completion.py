@@ -18,8 +18,8 @@ def completion(ctx: click.Context, shell: str) -> None:
     It completes commands, options, their values and settings; topics, groups and broker ids too, if
     the cluster of --bootstrap or QUORATE_BOOTSTRAP responds within a second.
     """
+    from cli.input.shells import Bash, Fish, Zsh
     from cli.main import VARIABLE
-    from cli.terminal.shells import Bash, Fish, Zsh
 
     kind = {"bash": Bash, "zsh": Zsh, "fish": Fish}[shell]
     click.echo(kind(ctx.find_root().command, {}, "quorate", VARIABLE).source(), nl=False)

@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
-from cli.input.paths import InputFile
-from cli.kafka.completion import (
+from cli.errors import Failed, Invalid
+from cli.input.completion import (
     complete_assignments,
     complete_brokers,
     complete_groups,
     complete_settings,
     complete_topics,
 )
+from cli.input.paths import InputFile
 from cli.shared_options import Setting, Target, output_option, passed_as, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
@@ -64,7 +64,7 @@ def owner_options(command: Command) -> Command:
 
 
 def owner_of(given: dict[str, Any]) -> Owner:
-    """The owner that the options name; CommandFailed (USAGE) unless exactly one is given."""
+    """The owner that the options name; Invalid unless exactly one is given."""
     from cli.kafka.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, Owner
 
     topic, group, broker = given.pop("topic"), given.pop("group"), given.pop("broker")
@@ -75,9 +75,7 @@ def owner_of(given: dict[str, Any]) -> Owner:
         if name is not None
     ]
     if len(found) != 1:
-        raise CommandFailed(
-            "give one of --topic NAME, --group NAME, --broker ID and --cluster", ExitCode.USAGE
-        )
+        raise Invalid("give one of --topic NAME, --group NAME, --broker ID and --cluster")
     return found[0]
 
 
@@ -148,7 +146,7 @@ def get(
     missing = [name for name in names if name not in found]
     if missing:
         hint = _hint(missing[0], found, owner == ALL_BROKERS)
-        raise CommandFailed(f"{owner} has no {missing[0]}{hint}")
+        raise Failed(f"{owner} has no {missing[0]}{hint}")
 
 
 def _hint(name: str, known: dict[str, Any], cluster: bool) -> str:
@@ -231,7 +229,7 @@ def alter_and_report(
     from cli.kafka.connecting import run
 
     if not changes:
-        raise CommandFailed("no change is given: see --help", ExitCode.USAGE)
+        raise Invalid("no change is given: see --help")
     changes = [
         c if c.value is None else c._replace(value=plain_value(owner.kind, c.name, c.value))
         for c in changes
@@ -278,14 +276,15 @@ def lint(files: tuple[Path, ...], environment: bool, output: str) -> None:
             _tell(row)
     wrong = [row for row in rows if row["problems"]]
     if wrong:
-        raise CommandFailed(f"{len(wrong)} of {len(files)} files cannot be used")
+        raise Failed(f"{len(wrong)} of {len(files)} files cannot be used")
 
 
 def _lint(file: Path, environment: bool) -> dict[str, Any]:
     """The number of settings in the file, and one sentence for each problem and warning."""
     from socket import getfqdn
 
-    from cli.commands.broker import COMMAND_LINE_VARIABLES, may_stay_open
+    from cli.broker_settings import may_stay_open
+    from cli.variables import COMMAND_LINE_VARIABLES
     from metadata.input.settings_files import read_settings
     from metadata.settings.environment import kafka_variables
     from metadata.settings.loading import InvalidSettings, load_settings

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cli.commands.listening import listener_options
 from cli.input.addresses import AddressText
 from cli.servers.web import extras
-from cli.servers.web.options import Listener, listener_options
+from cli.servers.web.listener import Listener
 from cli.shared_options import Address, Target, output_option, registry_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout, note
 

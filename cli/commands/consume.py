@@ -12,11 +12,11 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 from click.shell_completion import CompletionItem
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut
+from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.values import Amount, Moment, as_given
 from cli.kafka import clients
-from cli.kafka.completion import complete_groups, complete_topics
 from cli.kafka.group_reader import GroupReader, arrived
 from cli.kafka.topic_partitions import PartitionSelection, Place, existing_in
 from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
@@ -131,17 +131,15 @@ def selection_options(command: Command) -> Command:
 
 
 def _selection(given: dict[str, Any]) -> Selection:
-    """CommandFailed for options that contradict each other."""
+    """Fails for options that contradict each other."""
     wanted = Selection(*[given.pop(name) for name in Selection._fields])
     from_beginning = given.pop("from_beginning")
     starts = [from_beginning, wanted.offset != "earliest"]
     starts.append(wanted.since_ms is not None or wanted.last is not None)
     if sum(starts) > 1:
-        raise CommandFailed(
-            "give only one start: --from-beginning, --offset, or --since and --last", ExitCode.USAGE
-        )
+        raise Invalid("give only one start: --from-beginning, --offset, or --since and --last")
     if wanted.until_ms is not None and (wanted.since_ms or 0) > wanted.until_ms:
-        raise CommandFailed("--since is after --until", ExitCode.USAGE)
+        raise Invalid("--since is after --until")
     names = [name for some in wanted.topics for name in some.split(",")]
     return wanted._replace(topics=tuple(dict.fromkeys(names)))
 
@@ -235,7 +233,7 @@ def consume(
 
         decoding = Decoding(target, headers)
     elif is_given("schema_registry"):
-        raise CommandFailed("--schema-registry is only used with --decode", ExitCode.USAGE)
+        raise Invalid("--schema-registry is only used with --decode")
     how: dict[str, Any] = {"terminal": sys.stdout.isatty(), "headers": headers, "decode": decoding}
     if output == "json":
         printer = json_lines(*encodings, **how)
@@ -260,11 +258,10 @@ def refuse_partitions(wanted: Selection) -> None:
     """With --group, partitions and offsets come from the group."""
     of_group = Selection(wanted.topics, offset=wanted.offset, until_end=wanted.until_end)
     if wanted != of_group or isinstance(wanted.offset, int):
-        raise CommandFailed(
+        raise Invalid(
             "--group determines partitions and offsets: leave out --partition, --last, --since and "
             "--until, and use --offset only with earliest or latest; `quorate group reset-offsets` "
-            "moves a group",
-            ExitCode.USAGE,
+            "moves a group"
         )
 
 
@@ -427,7 +424,7 @@ def watched(
 
 
 def places_of(cluster: ClusterMetadata, wanted: Selection) -> list[Place]:
-    """The partitions to read; CommandFailed when a topic or one of them does not exist."""
+    """The partitions to read; fails when a topic or one of them does not exist."""
     counts = {name: len(topic.partitions) for name, topic in cluster.topics.items()}
     return [*existing_in(counts, [PartitionSelection(t, wanted.partitions) for t in wanted.topics])]
 
@@ -447,10 +444,9 @@ def batches(
         if events:
             heard = time.monotonic()
         elif ends and silent_s > target.timeout_s:
-            raise CommandFailed(
+            raise TimedOut(
                 f"nothing received for {target.timeout_s:g} s, though the end is not reached in "
-                f"partition {behind} ({target.servers}); see `quorate cluster status`",
-                ExitCode.TIMED_OUT,
+                f"partition {behind} ({target.servers}); see `quorate cluster status`"
             )
         elif ends and silent_s > SILENT_S and not told:
             told = True
@@ -465,7 +461,7 @@ def is_record(event: Message, ends: dict[Place, int] | None, target: Target) -> 
     """True for a record to print; removes partitions whose end is reached from `ends`."""
     error = event.error()
     if error is not None and error.code() == error._AUTO_OFFSET_RESET:
-        raise CommandFailed(
+        raise Failed(
             f"{event.topic()} partition {event.partition()} does not have the offset to read "
             f"from; {hint('quorate topic describe', event.topic(), options='--offsets')} "
             "shows the valid range"

@@ -10,12 +10,12 @@ from pathlib import Path
 import click
 
 from cli.commands.broker import log_format_option
-from cli.container.variables import CONFIG
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, PreconditionFailed
 from cli.input.paths import InputFile
 from cli.logs import configure
 from cli.shared_options import output_option, wait_option
 from cli.terminal.output import emit_record, note
+from cli.variables import CONFIG
 
 config_option = click.option(
     "--config",
@@ -112,7 +112,7 @@ def ready(config: Path | None, output: str) -> None:
     reasons = json.loads(body)["reasons"] if is_json else ["the admin port does not respond"]
     emit_record(output, {"ready": not reasons, "reasons": reasons})
     if reasons:
-        raise CommandFailed("the broker is not ready")
+        raise Failed("the broker is not ready")
 
 
 @contextmanager
@@ -122,4 +122,4 @@ def _preconditions() -> Iterator[None]:
     try:
         yield
     except Misconfigured as error:
-        raise CommandFailed(str(error), ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(str(error)) from error

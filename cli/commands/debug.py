@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, PreconditionFailed
+from cli.exits import ExitCode, exit_code
 from cli.input.paths import InputFile, UserPath
 from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
@@ -30,7 +31,7 @@ class AdminUrl(click.ParamType[Address]):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> Address:
-        from cli.debug_bundle.locations import address_of
+        from cli.admin_port import address_of
 
         found = value if isinstance(value, Address) else address_of(value)
         if found is None:
@@ -140,16 +141,13 @@ def _check(path: Path) -> None:
     if path.exists() or path.is_symlink():
         raise _there_already(path)
     if not path.absolute().parent.is_dir():
-        raise CommandFailed(
-            f"{path.absolute().parent} is not a directory; give another --output-file",
-            ExitCode.PRECONDITION,
+        raise PreconditionFailed(
+            f"{path.absolute().parent} is not a directory; give another --output-file"
         )
 
 
-def _there_already(path: Path) -> CommandFailed:
-    return CommandFailed(
-        f"{path} exists already; give another --output-file", ExitCode.PRECONDITION
-    )
+def _there_already(path: Path) -> Failed:
+    return PreconditionFailed(f"{path} exists already; give another --output-file")
 
 
 def _write(
@@ -170,9 +168,7 @@ def _write(
         raise _there_already(path) from error
     except OSError as error:
         reason = error.strerror or str(error)
-        raise CommandFailed(
-            f"cannot write {path}: {reason}; the incomplete file was removed"
-        ) from error
+        raise Failed(f"cannot write {path}: {reason}; the incomplete file was removed") from error
     return {"bundle": str(path), "bundle_bytes": size, **document}
 
 
@@ -189,9 +185,9 @@ def _exit_code(found: Found, missing: list[dict[str, str]]) -> ExitCode:
 
     try:
         require_view(found)
-    except CommandFailed as failure:
+    except Failed as failure:
         note(f"quorate: {failure.message}")
-        return ExitCode(failure.exit_code)
+        return exit_code(failure)
     return ExitCode.FAILED if missing else ExitCode.OK
 
 

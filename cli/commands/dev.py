@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import parent_exit
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input import destination
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
@@ -211,24 +211,21 @@ def data_directory(data: Path | None) -> Iterator[Path]:
 
     place = str(data.resolve() if data else gettempdir())
     if not is_utf8(place):
-        raise CommandFailed(
-            f"{place} is not UTF-8, which a broker's log.dirs must be; give another --data",
-            ExitCode.USAGE,
+        raise Invalid(
+            f"{place} is not UTF-8, which a broker's log.dirs must be; give another --data"
         )
     if data is not None:
         try:
             data.mkdir(parents=True, exist_ok=True)
         except OSError as error:
-            raise CommandFailed(
-                f"cannot use --data {data}: {error.strerror}", ExitCode.PRECONDITION
-            ) from error
+            raise PreconditionFailed(f"cannot use --data {data}: {error.strerror}") from error
         temporary.keep(data)
         yield data.resolve()
         return
     with temporary.locked_directory() as directory:
         try:
             yield directory
-        except CommandFailed:
+        except Failed:
             # After a failure the logs are needed.
             if any(directory.glob("broker-*/broker.log")):
                 temporary.keep(directory)
@@ -298,8 +295,8 @@ def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], soc
 
 def _lead_commands_to(plan: Plan, url: str, stack: ExitStack) -> None:
     """Commands for the default cluster must not take another registry for this one."""
-    from cli.input import dev_registry
-    from cli.input.registries import DEFAULT_URL
+    from cli.client_settings import dev_registry
+    from cli.client_settings.registries import DEFAULT_URL
 
     if plan.is_default and url != DEFAULT_URL:
         try:
@@ -326,7 +323,7 @@ def _console_line(plan: Plan, supervisor: Supervisor) -> str:
 
 
 def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
-    from cli.input.registries import VARIABLE
+    from cli.client_settings.registries import VARIABLE
 
     url = supervisor.document()["schema_registry"]
     if url is None:
@@ -337,7 +334,7 @@ def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
 
 def _registry_option(plan: Plan, url: str | None) -> str:
     """What leads a command to the registry at `url`, unless it goes there anyway."""
-    from cli.input.registries import DEFAULT_URL, VARIABLE
+    from cli.client_settings.registries import DEFAULT_URL, VARIABLE
 
     is_preset = os.environ.get(VARIABLE) or destination.is_preset() or destination.has_profile()
     is_found = url == DEFAULT_URL and plan.is_default and not is_preset
@@ -374,14 +371,14 @@ async def _until_signal(
                 note(f"{signal.Signals(number).name}: stopping the brokers (again: at once)")
                 supervisor.stop()
 
-    failure: CommandFailed | None = None
+    failure: Failed | None = None
     async with trio.open_nursery() as nursery:
         await nursery.start(listen)
         if stop_with_stdin:
             parent_exit.stop_with_stdin()
         try:
             await supervisor.run(announce)
-        except CommandFailed as error:
+        except Failed as error:
             failure = error
         nursery.cancel_scope.cancel()
     if failure is not None:

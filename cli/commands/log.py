@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import PreconditionFailed
+from cli.exits import ExitCode
+from cli.input.completion import complete_topics
+from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import UserPath
-from cli.kafka.completion import complete_topics
-from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType
+from cli.kafka.topic_partitions import PartitionSelection
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
 
@@ -142,10 +144,9 @@ def dump(
     found = _told_if_none(_progress(lines(path, root, question)), of_topics=bool(places))
     count, first = _show(found, output, only_damage=damage)
     if first is not None:
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"{path}: damaged in {count} place{'s' if count != 1 else ''}, first "
-            f"{first.file}{'' if first.at is None else f' at byte {first.at}'}: {first.damage}",
-            ExitCode.PRECONDITION,
+            f"{first.file}{'' if first.at is None else f' at byte {first.at}'}: {first.damage}"
         )
 
 

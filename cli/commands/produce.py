@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, Terminated
+from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
 from cli.kafka import clients
-from cli.kafka.completion import complete_topics
 from cli.kafka.topic_partitions import no_partition
 from cli.records.parsing import (
     Headers,
@@ -39,7 +39,7 @@ from cli.shared_options import (
     registry_option,
     target_options,
 )
-from cli.terminal.interrupts import Interrupts, Terminated
+from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import emit_json, note
 from cli.terminal.progress import Progress, waiting
 from metadata.input.files import RECORDS, InvalidFile
@@ -100,14 +100,14 @@ def schema_options(command: Command) -> Command:
             schema, message = given.pop(f"{part}_schema"), given.pop(f"{part}_message")
             if schema is not None and (not schema or is_given(f"{part}_encoding")):
                 cause = f"excludes --{part}-encoding" if schema else "is empty"
-                raise CommandFailed(f"--{part}-schema {cause}", ExitCode.USAGE)
+                raise Invalid(f"--{part}-schema {cause}")
             if schema is not None:
                 found[part] = schema, message
             elif message is not None:
-                raise CommandFailed(f"--{part}-message needs --{part}-schema", ExitCode.USAGE)
+                raise Invalid(f"--{part}-message needs --{part}-schema")
         if is_given("schema_registry") and not found:
             cause = "is only used with --value-schema or --key-schema"
-            raise CommandFailed(f"--schema-registry {cause}", ExitCode.USAGE)
+            raise Invalid(f"--schema-registry {cause}")
         return found
 
     options = []
@@ -258,9 +258,9 @@ def produce(
     """
     acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":
-        raise CommandFailed("--idempotent needs --acks all", ExitCode.USAGE)
+        raise Invalid("--idempotent needs --acks all")
     if "key" in chosen and form == "text" and not key_separator:
-        raise CommandFailed("--key-schema needs --key-separator or --input json", ExitCode.USAGE)
+        raise Invalid("--key-schema needs --key-separator or --input json")
     how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null))
     lines = reader(source, form, how, _encoders(topic, chosen, target))
     for option, names in _SETTINGS_OF_OPTIONS.items():
@@ -318,9 +318,7 @@ def reader(
     if form == "text":
         return schema_records(source, how, schemas) if schemas else text_records(source, how)
     if how != Text():
-        raise CommandFailed(
-            "with --input json the lines determine keys, encodings and nulls", ExitCode.USAGE
-        )
+        raise Invalid("with --input json the lines determine keys, encodings and nulls")
     return json_records(source, schemas or {})
 
 
@@ -334,7 +332,7 @@ def send_all(
     limit_s: float,
     output: str,
 ) -> None:
-    """Send, wait for every delivery report, and print a summary; CommandFailed if a record failed.
+    """Send, wait for every delivery report, and print a summary; fails if a record failed.
 
     Records before a line that cannot be parsed are still sent and reported.
     """
@@ -345,23 +343,23 @@ def send_all(
     except (KeyboardInterrupt, Terminated):
         _report(tally, client.flush(2), started, output)
         raise
-    except (CommandFailed, InvalidFile):
+    except (Failed, InvalidFile):
         _report(tally, flush(client, limit_s + 5), started, output)
         raise
     _report(tally, left, started, output)
     if tally.failed or left:
         late = left or any("TIMED_OUT" in reason for reason in tally.reasons)
-        raise CommandFailed(
+        raise Failed(
             f"{tally.failed + left} of {tally.sent} records were not acknowledged"
             f"{'; see `quorate cluster status`' if late else ''}"
         )
 
 
 def require_topic(client: Producer, topic: str, partition: int, target: Target) -> None:
-    """CommandFailed without topic or partition: librdkafka would wait for them to appear."""
+    """Fails without topic or partition: librdkafka would wait for them to appear."""
     found = clients.metadata(client, target).topics.get(topic)
     if found is None:
-        raise CommandFailed(
+        raise Failed(
             f"no such topic: {topic}; create it with {hint('quorate topic create', topic)}"
         )
     if partition >= 0 and partition not in found.partitions:
@@ -425,7 +423,7 @@ def send(
             progress.look(tally.sent, f", {tally.failed} failed" if tally.failed else "")
 
 
-def _refused(tally: Tally, error: KafkaError) -> CommandFailed:
+def _refused(tally: Tally, error: KafkaError) -> Failed:
     """Count a record that librdkafka does not take."""
     tally.sent += 1
     tally.count_failure(error)
@@ -434,7 +432,7 @@ def _refused(tally: Tally, error: KafkaError) -> CommandFailed:
         advice = "; -X message.max.bytes=10MB and the topic's max.message.bytes allow larger ones"
     elif error.code() == error._UNKNOWN_PARTITION:
         advice = "; the topic lacks the partition of this line: choose one with --partition"
-    return CommandFailed(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
+    return Failed(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
 
 
 def _encoded(text: str | None) -> bytes | None:

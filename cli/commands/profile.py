@@ -9,14 +9,14 @@ from typing import Any
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
-from cli.input import profiles
+from cli.client_settings import profiles
+from cli.client_settings.client_files import ADDRESSES, is_path, read_client_file
+from cli.client_settings.profiles import Profile
+from cli.errors import Failed, Invalid
 from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses
-from cli.input.client_files import ADDRESSES, is_path, read_client_file
-from cli.input.destination import META_VARIABLE, PROFILE_VARIABLE, merged, typed_settings
+from cli.input.destination import merged, typed_settings
+from cli.input.passwords import read_password
 from cli.input.paths import InputFile
-from cli.input.profiles import Profile
-from cli.meta_credentials import PASSWORD_VARIABLE, SECRET_VARIABLE, USER_VARIABLE
 from cli.shared_options import (
     Command,
     Setting,
@@ -24,7 +24,13 @@ from cli.shared_options import (
     output_option,
 )
 from cli.terminal.output import emit_record, emit_rows, note
-from cli.terminal.passwords import read_password
+from cli.variables import (
+    META_VARIABLE,
+    PASSWORD_VARIABLE,
+    PROFILE_VARIABLE,
+    SECRET_VARIABLE,
+    USER_VARIABLE,
+)
 from metadata.input.text import printable
 from raftlog.addresses import InvalidAddress
 
@@ -120,7 +126,7 @@ def content_options(command: Command) -> Command:
 def create(name: str, is_used: bool, output: str, **given: Any) -> None:
     """Create a profile. Nothing connects to the cluster."""
     if os.path.exists(profiles.path_of(name)):
-        raise CommandFailed(f"there is a profile {name}: `quorate profile set` changes it")
+        raise Failed(f"there is a profile {name}: `quorate profile set` changes it")
     made = _changed(Profile(name, {}, {}), given)
     profiles.save(made)
     if is_used:
@@ -138,7 +144,7 @@ def set_(name: str, unset: tuple[str, ...], output: str, **given: Any) -> None:
     found = profiles.load(name)
     for setting in unset:
         if found.settings.pop(setting, None) is None and found.meta.pop(setting, None) is None:
-            raise CommandFailed(f"profile {name} has no {printable(setting)}", ExitCode.USAGE)
+            raise Invalid(f"profile {name} has no {printable(setting)}")
     found = _changed(found, given)
     profiles.save(found)
     emit_rows(output, [_row(found)], COLUMNS)
@@ -168,7 +174,7 @@ def show(name: str | None, output: str) -> None:
     """Show a profile, by default the one that commands use, without its secrets."""
     name = name or os.environ.get(PROFILE_VARIABLE) or profiles.current()
     if name is None or name == profiles.NONE:
-        raise CommandFailed("no profile is in use: `quorate profile list` lists them")
+        raise Failed("no profile is in use: `quorate profile list` lists them")
     found = profiles.load(name)
     shown = {
         setting: HIDDEN if any(word in setting.lower() for word in _SECRETS) else _shown(value)
@@ -199,7 +205,7 @@ def _shown(value: str) -> str:
 
 def _changed(former: Profile, given: dict[str, Any]) -> Profile:
     """The profile with the values of `content_options`."""
-    from cli.input.stores import with_contents
+    from cli.client_settings.stores import with_contents
 
     file: Path | None = given["client_config"]
     layers = [file and read_client_file(file), typed_settings(click.get_current_context())]
@@ -235,15 +241,13 @@ def _changed(former: Profile, given: dict[str, Any]) -> Profile:
 
 def _check_addresses(bootstrap: str | None, meta: str | None) -> None:
     if bootstrap is None and meta is None:
-        raise CommandFailed(
-            "a profile needs an address: give --bootstrap or --meta", ExitCode.USAGE
-        )
+        raise Invalid("a profile needs an address: give --bootstrap or --meta")
     try:
         for text, port in ((bootstrap, KAFKA_PORT), (meta, META_PORT)):
             if text is not None:
                 parse_addresses(text, port)
     except InvalidAddress as error:
-        raise CommandFailed(str(error), ExitCode.USAGE) from error
+        raise Invalid(str(error)) from error
 
 
 def _row(found: Profile) -> dict[str, Any]:

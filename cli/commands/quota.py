@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from cli.security.quotas import KINDS, Entity, alter, describe, parse, shown
 from cli.shared_options import Command, Setting, Target, output_option, passed_as, target_options
 from cli.terminal.output import emit_rows
@@ -55,9 +55,9 @@ def entity_options(command: Command) -> Command:
 def _name(kind: str, name: str | None, default: bool) -> str | None:
     option = f"--{KINDS[kind]}"
     if name is not None and default:
-        raise CommandFailed(f"give {option} or {option}-default, not both", ExitCode.USAGE)
+        raise Invalid(f"give {option} or {option}-default, not both")
     if name == "":
-        raise CommandFailed(f"{option} is empty: is a variable not set?", ExitCode.USAGE)
+        raise Invalid(f"{option} is empty: is a variable not set?")
     return "" if default else name
 
 
@@ -127,9 +127,8 @@ def _alter(
     from cli.kafka.connecting import run
 
     if entity == (None, None, None):
-        raise CommandFailed(
-            "whose quota? Give --user, --client-id, --ip, or one of the defaults: see --help",
-            ExitCode.USAGE,
+        raise Invalid(
+            "whose quota? Give --user, --client-id, --ip, or one of the defaults: see --help"
         )
     run(target, alter, entity, changes, validate_only)
     rows = [

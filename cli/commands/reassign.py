@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut
+from cli.input.completion import complete_brokers, complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
-from cli.kafka.completion import complete_brokers, complete_topics
 from cli.shared_options import (
     Target,
     output_option,
@@ -109,13 +109,13 @@ def reassign(
 
     moves = not (cancel or listing or export or verify)
     if file is not None and (name is not None or brokers is not None or partitions):
-        raise CommandFailed("the file names topics, partitions and brokers", ExitCode.USAGE)
+        raise Invalid("the file names topics, partitions and brokers")
     if cancel + listing + export + verify + execute > 1 or (verify and file is None):
-        raise CommandFailed(_ACTIONS, ExitCode.USAGE)
+        raise Invalid(_ACTIONS)
     if file is None and not export and moves is (brokers is None):
-        raise CommandFailed(_ACTIONS, ExitCode.USAGE)
+        raise Invalid(_ACTIONS)
     if name is None and file is None and (cancel or brokers is not None):
-        raise CommandFailed("the name of a topic is needed", ExitCode.USAGE)
+        raise Invalid("the name of a topic is needed")
     nodes, plan = _nodes(brokers), None if file is None else read_plan(file)
     there = run(target, reassignments.layout)
     if plan is None:
@@ -142,9 +142,9 @@ def _places(name: str | None, partitions: tuple[int, ...], there: Layout) -> lis
     places = [place for place in sorted(there.replicas) if place[0] == name]
     wanted = [place for place in places if not partitions or place[1] in partitions]
     if not places:
-        raise CommandFailed(f"there is no topic {name}")
+        raise Failed(f"there is no topic {name}")
     if not wanted or len(wanted) < len(set(partitions)):
-        raise CommandFailed(f"topic {name} has {len(places)} partitions, not those")
+        raise Failed(f"topic {name} has {len(places)} partitions, not those")
     return wanted
 
 
@@ -154,7 +154,7 @@ def _require_existing(plan: dict[Place, list[int]], there: Layout, *, with_broke
 
     for (topic, number), nodes in plan.items():
         if (topic, number) not in there.replicas:
-            raise CommandFailed(f"there is no partition {number} of topic {topic!r}")
+            raise Failed(f"there is no partition {number} of topic {topic!r}")
         for node in nodes if with_brokers else ():
             if node not in there.nodes:
                 raise no_broker(node, there.nodes)
@@ -170,7 +170,7 @@ def _verify(plan: dict[Place, list[int]], there: Layout, output: str) -> None:
     emit_rows(output, rows, {key: key.upper() for key in rows[0]})
     left = sum(row["state"] != "done" for row in rows)
     if left:
-        raise CommandFailed(f"{left} of {len(rows)} partitions are not where the file has them")
+        raise Failed(f"{left} of {len(rows)} partitions are not where the file has them")
 
 
 def _nodes(brokers: str | None) -> list[int] | None:
@@ -179,7 +179,7 @@ def _nodes(brokers: str | None) -> list[int] | None:
     try:
         return [int(each) for each in brokers.split(",")]
     except ValueError:
-        raise CommandFailed(f"--brokers {brokers}: not ids like 4,2,3", ExitCode.USAGE) from None
+        raise Invalid(f"--brokers {brokers}: not ids like 4,2,3") from None
 
 
 def _turned(nodes: list[int], by: int) -> list[int]:
@@ -195,10 +195,9 @@ def _finish(places: set[Place], target: Target, wait_s: float, output: str) -> N
     if left or output == "json":
         emit_rows(output, run(target, reassignments.list_moving, left) if left else [], COLUMNS)
     if left:
-        raise CommandFailed(
+        raise TimedOut(
             f"{len(left)} of {len(places)} partitions have not moved after {wait_s:g} s. They move "
-            "when the brokers to add are running",
-            ExitCode.TIMED_OUT,
+            "when the brokers to add are running"
         )
 
 

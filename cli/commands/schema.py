@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from cli.input.paths import InputFile
 from cli.schemas.client import NO_SUBJECT, NO_VERSION, Entry, Reference, Refused, RegistryClient
 from cli.schemas.connecting import registry_of
@@ -78,7 +78,7 @@ class Draft(NamedTuple):
         references = []
         for name, chosen in self.references:
             if not chosen:
-                raise CommandFailed(f"--reference {name}= names no subject", ExitCode.USAGE)
+                raise Invalid(f"--reference {name}= names no subject")
             subject, version = subject_and_version(chosen)
             version = version or client.version(subject).version or 1
             references.append(Reference(name, subject, version))
@@ -186,7 +186,7 @@ def get(
     elif number is not None and subject is None and version is None:
         entry = client.by_id(number)
     else:
-        raise CommandFailed("give a subject, perhaps with --version, or --id", ExitCode.USAGE)
+        raise Invalid("give a subject, perhaps with --version, or --id")
     references = entry.references or []
     if output == "json":
         more = {"references": msgspec.to_builtins(references), "schema": entry.schema}
@@ -280,11 +280,11 @@ def _report(
         echo(*reasons)
     with suppress(Refused):
         known = client.look_up(draft.subject, entry, normalize=draft.normalize).version
-        raise CommandFailed(
+        raise Failed(
             f"{draft.file} is version {known} of {draft.subject} already, but is not compatible "
             f"with its other versions ({level}). Registering it would not make it the latest"
         )
-    raise CommandFailed(f"{draft.file} cannot be registered in {draft.subject} ({level})")
+    raise Failed(f"{draft.file} cannot be registered in {draft.subject} ({level})")
 
 
 @schema.command(epilog="Example: quorate schema compatibility orders-value --set FULL_TRANSITIVE")
@@ -322,7 +322,7 @@ def delete(subject: str, version: int | None, permanent: bool, output: str, targ
             raise
         if not permanent:
             again = hint("quorate schema list --deleted", subject)
-            raise CommandFailed(f"it is deleted already; see {again}") from None
+            raise Failed(f"it is deleted already; see {again}") from None
     if permanent:
         versions = client.delete(subject, version, permanent=True)
     outcome = "deleted permanently" if permanent else "deleted"

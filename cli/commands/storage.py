@@ -8,14 +8,15 @@ from typing import Any
 
 import click
 
-from cli.commands.broker import load, workers_option
-from cli.exits import CommandFailed, ExitCode
+from cli.broker_settings import load
+from cli.commands.broker import workers_option
+from cli.errors import Invalid
+from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
 from cli.offline.first_users import FORM, first_users
 from cli.offline.formatting import describe_directory, format_directory, parse_voters
 from cli.shared_options import output_option
 from cli.terminal.output import echo, emit_record, emit_rows
-from cli.terminal.passwords import read_password
 from metadata.cluster.records import ScramCredentialSet
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import directory as worker_directory
@@ -127,9 +128,9 @@ def format_(
     be an initial voter.
     """
     if config is None and (data is None or node_id is None):
-        raise CommandFailed("give --config, or both --data and --node-id", ExitCode.USAGE)
+        raise Invalid("give --config, or both --data and --node-id")
     if standalone and (config is None or voter_texts or directory_id):
-        raise CommandFailed("--standalone needs --config, and no voters or ids", ExitCode.USAGE)
+        raise Invalid("--standalone needs --config, and no voters or ids")
     voters, joins = parse_voters(",".join(voter_texts)) if voter_texts else (), False
     if config is not None:
         settings = load(config, (), workers)
@@ -139,16 +140,15 @@ def format_(
         voters = voters or _configured(settings, data, node_id, standalone)
         joins = bool(settings.bootstrap)
     if not voters and not joins:
-        raise CommandFailed(
+        raise Invalid(
             "neither voters nor an existing cluster are given. For a new cluster, give --voter for "
             "each voter (or controller.quorum.voters) on every broker, or --standalone. To join "
-            "one, set controller.quorum.bootstrap.servers in the settings file",
-            ExitCode.USAGE,
+            "one, set controller.quorum.bootstrap.servers in the settings file"
         )
     assert data is not None
     assert node_id is not None
     for problem in id_problems(workers or 1, node_id, [voter.node_id for voter in voters]):
-        raise CommandFailed(problem, ExitCode.USAGE)
+        raise Invalid(problem)
     users = _first_users(scram_texts, cluster_id, node_id, voters)
     first = Properties(cluster_id, node_id, b"", voters, recovery)
     made = _format_all(data, first, directory_id, workers or 1, users, ignore_formatted)
@@ -199,10 +199,9 @@ def _first_users(
     texts: tuple[str, ...], cluster_id: str, node: int, voters: tuple[Voter, ...]
 ) -> tuple[ScramCredentialSet, ...]:
     if texts and node not in [voter.node_id for voter in voters]:
-        raise CommandFailed(
+        raise Invalid(
             "--add-scram is for the initial voters, which create the cluster; in an existing one, "
-            "use `quorate user create`",
-            ExitCode.USAGE,
+            "use `quorate user create`"
         )
     return first_users(texts, cluster_id, lambda user: read_password(f"Password of {user}"))
 
@@ -214,7 +213,7 @@ def _configured(
     given = settings.voters
     alone = [(voter.node, voter.directory) for voter in given] == [(node, None)]
     if standalone and given and not alone:
-        raise CommandFailed("--standalone contradicts controller.quorum.voters", ExitCode.USAGE)
+        raise Invalid("--standalone contradicts controller.quorum.voters")
     if not standalone and not alone:
         return parse_voters(settings.static["controller.quorum.voters"]) if given else ()
     _, host, port = given[0][:3] if given else settings.peer_advertised_listener
@@ -234,12 +233,9 @@ def own_directory(given: str | None, node: int, voters: tuple[Voter, ...]) -> by
     except ValueError:
         directory = b""
     if len(directory) != 16:
-        raise CommandFailed(
-            f"--directory-id {given!r} is not 32 hexadecimal digits", ExitCode.USAGE
-        )
+        raise Invalid(f"--directory-id {given!r} is not 32 hexadecimal digits")
     if node in named and named[node] != directory:
-        raise CommandFailed(
-            f"--directory-id contradicts --voter, which has {named[node].hex()} for node {node}",
-            ExitCode.USAGE,
+        raise Invalid(
+            f"--directory-id contradicts --voter, which has {named[node].hex()} for node {node}"
         )
     return directory

@@ -10,10 +10,11 @@ from typing import Any, TypeVar
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut
+from cli.exits import ExitCode
+from cli.input.completion import complete_topics, complete_transactional_ids
 from cli.input.values import Seconds
 from cli.kafka.cluster_description import brokers
-from cli.kafka.completion import complete_topics, complete_transactional_ids
 from cli.kafka.connecting import doing, run, silent, told
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
@@ -100,7 +101,7 @@ def list_transactions(
     """
     if hanging:
         if states:
-            raise CommandFailed("--hanging and --state exclude each other", ExitCode.USAGE)
+            raise Invalid("--hanging and --state exclude each other")
         failures = run(target, _list_hanging, longer_than_s, output)
     else:
         failures = run(target, _list, states, longer_than_s, output)
@@ -148,7 +149,7 @@ async def _find_hanging(client: Client, partitions: list[TopicPartition] | None 
     except ClientError as error:
         if error.code is not ErrorCode.COORDINATOR_NOT_AVAILABLE:
             raise
-        raise CommandFailed(error.reason) from error  # it was not waited for, so it is no timeout
+        raise Failed(error.reason) from error  # it was not waited for, so it is no timeout
 
 
 async def _max_timeout_s(client: Client, node: int) -> float:
@@ -236,7 +237,7 @@ def _emit(document: dict[str, Any]) -> None:
 
 async def _describe(
     client: Client, names: list[str]
-) -> tuple[list[dict[str, Any]], list[CommandFailed], list[str]]:
+) -> tuple[list[dict[str, Any]], list[Failed], list[str]]:
     """A document for each id, the ids without one, and the partitions that did not respond."""
     client.retry = NO_RETRY
     answers = await _find(client, names)
@@ -250,22 +251,22 @@ async def _describe(
             at._asdict() | {"start_offset": starts.get((each.producer_id, at))}
             for at in each.partitions
         ]
-    failures = [each for each in answers if isinstance(each, CommandFailed)]
+    failures = [each for each in answers if isinstance(each, Failed)]
     return documents, failures, _unsearched(client, unknown)
 
 
-async def _find(client: Client, names: list[str]) -> list[Transaction | CommandFailed]:
+async def _find(client: Client, names: list[str]) -> list[Transaction | Failed]:
     addresses = await brokers(client)
-    found: list[Transaction | CommandFailed] = []
+    found: list[Transaction | Failed] = []
     for name, said in (await transactions.describe(client, addresses, names)).items():
         if isinstance(said, Transaction):
             found.append(said)
         elif said:
             reasons = ", ".join(silent(addresses, said))
-            found.append(CommandFailed(f"the coordinator of {name!r} does not respond: {reasons}"))
+            found.append(Failed(f"the coordinator of {name!r} does not respond: {reasons}"))
         else:
             text = f"there is no transactional id {name!r}; `quorate txn list` lists them"
-            found.append(CommandFailed(text))
+            found.append(Failed(text))
     return found
 
 
@@ -314,10 +315,9 @@ def abort(
     elif name is None and topic and partition is not None and start_offset is not None:
         row = run(target, _abort_hanging, TopicPartition(topic, partition), start_offset, yes)
     else:
-        raise CommandFailed(
+        raise Invalid(
             "give TOPIC, PARTITION and --start-offset, or --id; `quorate txn list --hanging` and "
-            "`quorate txn list` show them",
-            ExitCode.USAGE,
+            "`quorate txn list` show them"
         )
     emit_rows(output, [row], {key: key.upper().replace("_", " ") for key in row})
 
@@ -325,10 +325,10 @@ def abort(
 async def _abort_id(client: Client, name: str, yes: bool) -> dict[str, Any]:
     async def find() -> Transaction:
         (found,) = await _find(client, [name])
-        if isinstance(found, CommandFailed):
+        if isinstance(found, Failed):
             raise found
         if found.state != transactions.ONGOING:
-            raise CommandFailed(
+            raise Failed(
                 f"{name!r} has no transaction to abort: its state is {found.state}; "
                 f"{hint('quorate txn describe', name)} shows what it waits for"
             )
@@ -349,10 +349,9 @@ async def _abort_id(client: Client, name: str, yes: bool) -> dict[str, Any]:
         except ClientError as error:
             if error.code is not ErrorCode.CONCURRENT_TRANSACTIONS:
                 raise
-            raise CommandFailed(
+            raise TimedOut(
                 f"{text}: it has begun, and is not complete after {client.timeout_s:g} s: "
-                f"{hint('quorate txn describe', name)} shows which partitions it waits for",
-                ExitCode.TIMED_OUT,
+                f"{hint('quorate txn describe', name)} shows which partitions it waits for"
             ) from error
     return {"transactional_id": name, "outcome": "aborted"}
 
@@ -367,16 +366,14 @@ async def _abort_hanging(
         if error := hanging.failures.get(place):
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 text = f"there is no partition {place.partition} of {place.topic}"
-                raise CommandFailed(
-                    f"{text}; `quorate topic list` lists the topics", ExitCode.USAGE
-                )
+                raise Invalid(f"{text}; `quorate topic list` lists the topics")
             (reason,) = _unsearched(client, hanging.failures)
-            raise CommandFailed(f"nothing was aborted: {reason}; see `quorate cluster status`")
+            raise Failed(f"nothing was aborted: {reason}; see `quorate cluster status`")
         for each in hanging.found:
             if each.start_offset == start_offset:
                 return each
         known = sorted({x.transactional_id for x in hanging.coordinated if place in x.partitions})
-        raise CommandFailed(
+        raise Failed(
             f"no transaction that hangs begins at offset {start_offset} of {place[0]} {place[1]}"
             + (f"; coordinators know those of {', '.join(known)}: see --id" if known else "")
         )
@@ -406,11 +403,9 @@ async def _confirmed(
     except click.Abort as error:
         if sys.stdin.isatty():
             raise
-        raise CommandFailed(
-            "nothing was aborted: without a terminal, --yes is needed", ExitCode.USAGE
-        ) from error
+        raise Invalid("nothing was aborted: without a terminal, --yes is needed") from error
     if not wanted:
-        raise CommandFailed("nothing was aborted")
+        raise Failed("nothing was aborted")
     if await find() != found:
-        raise CommandFailed("nothing was aborted: the transaction has changed in the meantime")
+        raise Failed("nothing was aborted: the transaction has changed in the meantime")
     return found

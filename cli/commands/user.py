@@ -7,10 +7,10 @@ from typing import Any
 
 import click
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
+from cli.input.passwords import read_password
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows
-from cli.terminal.passwords import read_password
 from metadata.cluster.scram_credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
@@ -84,9 +84,7 @@ def create(
 ) -> None:
     """Create a user who logs in with a password."""
     if name in _credentials(target):
-        raise CommandFailed(
-            f"there is a user {name!r} already: {hint('quorate user passwd', name)}"
-        )
+        raise Failed(f"there is a user {name!r} already: {hint('quorate user passwd', name)}")
     password = _password(generate)
     wanted = dict.fromkeys(mechanisms or TITLES, iterations)
     _set(target, name, wanted, password)
@@ -136,7 +134,7 @@ def _credentials(target: Target) -> dict[str, dict[str, int]]:
 def _existing(target: Target, name: str) -> dict[str, int]:
     found = _credentials(target).get(name)
     if found is None:
-        raise CommandFailed(f"there is no user {name!r}; `quorate user list` lists them")
+        raise Failed(f"there is no user {name!r}; `quorate user list` lists them")
     return found
 
 

@@ -10,9 +10,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cli.commands.broker import COMMAND_LINE_VARIABLES, load
-from cli.container.variables import FIRST_PASSWORD, FIRST_USER, FOUND_IF_EMPTY, HOSTS
-from cli.exits import CommandFailed, ExitCode
+from cli.broker_settings import load
+from cli.errors import Invalid
+from cli.variables import COMMAND_LINE_VARIABLES, FIRST_PASSWORD, FIRST_USER, FOUND_IF_EMPTY, HOSTS
 from metadata.input.files import SETTINGS, read_text
 from metadata.input.settings_files import as_text, parse_settings, read_settings
 from metadata.settings.addresses import parse_voters
@@ -77,7 +77,7 @@ class Container(NamedTuple):
 
 
 def read_container(config: Path | None, environment: Mapping[str, str]) -> Container:
-    """Raises CommandFailed if the settings cannot be used."""
+    """Raises Failed if the settings cannot be used."""
     host = socket.getfqdn()
     own = {
         setting_name(variable.removeprefix(ENVIRONMENT_PREFIX)): text
@@ -91,7 +91,7 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
     above = {name: text for name, text in in_file.items() if name == "peer.secret"} | own
     kafkas = read_variables(environment, above, host, _read, properties)
     if problems := kafkas.translation.problems(kafkas.spelled):
-        raise CommandFailed(str(InvalidSettings(tuple(problems))), ExitCode.USAGE)
+        raise Invalid(str(InvalidSettings(tuple(problems))))
     taken = set(map(_canonical, own))
     added = {
         name: text
@@ -178,12 +178,12 @@ def _internal_factors(given: Mapping[str, str]) -> dict[str, str]:
 def _first_user(environment: Mapping[str, str]) -> dict[str, str]:
     user, password = environment.get(FIRST_USER, ""), environment.get(FIRST_PASSWORD, "")
     if bool(user) != bool(password):
-        raise CommandFailed(f"set both {FIRST_USER} and {FIRST_PASSWORD}", ExitCode.USAGE)
+        raise Invalid(f"set both {FIRST_USER} and {FIRST_PASSWORD}")
     return {user: password} if user else {}
 
 
 def _switch(environment: Mapping[str, str], variable: str) -> bool:
     text = environment.get(variable, "").lower() or "false"
     if text not in ("true", "false"):
-        raise CommandFailed(f"{variable} = {text[:80]!r} is not true or false", ExitCode.USAGE)
+        raise Invalid(f"{variable} = {text[:80]!r} is not true or false")
     return text == "true"

@@ -11,7 +11,7 @@ import trio
 
 from cli.container.decisions import Seat
 from cli.container.settings import Container
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from cli.workers.endpoints import get
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN
@@ -42,12 +42,10 @@ class Survey:
     """Knows whom to ask."""
 
     def __init__(self, container: Container) -> None:
-        """Raises CommandFailed and Misconfigured."""
+        """Raises Failed and Misconfigured."""
         settings, self._node = container.settings, container.node
         if settings.admin_listener is None or not settings.admin_listener.port:
-            raise CommandFailed(
-                "admin.listener needs a port: containers find their cluster over it", ExitCode.USAGE
-            )
+            raise Invalid("admin.listener needs a port: containers find their cluster over it")
         self.admin = settings.admin_listener
         self._tls = admin_client_context(settings)
         bootstrap = [Seat(None, *split(each)) for each in settings.bootstrap]

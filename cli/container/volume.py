@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from cli.container.settings import DATA, Container
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import PreconditionFailed
 from cli.offline.first_users import first_users
 from cli.offline.formatting import format_directory
 from metadata.cluster.records import ScramCredentialSet
@@ -24,17 +24,16 @@ _OF_A_BROKER: Final = ("wal", "peers")
 
 
 def formatted(container: Container) -> Properties | None:
-    """The directory's properties; None if it is empty. Raises Misconfigured and CommandFailed."""
+    """The directory's properties; None if it is empty. Raises Misconfigured and Failed."""
     data = container.data
     try:
         data.mkdir(parents=True, exist_ok=True)
         if not os.access(data, os.W_OK):
             raise PermissionError(0, "Permission denied")
     except OSError as error:
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"log.dirs {data}: {error.strerror}. Mount a volume there that user {os.getuid()} may "
-            f"write to; the image's own is {DATA}",
-            ExitCode.PRECONDITION,
+            f"write to; the image's own is {DATA}"
         ) from error
     used = any((data / name).exists() for name in _OF_A_BROKER)
     if not used and not (data / FILE_NAME).exists():
@@ -42,10 +41,9 @@ def formatted(container: Container) -> Properties | None:
     if (data / "bootstrap.checkpoint").exists() or (
         data / "replication-offset-checkpoint"
     ).exists():
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"log.dirs {data} has the data of Apache Kafka, which quorate does not read: use an "
-            "empty volume",
-            ExitCode.PRECONDITION,
+            "empty volume"
         )
     found = read_properties(OsFileSystem(data))
     verify_properties(found, cluster_id=container.cluster_id or None, node_id=container.node)
@@ -53,7 +51,7 @@ def formatted(container: Container) -> Properties | None:
 
 
 def users(container: Container) -> tuple[ScramCredentialSet, ...]:
-    """The first users of a new cluster. Raises CommandFailed."""
+    """The first users of a new cluster. Raises Failed."""
     texts = [f'SCRAM-SHA-{bits}=[name="{name}"]' for name in container.users for bits in (256, 512)]
     return first_users(texts, "new", container.users.__getitem__)
 

@@ -13,8 +13,8 @@ from cli.container import decisions, volume
 from cli.container.decisions import Refusal, Wait
 from cli.container.settings import Container
 from cli.container.survey import PAUSE_S, Survey
-from cli.container.variables import FOUND_IF_EMPTY
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, PreconditionFailed, TimedOut
+from cli.variables import FOUND_IF_EMPTY
 from partitions.ops import health, http, membership
 from partitions.ops.endpoints import Answer, text_answer
 from partitions.ops.membership import Membership
@@ -36,7 +36,7 @@ class Waiting:
     """Serves the admin port in place of the broker: alive, and not ready."""
 
     def __init__(self, container: Container) -> None:
-        """Raises what would keep the broker from starting later: Misconfigured, CommandFailed."""
+        """Raises what would keep the broker from starting later: Misconfigured, Failed."""
         self._container = container
         self._survey = Survey(container)
         self._tls = BrokerTls(container.settings).admin
@@ -45,10 +45,9 @@ class Waiting:
         self._logged_at = 0.0
         volume.users(container)
         if container.founds_if_empty and (len(self._survey.seats) > 1 or container.hosts):
-            raise CommandFailed(
+            raise Invalid(
                 f"{FOUND_IF_EMPTY} is for a single broker. Several are founded once, with `quorate "
-                "container found`",
-                ExitCode.USAGE,
+                "container found`"
             )
 
     async def run(self) -> Properties | None:
@@ -70,7 +69,7 @@ class Waiting:
                 nursery.start_soon(stop_at_signal)
                 try:
                     result = await self._wait()
-                except (CommandFailed, Misconfigured) as error:
+                except (Failed, Misconfigured) as error:
                     failures.append(error)  # the nursery would wrap it
                 nursery.cancel_scope.cancel()
         if failures:
@@ -108,7 +107,7 @@ class Waiting:
 
 
 async def found(container: Container, wait_s: float, note: Callable[[str], None]) -> Properties:
-    """Found a cluster, and wait for its controller. Raises CommandFailed and Misconfigured.
+    """Found a cluster, and wait for its controller. Raises Failed and Misconfigured.
 
     This formats the directory here. Its broker then starts, and the other voters find their ids
     among its founders.
@@ -119,7 +118,7 @@ async def found(container: Container, wait_s: float, note: Callable[[str], None]
     async def pause(reason: str) -> None:
         nonlocal said
         if trio.current_time() >= deadline:
-            raise CommandFailed(f"after {wait_s:g} s: {reason}", ExitCode.TIMED_OUT)
+            raise TimedOut(f"after {wait_s:g} s: {reason}")
         if reason != said:
             note(said := reason)
         await trio.sleep(PAUSE_S)
@@ -127,16 +126,15 @@ async def found(container: Container, wait_s: float, note: Callable[[str], None]
     while (present := volume.formatted(container)) is None:
         step = decisions.found(container.node, *await survey.take(), container.cluster_id)
         if isinstance(step, Refusal):
-            raise CommandFailed(step.reason, ExitCode.PRECONDITION)
+            raise PreconditionFailed(step.reason)
         if isinstance(step, Properties):
             made = volume.format_once(container, step)
             while not _have_controller((await survey.take()).seats):
                 await pause("the cluster is founded, and its voters are starting")
             return made
         await pause(step.reason)
-    raise CommandFailed(
-        f"this broker belongs to cluster {present.cluster_id}, and a cluster is founded only once",
-        ExitCode.PRECONDITION,
+    raise PreconditionFailed(
+        f"this broker belongs to cluster {present.cluster_id}, and a cluster is founded only once"
     )
 
 

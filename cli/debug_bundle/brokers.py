@@ -13,9 +13,8 @@ from cli.kafka.cluster_description import describe
 from cli.kafka.configs import BROKER, TOPIC, given
 from cli.kafka.error_codes import code_name
 from cli.kafka.survey import Found, View
-from cli.shared_options import Address
 from partitions.client import Client, ClientError, Failure
-from raftlog.addresses import join
+from raftlog.addresses import Address, join
 
 TOPICS_PER_REQUEST = 100
 TOPICS_MAX = 2_000

@@ -16,9 +16,10 @@ from cli.debug_bundle.metrics import scrape
 from cli.kafka import cluster_description, connecting
 from cli.kafka.health import summarize
 from cli.kafka.survey import ASK_S, View, survey
-from cli.shared_options import Address, Target, step_s
+from cli.target import Target, step_s
 from cli.terminal.output import note
 from partitions.client import Client, ClientError
+from raftlog.addresses import Address
 
 Found = dict[Address, View | ClientError]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka import groups
 from cli.kafka.connecting import failure
 from partitions.client import Client, ClientError
@@ -39,7 +39,7 @@ async def collect(
             continue
         try:
             documents.append({**row, **await groups.describe(client, row["group"])})
-        except CommandFailed as error:
+        except Failed as error:
             documents.append({**row, "failures": [error.message]})
     if undescribed:
         miss(NAME, f"{undescribed} of {len(rows)} groups have only their name and state")

@@ -7,15 +7,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from os.path import realpath
 from pathlib import Path
-from typing import Any
 
+from cli.admin_port import address_of
 from cli.dev import plan as plans
 from cli.dev import temporary
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.offline.dump.readonly import ReadOnlyFile
-from cli.shared_options import Address
 from metadata.input import files, settings_files
-from raftlog.addresses import InvalidAddress, split
+from raftlog.addresses import Address
 from raftlog.disk.properties import FILE_NAME
 
 BESIDE = ("broker.toml", "broker.log")
@@ -57,7 +56,7 @@ def of_directory(directory: Path) -> list[Place]:
     if plan_file.is_file() and not (directory / FILE_NAME).exists():
         try:
             brokers = plans.load(plan_file).brokers
-        except CommandFailed:
+        except Failed:
             brokers = ()
         if brokers:
             return [
@@ -94,16 +93,6 @@ def read_settings(config: Path) -> str:
         file.close()
     data.name = str(config)
     return settings_files.read_settings(data)
-
-
-def address_of(text: Any) -> Address | None:
-    """`host:port`, with or without `http://` before and a path behind; None for anything else."""
-    if not isinstance(text, str):
-        return None
-    try:
-        return Address(*split(text.removeprefix("http://").partition("/")[0]))
-    except InvalidAddress:
-        return None
 
 
 def _merge(found: list[Place], place: Place) -> None:

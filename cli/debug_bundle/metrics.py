@@ -11,8 +11,8 @@ from typing import NamedTuple
 from cli.debug_bundle import redaction
 from cli.debug_bundle.contents import ITEM_BYTES_MAX
 from cli.kafka.broker_metrics import get
-from cli.shared_options import Address
 from partitions.client.dialing import reason_of
+from raftlog.addresses import Address
 
 PATHS = ("livez", "readyz", "metrics")
 ASKED_AT_ONCE_MAX = 16

@@ -8,7 +8,7 @@ from pathlib import Path
 from cli.dev import plan as plans
 from cli.dev import security
 from cli.dev.plan import BrokerPlan, Plan
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.offline.formatting import format_directory
 from metadata.cluster.records import FirstUser
 from metadata.input.text import shell_word
@@ -45,7 +45,7 @@ def prepare(plan: Plan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> 
         identity = Properties(plan.cluster_id, broker.id, broker.directory, voters)
         try:
             _make(broker, identity, users if broker in plan.voters else ())
-        except CommandFailed as error:
+        except Failed as error:
             refused[broker.id] = error.message
     made = [broker.id for broker in plan.brokers if broker.id not in refused]
     plans.save(plan.with_formatted(made), kept_in)
@@ -92,23 +92,21 @@ def about_lost(plan: Plan, refused: Collection[int]) -> list[str]:
 
 
 def _make(broker: BrokerPlan, identity: Properties, users: tuple[FirstUser, ...]) -> None:
-    """Format the directory unless it is formatted like this; CommandFailed when that is refused or
+    """Format the directory unless it is formatted like this; fails when that is refused or
     fails."""
     if broker.data.exists() and not broker.data.is_dir():
-        raise CommandFailed(
+        raise Failed(
             f"{broker.data} should be its data directory, but is a file: put the directory back "
             "if it was moved, or start a new cluster in another --data directory"
         )
     if is_lost(broker):
-        raise CommandFailed(
-            f"its data directory {broker.data} was formatted before and is gone or empty"
-        )
+        raise Failed(f"its data directory {broker.data} was formatted before and is gone or empty")
     _refuse_recovered(broker)
     format_directory(broker.data, identity, ignore_formatted=True, users=users)
 
 
 def _refuse_recovered(broker: BrokerPlan) -> None:
-    """CommandFailed after a forced recovery, because the plan describes the cluster before it."""
+    """Fails after a forced recovery, because the plan describes the cluster before it."""
     if not (broker.data / FILE_NAME).exists():
         return
     try:
@@ -116,7 +114,7 @@ def _refuse_recovered(broker: BrokerPlan) -> None:
     except (Misconfigured, OSError):
         return  # formatting reports the error
     if found.recovery or found.abandoned:
-        raise CommandFailed(
+        raise Failed(
             f"its data directory {broker.data} was recovered by force, and `quorate dev` only "
             "knows the cluster before that. Keep the directory, and start the broker with "
             f"`quorate broker start --config {shell_word(broker.config)}`"

@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Address
+from cli.errors import Invalid, PreconditionFailed
 from metadata.input import files
 from raftlog import free_ports
+from raftlog.addresses import Address
 from raftlog.disk.fs import OsFileSystem, replace_file
 
 HOST = "127.0.0.1"
@@ -123,7 +123,7 @@ def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = Fa
     """Load the plan in `root`, or create a new one there.
 
     `nodes`, `port` and `secure` are the user's options, None or False when not given. An option
-    that contradicts a stored plan is refused (CommandFailed, PRECONDITION), because the data
+    that contradicts a stored plan is refused (Failed, PRECONDITION), because the data
     directories contain the voters' addresses and the first users. As long as no directory is
     formatted (a port was taken, for example), the plan is replaced instead.
     """
@@ -145,9 +145,8 @@ def with_store(plan: Plan, port: int | None) -> Plan:
     if port is None:
         port = DEFAULT_STORE_PORT if plan.is_default else 0
     if port + count - 1 > PORT_MAX:
-        raise CommandFailed(
-            f"--store-port {port} is too high for {count} brokers: at most {PORT_MAX - count + 1}",
-            ExitCode.USAGE,
+        raise Invalid(
+            f"--store-port {port} is too high for {count} brokers: at most {PORT_MAX - count + 1}"
         )
     ports = range(port, port + count) if port else _pick(count)
     pairs = zip(plan.brokers, ports, strict=True)
@@ -158,7 +157,7 @@ def _pick(count: int) -> list[int]:
     try:
         return free_ports.pick(count)
     except OSError as error:
-        raise CommandFailed(str(error.strerror), ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(str(error.strerror)) from error
 
 
 def create(root: Path, nodes: int, port: int) -> Plan:
@@ -171,13 +170,12 @@ def create(root: Path, nodes: int, port: int) -> Plan:
         peer = [each + PEER_PORT_DISTANCE for each in kafka]
         admin = [each + ADMIN_PORT_DISTANCE for each in kafka]
     if set(kafka) & set(peer):
-        raise CommandFailed(f"at most {PEER_PORT_DISTANCE} brokers fit", ExitCode.USAGE)
+        raise Invalid(f"at most {PEER_PORT_DISTANCE} brokers fit")
     if max(admin) > PORT_MAX:
         highest = PORT_MAX - ADMIN_PORT_DISTANCE - nodes + 1
-        raise CommandFailed(
+        raise Invalid(
             f"--port {port} is too high for {nodes} brokers: the admin ports would "
-            f"go up to {max(admin)}, and the highest port is {PORT_MAX}. At most --port {highest}",
-            ExitCode.USAGE,
+            f"go up to {max(admin)}, and the highest port is {PORT_MAX}. At most --port {highest}"
         )
     brokers = tuple(
         BrokerPlan(
@@ -257,7 +255,7 @@ def save(plan: Plan, path: Path) -> None:
 
 
 def load(path: Path) -> Plan:
-    """Read a stored plan; CommandFailed when it is invalid."""
+    """Read a stored plan; fails when it is invalid."""
     try:
         document = files.read_json(path, files.SETTINGS)
         if document["format"] not in (1, FORMAT):
@@ -266,9 +264,8 @@ def load(path: Path) -> Plan:
         plan = Plan(str(document["cluster_id"]), brokers, bool(document.get("secure", False)))
         return plan if document["format"] == FORMAT else _from_format_1(plan)
     except (OSError, ValueError, KeyError, TypeError, OverflowError, RecursionError) as error:
-        raise CommandFailed(
-            f"{path} is not a plan this version can read ({error}); use another --data directory",
-            ExitCode.PRECONDITION,
+        raise PreconditionFailed(
+            f"{path} is not a plan this version can read ({error}); use another --data directory"
         ) from error
 
 
@@ -325,6 +322,4 @@ def _check_kept(plan: Plan, path: Path, nodes: int | None, port: int | None, sec
         wrong = f"--secure, but the cluster in {path.parent} was made without it"
     else:
         return
-    raise CommandFailed(
-        f"{wrong}; leave the option out, or use another --data directory", ExitCode.PRECONDITION
-    )
+    raise PreconditionFailed(f"{wrong}; leave the option out, or use another --data directory")

@@ -7,9 +7,9 @@ import socket
 from collections import Counter
 from collections.abc import Iterable
 
-from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Address
+from cli.errors import Failed, Invalid, PreconditionFailed
 from raftlog import system
+from raftlog.addresses import Address
 
 _FOR_BROKERS = (
     '--port 0 picks free ones (`make quorum ARGS="--port 0"`; a directory kept with --data stays '
@@ -18,7 +18,7 @@ _FOR_BROKERS = (
 
 
 def check(addresses: Iterable[Address], advice: str = _FOR_BROKERS) -> None:
-    """CommandFailed (PRECONDITION) with the first address that cannot be bound. `advice` says how
+    """Raises PreconditionFailed with the first address that cannot be bound. `advice` says how
     to choose other ports."""
     for address in addresses:
         if (problem := try_to_listen(address)) is not None:
@@ -26,17 +26,16 @@ def check(addresses: Iterable[Address], advice: str = _FOR_BROKERS) -> None:
 
 
 def check_distinct(ports: Iterable[int]) -> None:
-    """CommandFailed (USAGE) if the options give one port two uses. 0 stands for any free one."""
+    """Raises Invalid if the options give one port two uses. 0 stands for any free one."""
     for port, uses in Counter(ports).items():
         if port and uses > 1:
-            raise CommandFailed(
+            raise Invalid(
                 f"port {port} would be used twice: change --console-port, --registry-port or "
-                "--store-port",
-                ExitCode.USAGE,
+                "--store-port"
             )
 
 
-def refusal(address: Address, problem: OSError, advice: str) -> CommandFailed:
+def refusal(address: Address, problem: OSError, advice: str) -> Failed:
     """The error for an address that cannot be bound."""
     if problem.errno == errno.EADDRINUSE:
         text = (
@@ -44,7 +43,7 @@ def refusal(address: Address, problem: OSError, advice: str) -> CommandFailed:
         )
     else:
         text = f"cannot listen on {address}: {problem.strerror}"
-    return CommandFailed(text, ExitCode.PRECONDITION)
+    return PreconditionFailed(text)
 
 
 def try_to_listen(address: Address) -> OSError | None:

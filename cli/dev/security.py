@@ -10,9 +10,9 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from cli.client_settings.client_files import read_client_file
 from cli.dev.plan import BrokerPlan, Plan
-from cli.exits import CommandFailed, ExitCode
-from cli.input.client_files import read_client_file
+from cli.errors import PreconditionFailed
 from cli.offline.first_users import first_users
 from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl, AclSet, FirstUser
@@ -50,10 +50,9 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
     place = directory(plan)
     if not place.exists():
         if any(broker.formatted for broker in plan.brokers):
-            raise CommandFailed(
+            raise PreconditionFailed(
                 f"{place} is gone, which had the certificates and passwords of this cluster: put "
-                "it back, or use another --data directory",
-                ExitCode.PRECONDITION,
+                "it back, or use another --data directory"
             )
         _make(plan, place)
     passwords = {user: client_settings(plan, user)["sasl.password"] for user in USERS}

@@ -13,12 +13,13 @@ from dataclasses import dataclass, field
 from subprocess import Popen
 from typing import Final
 
+from cli import variables
+from cli.client_settings import registries
 from cli.dev import ports, security
 from cli.dev.plan import HOST, Plan
-from cli.input import destination, registries
-from cli.shared_options import Address
 from cli.supervision import processes
 from raftlog import launcher
+from raftlog.addresses import Address
 
 BACKLOG: Final = 1024
 CONSOLE: Final = "console"
@@ -26,8 +27,8 @@ CONSOLE_PORT: Final = 8080
 REGISTRY: Final = "schema_registry"
 REGISTRY_PORT: Final = 8081
 _UNSET: Final = (
-    destination.CLIENT_CONFIG_VARIABLE,
-    destination.BOOTSTRAP_VARIABLE,
+    variables.CLIENT_CONFIG_VARIABLE,
+    variables.BOOTSTRAP_VARIABLE,
     registries.VARIABLE,
 )
 """The user's variables may be those of another cluster."""
@@ -35,7 +36,7 @@ _UNSET: Final = (
 
 @dataclass
 class Service:
-    """A command with the options of `cli.servers.web.options`. Its port is open until `close`."""
+    """A command with the options of `cli.commands.listening`. Its port is open until `close`."""
 
     name: str
     """The field of its address in the ready file, and the name of its log."""

@@ -18,14 +18,16 @@ from cli.dev import controls, ready, security
 from cli.dev.options import Options, broker_command
 from cli.dev.plan import BrokerPlan, Plan
 from cli.dev.services import Service
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, PreconditionFailed, TimedOut
+from cli.exits import ExitCode
 from cli.kafka import connecting
-from cli.shared_options import Address, Target
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
+from cli.target import Target
 from partitions.client import NO_RETRY, Client, ClientError, Network
 from partitions.wire import ApiKey
+from raftlog.addresses import Address
 
 TAIL_LINES = 15
 TAIL_BYTES = 16 * 1024
@@ -67,10 +69,10 @@ class Supervisor:
         self._started = dict(started or {})
         self._kept: dict[int, KeptProcess] = {}
         self._down = dict(refused or {})
-        self._code = ExitCode.PRECONDITION if self._down else ExitCode.FAILED
-        """The exit code when the cluster fails to start."""
+        self._kind = PreconditionFailed if self._down else Failed
+        """The type of the failure when the cluster fails to start."""
         self._serving = False
-        self._failure: CommandFailed | None = None
+        self._failure: Failed | None = None
         self._scope = trio.CancelScope()
         self._hurry = trio.Event()
 
@@ -103,7 +105,7 @@ class Supervisor:
         """Run until `stop`. `on_ready` is called once the cluster is ready.
 
         Brokers that do not start are left out while the others are a majority of the voters. Raises
-        CommandFailed when the cluster does not become ready, or when no broker is left.
+        Fails when the cluster does not become ready, or when no broker is left.
         """
         self._need_majority()
         if self._failure is not None:
@@ -140,7 +142,7 @@ class Supervisor:
             self._fail(
                 f"the cluster was not ready within {self._options.ready_timeout_s:g} s; see the "
                 "logs above",
-                ExitCode.TIMED_OUT,
+                TimedOut,
             )
             await trio.lowlevel.checkpoint()
 
@@ -158,12 +160,12 @@ class Supervisor:
         self._fail(
             f"{len(left)} of {len(voters)} voters can start, and the cluster needs "
             f"{self._plan.majority}: {reasons}",
-            self._code,
+            self._kind,
         )
 
-    def _fail(self, message: str, code: ExitCode) -> None:
+    def _fail(self, message: str, kind: type[Failed]) -> None:
         if self._failure is None:
-            self._failure = CommandFailed(message, code)
+            self._failure = kind(message)
         self._scope.cancel()
 
     async def _keep(self, broker: BrokerPlan) -> None:
@@ -255,11 +257,11 @@ class Supervisor:
         self._down[broker.id] = f"{reason}; {how(status)}: {last_words(broker.log)}"
         self._say(f"broker {broker.id} is not restarted: {reason}")
         if status == ExitCode.PRECONDITION:
-            self._code = ExitCode.PRECONDITION
+            self._kind = PreconditionFailed
         if not self._serving:
             self._need_majority()
         elif len(self._down) == len(self._plan.brokers):
-            self._fail("no broker is left", ExitCode.FAILED)
+            self._fail("no broker is left", Failed)
         self._publish()
 
     def _publish(self) -> None:

@@ -16,21 +16,23 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import click
 from click.core import ParameterSource
 
-from cli.exits import CommandFailed, ExitCode
-from cli.input import profiles, registries
+from cli.client_settings import profiles, registries
+from cli.client_settings.registries import RegistrySettings
+from cli.errors import Failed, Invalid, TimedOut, Unreachable
 from cli.input.addresses import KAFKA_PORT, META_PORT, parse_addresses, protocols_in
-from cli.input.registries import RegistrySettings
 from cli.terminal.output import note
+from cli.variables import (
+    BOOTSTRAP_VARIABLE,
+    CLIENT_CONFIG_VARIABLE,
+    META_VARIABLE,
+    PROFILE_VARIABLE,
+)
 from metadata.input.text import printable
 from raftlog.addresses import Address, InvalidAddress, normal_host
 
 if TYPE_CHECKING:
-    from cli.input.client_files import ClientSettings
+    from cli.client_settings.client_files import ClientSettings
 
-BOOTSTRAP_VARIABLE: Final = "QUORATE_BOOTSTRAP"
-CLIENT_CONFIG_VARIABLE: Final = "QUORATE_CLIENT_CONFIG"
-META_VARIABLE: Final = "QUORATE_META"
-PROFILE_VARIABLE: Final = "QUORATE_PROFILE"
 DESTRUCTIVE: Final = frozenset(
     (
         *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
@@ -71,7 +73,7 @@ class _Named(NamedTuple):
 
 
 def cluster_of(ctx: click.Context) -> Destination:
-    """The cluster of a command with `target_options`. Raises CommandFailed and InvalidFile."""
+    """The cluster of a command with `target_options`. Raises Failed and InvalidFile."""
     named, layers, profile, is_chosen = _places(ctx)
     if not named and is_chosen:
         raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
@@ -148,7 +150,7 @@ def other_cluster(
 def _cluster(
     named: list[_Named], layers: list[ClientSettings], profile: profiles.Profile | None, option: str
 ) -> Destination:
-    from cli.input.stores import with_contents
+    from cli.client_settings.stores import with_contents
 
     settings = merged([each.settings for each in layers])
     settings.pop(_ADDRESSES, None)
@@ -161,7 +163,7 @@ def _cluster(
 
 
 def store_of(ctx: click.Context) -> Destination:
-    """The store of a command with `members_options`. Raises CommandFailed and InvalidFile."""
+    """The store of a command with `members_options`. Raises Failed and InvalidFile."""
     profile, is_chosen = _profile(ctx, implied=True)
     variables = {} if profile is None else profile.meta
     origin = "" if profile is None else f"profile {profile.name}"
@@ -193,7 +195,7 @@ def typed_settings(ctx: click.Context) -> ClientSettings | None:
     given = _given(ctx, "client_settings")
     if not given:
         return None
-    from cli.input.client_files import translated
+    from cli.client_settings.client_files import translated
     from metadata.input.properties import Property
 
     return translated([Property(name, text, 0) for name, text in given], "-X", typed=True)
@@ -218,14 +220,11 @@ def announced(ctx: click.Context, destination: Destination, kind: str) -> Iterat
         note(f"{kind}: {destination}")
     try:
         yield
-    except CommandFailed as error:
-        if error.exit_code not in (ExitCode.UNREACHABLE, ExitCode.TIMED_OUT):
-            raise
+    except (Unreachable, TimedOut) as error:
         is_named = any(str(address) in error.message for address in destination.addresses)
-        if is_named and not destination.origin:
-            raise
-        message = f"{error.message} [{kind}: {destination}]"
-        raise CommandFailed(message, ExitCode(error.exit_code)) from error
+        if destination.origin or not is_named:
+            error.adding(f" [{kind}: {destination}]")
+        raise
 
 
 def _given(ctx: click.Context, name: str, variable: str = "") -> Any:
@@ -235,8 +234,8 @@ def _given(ctx: click.Context, name: str, variable: str = "") -> Any:
     return os.environ.get(variable) or None
 
 
-def _usage(message: str) -> CommandFailed:
-    return CommandFailed(printable(message), ExitCode.USAGE)
+def _usage(message: str) -> Failed:
+    return Invalid(printable(message))
 
 
 def _profile(ctx: click.Context, *, implied: bool) -> tuple[profiles.Profile | None, bool]:
@@ -249,14 +248,14 @@ def _profile(ctx: click.Context, *, implied: bool) -> tuple[profiles.Profile | N
 
 
 def _of_file(path: str | Path) -> ClientSettings:
-    from cli.input.client_files import read_client_file
+    from cli.client_settings.client_files import read_client_file
     from metadata.input.files import expanded
 
     return read_client_file(expanded(path))
 
 
 def _of_profile(profile: profiles.Profile) -> ClientSettings:
-    from cli.input.client_files import translated
+    from cli.client_settings.client_files import translated
     from metadata.input.properties import Property
 
     given = [Property(name, value, 0) for name, value in profile.settings.items()]

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from metadata.input.text import is_utf8
 
 _SECRETS = (
@@ -27,15 +27,13 @@ def takes_bytes(parameter: click.Parameter) -> bool:
     return kind is click.UNPROCESSED or isinstance(kind, click.Path) or hasattr(kind, "takes_bytes")
 
 
-def not_text(name: str) -> CommandFailed:
+def not_text(name: str) -> Failed:
     """The failure for an argument or variable. It does not show the value, which may be secret."""
-    return CommandFailed(
-        f"{name} is not UTF-8; check the encoding of the terminal or script", ExitCode.USAGE
-    )
+    return Invalid(f"{name} is not UTF-8; check the encoding of the terminal or script")
 
 
 def require_text(ctx: click.Context, arguments: Sequence[str]) -> None:
-    """CommandFailed names what is not UTF-8. `arguments` follow the group of `ctx`."""
+    """The error names what is not UTF-8. `arguments` follow the group of `ctx`."""
     variables = [
         name
         for name, value in os.environ.items()

@@ -8,14 +8,13 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from cli import admin_port
-from cli.admin_port import BODY_BYTES_MAX, Response
-from cli.debug_bundle.locations import address_of
+from cli.admin_port import BODY_BYTES_MAX, Response, address_of
 from cli.kafka import cluster_description
 from cli.kafka.configs import BROKER, Owner, describe
-from cli.shared_options import Address
 from partitions.client import Client
 from partitions.client.dialing import dial, left_s
 from partitions.client.security.tls import encrypted
+from raftlog.addresses import Address
 from raftlog.metrics.parsing import Sample, families
 
 ANYWHERE = ("", "0.0.0.0", "::")
@@ -31,7 +30,7 @@ class AdminPort(NamedTuple):
 
 
 async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, AdminPort]:
-    """The admin port of each broker. Raises CommandFailed."""
+    """The admin port of each broker. Raises Failed."""
     found, there = {}, await cluster_description.brokers(client)
     for broker in sorted(brokers):
         rows = await describe(client, Owner(BROKER, str(broker)))

@@ -13,15 +13,16 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut, Unreachable
 from cli.kafka import connecting
 from cli.kafka.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
-from cli.kafka.error_codes import code_name
-from cli.shared_options import Address, Target
+from cli.kafka.error_codes import code_name, type_of
+from cli.target import Target
 from cli.terminal.progress import run_in_background, waiting
 from metadata.input.units import unit_of
 from partitions.client import Client, ClientError, Failure
 from partitions.errors import ErrorCode
+from raftlog.addresses import Address
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Producer
@@ -40,7 +41,7 @@ _silent.propagate = False
 
 
 def reach(target: Target) -> None:
-    """Return if any bootstrap address accepts a connection, else CommandFailed (UNREACHABLE).
+    """Return if any bootstrap address accepts a connection, else raise Unreachable.
 
     With settings of TLS or logins, the broker also has to accept these: librdkafka would retry
     until the time-out, and not say why.
@@ -59,12 +60,12 @@ def reach(target: Target) -> None:
 
 
 def check_security(target: Target, address: Address, limit_s: float) -> None:
-    """CommandFailed with advice if the broker wants other settings of TLS or logins."""
+    """Fails with advice if the broker wants other settings of TLS or logins."""
     if dict(target.client_settings).get("ssl.curves.list"):
         return  # librdkafka offers all of them, and our client only one
     try:
         connecting.security(target)
-    except CommandFailed:
+    except Failed:
         return  # librdkafka supports more, and reports what is wrong
     with connecting.connected(target) as client:
         asking = connecting.ask(client, address, limit_s, lambda one, at: one.metadata([], at))
@@ -93,7 +94,7 @@ def _plain(name: str, text: str) -> str:
     try:
         return text if unit is None or text.startswith("0x") else unit.plain(text)
     except ValueError as error:
-        raise CommandFailed(f"{name} = {text[:80]!r}: {error}", ExitCode.USAGE) from error
+        raise Invalid(f"{name} = {text[:80]!r}: {error}") from error
 
 
 def producer(target: Target, **more: Any) -> Producer:
@@ -122,13 +123,13 @@ def consumer(target: Target, **more: Any) -> Consumer:
 
 def refuse_settings(error: Exception) -> NoReturn:
     """Usage error for a setting that librdkafka refuses, with its message."""
-    raise CommandFailed(f"client setting refused: {describe(error)}", ExitCode.USAGE) from error
+    raise Invalid(f"client setting refused: {describe(error)}") from error
 
 
 def metadata(
     client: Any, target: Target, check: Callable[[], object] = lambda: None
 ) -> ClusterMetadata:
-    """Brokers and all topics as one broker sees them; CommandFailed (TIMED_OUT) without an answer.
+    """Brokers and all topics as one broker sees them; TimedOut without an answer.
 
     `check` and Ctrl-C end it at once; `client` must not be closed then (see
     `progress.run_in_background`). The addresses were reached before (`reach`), so librdkafka's
@@ -154,30 +155,25 @@ def metadata(
     except KafkaException as error:
         if error.args[0].code() not in (Codes._TRANSPORT, Codes._TIMED_OUT):
             fail(error.args[0], target, "asking for metadata")
-        raise CommandFailed(
+        raise TimedOut(
             f"connected, but no broker responds within {target.timeout_s:g} s ({target.servers}); "
-            f"one {WHY_SILENT}",
-            ExitCode.TIMED_OUT,
+            f"one {WHY_SILENT}"
         ) from error
     return found
 
 
 def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
-    """Raise CommandFailed for a Kafka error; the exit code shows whether the cluster answered."""
+    """Raise the failure for an error of librdkafka."""
     from confluent_kafka import KafkaError as Codes
 
-    code, advice = ExitCode.FAILED, ""
+    kind, advice = type_of(error.code()), ADVICE.get(error.code(), "")
     if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._TIMED_OUT):
         check_security(target, target.bootstrap[0], SUSPICIOUS_S)
     if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._RESOLVE):
-        code = ExitCode.UNREACHABLE
-        advice = f"; connected, then lost: {ADVERTISED}"
+        kind, advice = Unreachable, f"connected, then lost: {ADVERTISED}"
     elif error.code() in (Codes._TIMED_OUT, Codes._MSG_TIMED_OUT, Codes.REQUEST_TIMED_OUT):
-        code = ExitCode.TIMED_OUT
-        advice = f"; {timeout_advice(unknown=False)}"
-    elif error.code() in ADVICE:
-        advice = f"; {ADVICE[error.code()]}"
-    raise CommandFailed(f"{doing}: {told(error)} ({target.servers}){advice}", code)
+        kind, advice = TimedOut, timeout_advice(unknown=False)
+    raise kind(f"{doing}: {told(error)} ({target.servers})", advice)
 
 
 def told(error: KafkaError) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from partitions import wire
 from partitions.client import ANY, CONTROLLER, Address, Client, Destination
@@ -72,7 +72,7 @@ async def raise_level(client: Client, *, validate_only: bool) -> Levels:
     """Raise the level to the highest one of the broker that responds; the levels before that."""
     found = await levels(client)
     if found is None:
-        raise CommandFailed(
+        raise Failed(
             f"{await client.locate(ANY)}: this broker runs an earlier release: upgrade all brokers "
             "first"
         )

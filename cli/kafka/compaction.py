@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.broker_metrics import AdminPort, admin_ports, samples
 from cli.kafka.configs import TOPIC, Owner, describe
 from cli.terminal.output import note
@@ -162,7 +162,7 @@ async def request(client: Client, topic: str, states: Sequence[ReplicaState]) ->
     owner = Owner(TOPIC, topic)
     policy = {row["name"]: row["value"] for row in await describe(client, owner)}["cleanup.policy"]
     if "compact" not in str(policy):
-        raise CommandFailed(
+        raise Failed(
             f"topic {topic} is not compacted: its cleanup.policy is {policy}. "
             f"{hint('quorate topic alter', topic, options='--config cleanup.policy=compact')} "
             "changes that"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.cluster_description import brokers
 from cli.kafka.connecting import doing
 from partitions import wire
@@ -73,7 +73,7 @@ def plain_value(kind: ResourceType, name: str, text: str) -> str:
     try:
         return definition.plain(text, name)
     except InvalidConfig as error:
-        raise CommandFailed(error.message) from error
+        raise Failed(error.message) from error
 
 
 async def describe(client: Client, owner: Owner) -> list[dict[str, Any]]:
@@ -105,7 +105,7 @@ async def given(
 async def alter(
     client: Client, owner: Owner, changes: Sequence[Change], *, validate_only: bool = False
 ) -> None:
-    """Change settings, all or none; CommandFailed has the refused one and the reason."""
+    """Change settings, all or none; Failed has the refused one and the reason."""
     edits = {owner.name: [(c.name, Operation[c.operation.upper()], c.value) for c in changes]}
     with doing(f"changing {owner}"):
         try:
@@ -133,10 +133,10 @@ def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> dict[str
     }
 
 
-def no_broker(broker: int, there: Iterable[int]) -> CommandFailed:
+def no_broker(broker: int, there: Iterable[int]) -> Failed:
     """The error for an unknown broker id."""
     ids = ", ".join(map(str, sorted(there)))
-    return CommandFailed(f"there is no broker {broker}; the brokers of this cluster are {ids}")
+    return Failed(f"there is no broker {broker}; the brokers of this cluster are {ids}")
 
 
 async def _address(client: Client, broker: Owner) -> Address:

@@ -1,4 +1,4 @@
-"""Gives a command its client, and turns the client's errors into sentences and exit codes.
+"""Gives a command its client, and turns the client's errors into those of `cli.errors`.
 
     rows = run(target, operation, name)  # awaits operation(client, name)
 
@@ -12,8 +12,9 @@ from contextlib import closing, contextmanager, suppress
 from functools import lru_cache
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
-from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Target, step_s
+from cli.errors import Failed, TimedOut, Unreachable, common_type
+from cli.kafka.error_codes import type_of
+from cli.target import Target, step_s
 from cli.terminal.output import note
 from cli.terminal.progress import waiting
 from partitions import wire
@@ -66,7 +67,7 @@ def run(
     *args: P.args,
     **kwargs: P.kwargs,
 ) -> T:
-    """The result of an operation with a new client. Raises CommandFailed."""
+    """The result of an operation with a new client. Raises Failed."""
     with connected(target) as client:
         complete(_greet(client))
         return complete(operation(client, *args, **kwargs))
@@ -74,7 +75,7 @@ def run(
 
 @contextmanager
 def connected(target: Target) -> Iterator[Client]:
-    """A client for several operations. Its errors leave the block as CommandFailed."""
+    """A client for several operations. Its errors leave the block as Failed."""
     client = Client(network(target), target.bootstrap, timeout_s=target.timeout_s)
     try:
         with closing(client):
@@ -89,7 +90,7 @@ def complete(work: Coroutine[Any, Any, T]) -> T:
 
 
 def network(target: Target) -> Network:
-    """Sockets with the client's settings. CommandFailed (USAGE) if one is wrong."""
+    """Sockets with the client's settings. Raises Invalid if one is wrong."""
     return sockets.Sockets(
         dict(target.client_settings).get("client.id", CLIENT_ID),
         security(target),
@@ -101,10 +102,10 @@ def network(target: Target) -> Network:
 
 @lru_cache(maxsize=1)
 def security(target: Target) -> Security:
-    """What the client's settings ask for. CommandFailed (USAGE) if one is wrong."""
+    """What the client's settings ask for. Raises Invalid if one is wrong."""
     if not target.client_settings:
         return Security()
-    from cli.input.security import parse
+    from cli.client_settings.security import parse
 
     return parse(dict(target.client_settings), target.timeout_s)
 
@@ -170,7 +171,7 @@ def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> l
 
 @contextmanager
 def doing(
-    text: str, takes: str = "a majority of the voters", *, down: ExitCode = ExitCode.UNREACHABLE
+    text: str, takes: str = "a majority of the voters", *, down: type[Failed] = Unreachable
 ) -> Iterator[None]:
     """Name the work of the block in its errors, and during a long wait. `takes`: what the cluster
     needs for a response. See `failure` for `down`."""
@@ -187,25 +188,22 @@ def told(error: ClientError) -> str:
     return f"{error.reason} [{error.code.name}]" if is_code else error.reason
 
 
-def failure(
-    error: ClientError, doing: str = "", *, down: ExitCode = ExitCode.UNREACHABLE
-) -> CommandFailed:
-    """What went wrong and what to do. The exit code shows whether the cluster has responded.
-    `down` is that for a particular broker, such as a leader, that cannot be connected to."""
+def failure(error: ClientError, doing: str = "", *, down: type[Failed] = Unreachable) -> Failed:
+    """What went wrong and what to do. `down` is the type for a particular broker, such as a leader,
+    that cannot be connected to."""
     if error.causes and not error.unknown:
         return nobody_responds(error.causes)
-    code, advice = ExitCode.FAILED, ADVICE.get(error.code)
+    kind, advice = type_of(error.code), ADVICE.get(error.code, "")
     if error.unknown and error.failure is not Failure.ERROR_CODE:
-        code, advice = ExitCode.TIMED_OUT, timeout_advice(unknown=True)
+        kind, advice = TimedOut, timeout_advice(unknown=True)
     elif error.failure is Failure.UNREACHABLE:
-        code, advice = down, f"is it running, and {ADVERTISED}"
+        kind, advice = down, f"is it running, and {ADVERTISED}"
     elif error.failure is Failure.NO_RESPONSE or error.code in _TIMED_OUT:
-        code, advice = ExitCode.TIMED_OUT, timeout_advice(unknown=error.unknown)
+        kind, advice = TimedOut, timeout_advice(unknown=error.unknown)
     elif error.unknown:
         advice = "it may still be applied"
     text = f"{told(error)} ({error.address})" if error.address else told(error)
-    text = f"{text}; {advice}" if advice else text
-    return CommandFailed(f"{doing}: {text}" if doing else text, code)
+    return kind(f"{doing}: {text}" if doing else text, advice)
 
 
 def timeout_advice(*, unknown: bool) -> str:
@@ -214,25 +212,21 @@ def timeout_advice(*, unknown: bool) -> str:
     return f"{still}Raise --timeout, or see `quorate cluster status`"
 
 
-def nobody_responds(errors: Sequence[ClientError]) -> CommandFailed:
+def nobody_responds(errors: Sequence[ClientError]) -> Failed:
     """The failure when none of several addresses has responded."""
     reasons = ", ".join(f"{each.address} ({told(each)})" for each in errors)
-    failures = {each.failure for each in errors}
-    if failures & {Failure.SETTINGS, Failure.ERROR_CODE}:
-        return CommandFailed(f"no broker can be queried: {reasons}")
-    if Failure.NO_RESPONSE in failures:
-        text = f"connected, but no broker responds: {reasons}; one {WHY_SILENT}"
-        return CommandFailed(text, ExitCode.TIMED_OUT)
-    return CommandFailed(
-        f"cannot reach the cluster: {reasons}; is it running, and is --bootstrap right?",
-        ExitCode.UNREACHABLE,
+    if responded := [e for e in errors if e.failure in (Failure.SETTINGS, Failure.ERROR_CODE)]:
+        return type_of(responded[0].code)(f"no broker can be queried: {reasons}")
+    if any(each.failure is Failure.NO_RESPONSE for each in errors):
+        return TimedOut(f"connected, but no broker responds: {reasons}", f"one {WHY_SILENT}")
+    return Unreachable(
+        f"cannot reach the cluster: {reasons}", "is it running, and is --bootstrap right?"
     )
 
 
-def failed_of(failures: list[CommandFailed], asked: int) -> CommandFailed:
+def failed_of(failures: list[Failed], asked: int) -> Failed:
     """Combine failures into one: the message of a single one, otherwise their number."""
     if asked == 1:
         return failures[0]
-    codes = {ExitCode(each.exit_code) for each in failures}
-    code = codes.pop() if len(failures) == asked and len(codes) == 1 else ExitCode.FAILED
-    return CommandFailed(f"{len(failures)} of {asked} failed; the outcomes say why", code)
+    kind = common_type(failures) if len(failures) == asked else Failed
+    return kind(f"{len(failures)} of {asked} failed; the outcomes say why")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka import quorum
 from cli.kafka.cluster_description import brokers, metadata
 from cli.kafka.configs import BROKER, Change, Owner, alter, no_broker
@@ -56,7 +56,7 @@ async def drain(client: Client, broker: int, wait_s: float) -> Leaderships:
         if broker not in there:
             raise no_broker(broker, there)
         running = ", ".join(map(str, sorted(up)))
-        raise CommandFailed(
+        raise Failed(
             f"broker {broker} is not running, so it leads nothing; running brokers: {running}"
         )
     await set_draining(client, broker)

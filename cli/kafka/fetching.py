@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.connecting import run
-from cli.shared_options import Target
+from cli.target import Target
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.records import fetch
 from partitions.errors import KafkaError
@@ -29,13 +29,13 @@ class StoredHeaders:
         """Of the last response: the following records probably have such names too."""
 
     def of(self, message: Message) -> Any:
-        """CommandFailed if its leader does not send it."""
+        """Fails if its leader does not send it."""
         place = TopicPartition(message.topic() or "", message.partition() or 0)
         offset = message.offset() or 0
         if (place, offset) not in self._fetched:
             self._fetched = run(self._target, _headers_from, place, offset)
         if (place, offset) not in self._fetched:
-            raise CommandFailed(
+            raise Failed(
                 f"the headers at offset {offset} of {place[0]} partition {place[1]} cannot be read "
                 f"({self._target.servers}); a --format without %h prints the rest"
             )

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from cli.kafka import clients
 from cli.kafka.topic_partitions import Place
-from cli.shared_options import Target
+from cli.target import Target
 from cli.terminal.output import note
 from cli.terminal.progress import SILENT_S
 
@@ -111,7 +111,7 @@ class GroupReader:
         self._printed = dict(self._yielded)
 
     def commit_printed(self, client: Consumer, target: Target) -> None:
-        """Commit the remaining offsets, and wait for the result; CommandFailed if it fails."""
+        """Commit the remaining offsets, and wait for the result; fails if it fails."""
         from confluent_kafka import KafkaException
 
         places = self._places()

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, NotFound, TimedOut
 from cli.kafka.broker_metrics import admin_ports, samples
 from cli.kafka.connecting import doing, silent, told
 from cli.kafka.error_codes import code_name
 from cli.kafka.topic_partitions import PartitionSelection, existing, offsets_failure
-from cli.shared_options import step_s
+from cli.target import step_s
 from metadata.input.text import hint
 from partitions import wire
 from partitions.client import Client, ClientError, Leader, TopicPartition, by_topic
@@ -33,7 +33,7 @@ COORDINATOR = "its coordinator and the leaders of its partitions"
 """What a response about a group takes."""
 
 
-class NoSuchGroup(CommandFailed):
+class NoSuchGroup(NotFound):
     """There is no group of that name, of any kind."""
 
 
@@ -44,15 +44,15 @@ async def listing(client: Client) -> tuple[list[Listed], list[str]]:
 
 
 async def describe(client: Client, name: str, *, with_locks: bool = True) -> Document:
-    """The whole of one group of any kind; CommandFailed when it does not exist.
+    """The whole of one group of any kind; fails when it does not exist.
 
     `failures` has the partitions whose end offset is unknown, with the reasons. `with_locks`: ask
     the admin ports for a share group's locked records, which blocks.
     """
-    with doing(f"describing group {name!r}", COORDINATOR, down=ExitCode.TIMED_OUT):
+    with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
         group = await descriptions.describe(client, name)
         if group is None:
-            raise NoSuchGroup(f"no such group: {name}; `quorate group list` lists the groups")
+            raise NoSuchGroup(f"no such group: {name}", "`quorate group list` lists the groups")
         head = {"group": name, "type": group.kind.value, "state": group.state}
         if group.streams is not None:
             return head | await _of_streams(client, group, group.streams)
@@ -130,7 +130,7 @@ async def record_counts(
     found: dict[TopicPartition, dict[str, int]] = {}
     try:
         ports = await admin_ports(client, {leader.node for leader in leaders})
-    except (CommandFailed, ClientError):  # the client may not ask for brokers' settings
+    except (Failed, ClientError):  # the client may not ask for brokers' settings
         return found
     tls = client.network.security.tls if isinstance(client.network, Sockets) else None
     names = {f"quorate_share_group_{name}_records": name for name in (LOCKED, REDELIVERED)}
@@ -247,11 +247,11 @@ async def reset(
     ]
 
 
-def _active(group: Group) -> CommandFailed:
+def _active(group: Group) -> Failed:
     count = len(group.members)
     members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
     users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
-    return CommandFailed(
+    return Failed(
         f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
         f"has no members. Stop {users} first; "
         f"{hint('quorate group describe', group.name, options='--members')} shows them"
@@ -265,7 +265,7 @@ def _all_topics(
     sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
     found = [each for each in current if sources is None or each.topic in sources]
     if not found:
-        raise CommandFailed(
+        raise Failed(
             f"group {name!r} has committed nothing: name a topic with --topic, or see "
             "`quorate group list`"
         )
@@ -274,12 +274,12 @@ def _all_topics(
 
 def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
     if move is None:
-        raise CommandFailed(
+        raise Failed(
             f"{at.topic} {at.partition}: there is no committed offset to shift; leave the "
             "partition out, or use --to-offset"
         )
     if isinstance(move, Move):
         return move
     if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        raise CommandFailed(f"{at.topic} has no partition {at.partition} any more")
+        raise Failed(f"{at.topic} has no partition {at.partition} any more")
     raise offsets_failure(at, move)

@@ -9,11 +9,11 @@ from typing import Any
 from cli.kafka.connecting import told
 from cli.kafka.quorum import store
 from cli.kafka.survey import TELLS_LAG, Found, View
-from cli.shared_options import Address
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
+from raftlog.addresses import Address
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
 """With the names of their topics."""

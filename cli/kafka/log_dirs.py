@@ -9,11 +9,12 @@ from cli.kafka.cluster_description import brokers
 from cli.kafka.connecting import ask_each, told
 from cli.kafka.error_codes import code_name
 from cli.kafka.survey import ASK_S
-from cli.shared_options import Address, step_s
+from cli.target import step_s
 from metadata.cluster.decisions.balance import Place
 from partitions import wire
 from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
+from raftlog.addresses import Address
 
 _UNKNOWN = -1
 

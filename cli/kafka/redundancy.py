@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.cluster_description import brokers
 from cli.kafka.configs import no_broker
 from cli.terminal.output import note
@@ -82,7 +82,7 @@ async def _risks(client: Client, broker: int) -> list[Risk]:
             raise
         found = await _ask(client, ANY, NEEDING_TOPIC, broker)
     if found is None:
-        raise CommandFailed(
+        raise Failed(
             "this broker cannot tell: it is Apache Kafka, or an earlier release of quorate. Stop a "
             "broker only while `quorate cluster status` exits with 0"
         )

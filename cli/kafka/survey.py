@@ -16,7 +16,7 @@ from cli.kafka.cluster_description import Levels, brokers, levels, metadata
 from cli.kafka.quorum import store
 from cli.kafka.quorum.store import StoreView
 from cli.kafka.redundancy import Lag
-from cli.shared_options import step_s
+from cli.target import step_s
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.settings.table import CONTAINED_EXCEPTIONS
 from metadata.settings.tiering import REMOTE_STATE
@@ -97,7 +97,7 @@ async def survey(
 
 
 def require_view(found: Found) -> None:
-    """CommandFailed if no broker has answered."""
+    """Fails if no broker has answered."""
     errors = [answer for answer in found.values() if isinstance(answer, ClientError)]
     if len(errors) == len(found):
         raise connecting.nobody_responds(errors)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-import click
-
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, NoSuchPartition, NotFound, TimedOut, Unavailable
 from cli.kafka.connecting import failure
 from cli.terminal.progress import waiting
 from partitions.client import Client, ClientError, TopicPartition
@@ -26,26 +24,8 @@ class PartitionSelection(NamedTuple):
     """If it is empty, all partitions of the topic are meant."""
 
 
-class PartitionSelectionType(click.ParamType[PartitionSelection]):
-    """`topic` or `topic:0,1,2`."""
-
-    name = "topic[:partition,...]"
-
-    def convert(
-        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
-    ) -> PartitionSelection:
-        """Parse, or fail with the part that is wrong. Names of topics hold no colon."""
-        if isinstance(value, PartitionSelection):
-            return value
-        topic, colon, numbers = str(value).partition(":")
-        parts = numbers.split(",") if colon else []
-        if not topic or not all(part.isdecimal() and int(part) < 2**31 for part in parts):
-            self.fail(f"{value!r} is not topic or topic:0,1,2", param, ctx)
-        return PartitionSelection(topic, tuple(sorted({int(part) for part in parts})))
-
-
 async def existing(client: Client, wanted: Iterable[PartitionSelection]) -> list[TopicPartition]:
-    """All given partitions; CommandFailed for a topic or a partition that does not exist."""
+    """All given partitions; fails for a topic or a partition that does not exist."""
     topics = (await client.metadata()).topics
     return existing_in({each.name or "": len(each.partitions) for each in topics}, wanted)
 
@@ -65,18 +45,14 @@ def existing_in(
     return sorted(found)
 
 
-def no_topic(*names: str) -> CommandFailed:
+def no_topic(*names: str) -> Failed:
     """The failure for topics that do not exist."""
-    return CommandFailed(
-        f"no such topic: {', '.join(names)}; `quorate topic list` lists the topics"
-    )
+    return NotFound(f"no such topic: {', '.join(names)}", "`quorate topic list` lists the topics")
 
 
-def no_partition(topic: str, partition: int, count: int) -> CommandFailed:
+def no_partition(topic: str, partition: int, count: int) -> Failed:
     """The failure for a partition that the topic does not have."""
-    return CommandFailed(
-        f"topic {topic} has no partition {partition}; it has {count}", ExitCode.USAGE
-    )
+    return NoSuchPartition(f"topic {topic} has no partition {partition}; it has {count}")
 
 
 class Positions(NamedTuple):
@@ -85,12 +61,12 @@ class Positions(NamedTuple):
     offsets: dict[TopicPartition, int]
     gone: set[TopicPartition]
     """Partitions that do not exist (any more)."""
-    failures: dict[TopicPartition, CommandFailed]
+    failures: dict[TopicPartition, Failed]
 
     def required(self) -> dict[TopicPartition, int]:
         """The offsets of all partitions; raises the first failure."""
         for place in self.gone:
-            raise CommandFailed(f"{place[0]} has no partition {place[1]} any more")
+            raise NotFound(f"{place[0]} has no partition {place[1]} any more")
         for failed in self.failures.values():
             raise failed
         return self.offsets
@@ -116,9 +92,10 @@ async def positions(
 
 def offsets_failure(
     partition: TopicPartition, error: ClientError, doing: str = "asking for offsets of"
-) -> CommandFailed:
+) -> Failed:
     """For a partition whose leader does not tell or move its offsets. That it has no leader is an
     answer of the cluster, and no timeout."""
     text = f"{doing} {partition.topic} {partition.partition}"
-    failed = failure(error, text, down=ExitCode.TIMED_OUT)
-    return CommandFailed(failed.message) if error.code is ErrorCode.LEADER_NOT_AVAILABLE else failed
+    failed = failure(error, text, down=TimedOut)
+    has_no_leader = error.code is ErrorCode.LEADER_NOT_AVAILABLE
+    return Unavailable(failed.reason, failed.advice) if has_no_leader else failed

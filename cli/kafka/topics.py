@@ -18,7 +18,7 @@ async def described(client: Client) -> dict[str, Sequence[wire.metadata.Metadata
 
 
 async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
-    """One row per partition of the named topics; CommandFailed names those that do not exist."""
+    """One row per partition of the named topics; the error names those that do not exist."""
     found = await described(client)
     if missing := [name for name in names if name not in found]:
         raise no_topic(*missing)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, TimedOut
 from cli.kafka import health
 from cli.kafka.quorum import describe, store, voters
 from cli.kafka.survey import require_view, survey
@@ -24,7 +24,7 @@ async def change(client: Client, broker: int, *, vote: bool) -> None:
     members = (await describe(client))["members"]
     found = next((each for each in members if each["id"] == broker), None)
     if found is None:
-        raise CommandFailed(f"broker {broker} is not in the metadata quorum, and not registered")
+        raise Failed(f"broker {broker} is not in the metadata quorum, and not registered")
     directory = bytes.fromhex(found["directory"])
     add = wire.add_raft_voter.AddRaftVoterRequest(
         cluster_id=None, voter_id=broker, voter_directory_id=directory, timeout=TIMEOUT_MS
@@ -57,15 +57,14 @@ async def hand_over(
 
 async def wait_for_store(client: Client, broker: int, wait_s: float) -> None:
     """Return when the brokers' store, if there is one, can do without a broker that has lost its
-    vote. Raises CommandFailed after `wait_s`."""
+    vote. Raises Failed after `wait_s`."""
     began, told = client.network.now_s(), ""
     while why := await _store_obstacle(client, broker):
         waited_s = client.network.now_s() - began
         if waited_s >= wait_s:
-            raise CommandFailed(
+            raise TimedOut(
                 f"broker {broker} still votes in the store after {wait_s:g} s, so keep it running "
-                f"until `quorate cluster health` shows the store without it: {why}",
-                ExitCode.TIMED_OUT,
+                f"until `quorate cluster health` shows the store without it: {why}"
             )
         if why != told and waited_s > QUIET_S:
             told = why

@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from metadata.cluster.decisions import Pipeline, alter_credentials
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import LEVEL_MAX
@@ -74,5 +74,5 @@ def _parsed(text: str) -> tuple[str, dict[str, str]]:
     return found[1], options
 
 
-def _unusable(user: str, reason: str) -> CommandFailed:
-    return CommandFailed(f"--add-scram{user and f', user {user!r}'}: {reason}", ExitCode.USAGE)
+def _unusable(user: str, reason: str) -> Failed:
+    return Invalid(f"--add-scram{user and f', user {user!r}'}: {reason}")

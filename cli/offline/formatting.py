@@ -6,7 +6,7 @@ import secrets
 from pathlib import Path
 from typing import Any
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid, PreconditionFailed
 from metadata.cluster.codec import check_record
 from metadata.cluster.errors import RecordError
 from metadata.cluster.records import ClusterCreated, FirstUser, VotersSet
@@ -25,28 +25,26 @@ from raftlog.errors import DiskFailed, Misconfigured
 
 
 def parse_voters(text: str) -> tuple[Voter, ...]:
-    """`node@host:port:directory,...` as in controller.quorum.voters; CommandFailed (USAGE)."""
+    """`node@host:port:directory,...` as in controller.quorum.voters; Invalid."""
     from metadata.settings.addresses import parse_voters as parse
 
     try:
         parsed = parse(text)
     except ValueError as error:
-        raise CommandFailed(f"voters: {error}", ExitCode.USAGE) from error
+        raise Invalid(f"voters: {error}") from error
     voters: list[Voter] = []
     for voter in parsed:
         if voter.directory is None:
-            raise CommandFailed(
+            raise Invalid(
                 f"voter {voter.node} has no directory id: write "
                 f"{voter.node}@{voter.host}:{voter.port}:DIRECTORY "
-                "(`quorate storage random-id` generates one)",
-                ExitCode.USAGE,
+                "(`quorate storage random-id` generates one)"
             )
         same = [other.node_id for other in voters if other.directory_id == voter.directory]
         if same:
-            raise CommandFailed(
+            raise Invalid(
                 f"voters {same[0]} and {voter.node} have the same directory id: generate one for "
-                "each (`quorate storage random-id`)",
-                ExitCode.USAGE,
+                "each (`quorate storage random-id`)"
             )
         voters.append(Voter(voter.node, voter.directory, voter.host, voter.port))
     return tuple(voters)
@@ -62,7 +60,7 @@ def format_directory(
 ) -> None:
     """Create `data` if needed, and format it with the properties `wanted`.
 
-    A formatted directory is refused (CommandFailed, PRECONDITION), unless `ignore_formatted` is set
+    A formatted directory is refused (Failed, PRECONDITION), unless `ignore_formatted` is set
     and it has the same properties. `any_id`: the directory id was generated just now, so that an
     existing one is accepted. `users`: the first ones of a new cluster.
     """
@@ -80,23 +78,21 @@ def format_directory(
             return
         found = read_properties(fs)
     except ValueError as error:
-        raise CommandFailed(f"cannot format {data}: {error}", ExitCode.USAGE) from error
+        raise Invalid(f"cannot format {data}: {error}") from error
     except (Misconfigured, DiskFailed, OSError) as error:
-        raise CommandFailed(f"cannot format {data}: {error}", ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(f"cannot format {data}: {error}") from error
     found = found._replace(formatting=b"", upgraded=0)  # These two are not given by the user.
     if any_id and not any(voter.directory_id == found.directory_id for voter in found.voters):
         wanted = wanted._replace(directory_id=found.directory_id)
     if found == wanted and not ignore_formatted:
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"{data} is already formatted with the same properties: its broker can be started "
-            "(with --ignore-formatted this is not an error)",
-            ExitCode.PRECONDITION,
+            "(with --ignore-formatted this is not an error)"
         )
     if found != wanted:
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"{data} is already formatted, with a different {_difference(found, wanted)}; use "
-            "another directory, or remove this one and its data",
-            ExitCode.PRECONDITION,
+            "another directory, or remove this one and its data"
         )
 
 
@@ -110,11 +106,11 @@ def _check_for_metadata(wanted: Properties) -> None:
 
 
 def describe_directory(data: Path) -> dict[str, Any]:
-    """The directory's properties; CommandFailed (PRECONDITION) when it is not formatted."""
+    """The directory's properties; PreconditionFailed when it is not formatted."""
     try:
         found = read_properties(OsFileSystem(data))
     except (Misconfigured, OSError) as error:
-        raise CommandFailed(f"{data}: {error}", ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(f"{data}: {error}") from error
     return {
         "data": str(data),
         "format_version": found.format_version,

@@ -9,7 +9,7 @@ from pathlib import Path
 from random import SystemRandom
 from typing import NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid, PreconditionFailed
 from cli.offline import recovery_text as text
 from cli.offline.recovery_bucket import object_reader
 from cli.terminal.output import emit_json
@@ -40,7 +40,7 @@ class GroupSelection:
         return bool(self.metadata or self.partitions or self.topics)
 
     def pick(self, copies: Sequence[Copy]) -> list[Copy]:
-        """The selected copies, by group; CommandFailed (USAGE) for a name without a copy here."""
+        """The selected copies, by group; Invalid for a name without a copy here."""
         picked: dict[int, Copy] = {}
         if self.metadata:
             found = [copy for copy in copies if _goes_with_the_metadata(copy)]
@@ -51,11 +51,10 @@ class GroupSelection:
             self._add(picked, f"--partition {name}", found, f"the partitions here are: {here}")
             if len(found) > 1:
                 groups = ", ".join(str(copy.group) for copy in found)
-                raise CommandFailed(
+                raise Invalid(
                     f"--partition {name}: groups {groups} have that name, of a topic that was "
                     "deleted and made again; this copy has not heard which of them is gone. "
-                    "Recover the metadata first, and start the broker once",
-                    ExitCode.USAGE,
+                    "Recover the metadata first, and start the broker once"
                 )
         for topic in self.topics:
             found = [copy for copy in copies if copy.topic == topic]
@@ -66,7 +65,7 @@ class GroupSelection:
     @staticmethod
     def _add(picked: dict[int, Copy], option: str, found: list[Copy], here: str) -> None:
         if not found:
-            raise CommandFailed(f"{option}: not in this directory; {here}", ExitCode.USAGE)
+            raise Invalid(f"{option}: not in this directory; {here}")
         picked.update({copy.group: copy for copy in found})
 
 
@@ -177,29 +176,27 @@ def refuse_comparison(
     accept_worse: bool,
     noun: str = "broker",
 ) -> None:
-    """CommandFailed (PRECONDITION) when forcing would lose data unnecessarily."""
+    """Raises PreconditionFailed when forcing would lose data unnecessarily."""
     for each in compared:
         if each.majority and others:
             nodes = ", ".join(str(replica.node) for replica in each.present)
-            raise CommandFailed(
+            raise PreconditionFailed(
                 f"{each.copy.name}: nothing is lost: {noun}s {nodes} hold a majority of its "
-                "copies. Start them, and force nothing",
-                ExitCode.PRECONDITION,
+                "copies. Start them, and force nothing"
             )
         if each.worse and not accept_worse:
             term, index = each.best_rank
-            raise CommandFailed(
+            raise PreconditionFailed(
                 f"{each.copy.name}: {noun} {each.best[0]} has a better copy: it ends at term "
                 f"{term}, index {index}, this one at term {each.copy.last.term}, index "
                 f"{each.copy.last.index}. Force that one, or add --accept-worse-copy and lose "
-                "what only it has",
-                ExitCode.PRECONDITION,
+                "what only it has"
             )
 
 
 def read_report(path: Path) -> Report:
-    """The report in a file; CommandFailed (USAGE) if it is none."""
+    """The report in a file; Invalid if it is none."""
     try:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))
     except Misconfigured as error:
-        raise CommandFailed(f"cannot take {path} as a report: {error}", ExitCode.USAGE) from error
+        raise Invalid(f"cannot take {path} as a report: {error}") from error

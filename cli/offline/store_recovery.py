@@ -8,7 +8,7 @@ from pathlib import Path
 from random import SystemRandom
 from typing import NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import PreconditionFailed
 from cli.offline.recovery import read_report, refuse_comparison
 from cli.offline.recovery_text import compared_row
 from cli.terminal.output import echo, emit_json, emit_record
@@ -81,7 +81,7 @@ def _check_data(
         problem = "this directory has no data of a store: use another survivor's"
         problem += ". If there is none, --empty creates a new store" if in_broker else ""
     if problem:
-        raise CommandFailed(problem, ExitCode.PRECONDITION)
+        raise PreconditionFailed(problem)
 
 
 def _plan(

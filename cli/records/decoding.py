@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.records.rendering import HeaderReader
 from cli.schemas.client import RegistryClient
 from cli.schemas.connecting import registry_of
 from cli.schemas.serdes import HEADERS, Decoder, UnknownSchema, frame_of
-from cli.shared_options import Target
+from cli.target import Target
 from cli.terminal.output import note
 from partitions.registry.formats import InvalidData
 
@@ -56,6 +56,6 @@ class Decoding:
         return found.value, {**named, "type": found.type, "name": found.name}
 
     def finish(self) -> None:
-        """CommandFailed if something could not be decoded."""
+        """Fails if something could not be decoded."""
         if self._failed:
-            raise CommandFailed(f"{self._failed} keys or values could not be decoded")
+            raise Failed(f"{self._failed} keys or values could not be decoded")

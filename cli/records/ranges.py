@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from cli.kafka import clients
 from cli.kafka.connecting import run
 from cli.kafka.topic_partitions import Place, positions
-from cli.shared_options import Target
+from cli.target import Target
 from cli.terminal.output import note
 from cli.terminal.progress import waiting
 from partitions import client as own

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from operator import methodcaller
 from typing import TYPE_CHECKING, Any
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from cli.terminal.output import for_terminal
 from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
@@ -18,7 +18,7 @@ from metadata.input.units import ESCAPE, unescape
 if TYPE_CHECKING:
     from confluent_kafka import Message
 
-    from cli.shared_options import Target
+    from cli.target import Target
 
 Printer = Callable[["Message"], bytes]
 Encoder = Callable[[bytes], bytes]
@@ -45,14 +45,14 @@ Python notices that in this call, but not in a direct one that it has optimized.
 
 
 def headers_of(message: Message) -> Any:
-    """CommandFailed if a name is not UTF-8, which Kafka stores and confluent-kafka cannot read.
+    """Fails if a name is not UTF-8, which Kafka stores and confluent-kafka cannot read.
 
     Do not ask such a message again: it then returns a list that crashes Python.
     """
     try:
         return _ask_headers(message) or ()
     except (UnicodeDecodeError, SystemError):
-        raise CommandFailed(
+        raise Failed(
             f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "
             f"partition {message.partition()}"
         ) from None
@@ -68,7 +68,7 @@ def exact_headers(target: Target) -> HeaderReader:
         if message is not failed:
             try:
                 return headers_of(message)
-            except CommandFailed:
+            except Failed:
                 failed = message
         from cli.kafka.fetching import StoredHeaders
 
@@ -89,7 +89,7 @@ def formatter(
 ) -> Printer:
     """Compile a --format template (kcat's letters) into a function of a record.
 
-    `terminal`: escape what it would obey. CommandFailed for unknown letters.
+    `terminal`: escape what it would obey. Fails for unknown letters.
     """
     fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
     if decode is not None:
@@ -106,10 +106,7 @@ def formatter(
         token = match.group()
         part = unescape(token) if token.startswith("\\") else fields.get(token)
         if part is None:
-            raise CommandFailed(
-                f"--format: {match.group()} is not known; {_KNOWN} and %% for a % are",
-                ExitCode.USAGE,
-            )
+            raise Invalid(f"--format: {match.group()} is not known; {_KNOWN} and %% for a % are")
         parts.append(part)
         position = match.end()
     parts.append(template[position:].encode(errors="surrogateescape"))

@@ -14,8 +14,8 @@ import msgspec
 from msgspec import Struct
 
 from cli import admin_port
-from cli.exits import CommandFailed, ExitCode
-from cli.input.registries import PREFIX, SOURCE, USER_INFO
+from cli.client_settings.registries import PREFIX, SOURCE, USER_INFO
+from cli.errors import Denied, Failed, LoginFailed, NotFound, TimedOut, Unreachable
 from cli.schemas.connecting import NAME_IT, Registry, Server, authorization_of
 from partitions.client import ClientError
 from partitions.client.dialing import dial, left_s, reason_of
@@ -52,12 +52,27 @@ class Entry(Struct, rename="camel"):
         return self.schema_type or "AVRO"
 
 
-class Refused(CommandFailed):
+class Refused(Failed):
     """The registry has responded with an error."""
 
     def __init__(self, message: str, status: int, code: int) -> None:
         super().__init__(message)
         self.status, self.code = status, code
+
+
+class _Unauthorized(Refused, LoginFailed):
+    """The status is 401."""
+
+
+class _Forbidden(Refused, Denied):
+    """The status is 403."""
+
+
+class _Missing(Refused, NotFound):
+    """The status is 404."""
+
+
+_REFUSALS: Final[dict[int, type[Refused]]] = {401: _Unauthorized, 403: _Forbidden, 404: _Missing}
 
 
 class _Error(Struct):
@@ -85,7 +100,7 @@ def path_of(*parts: object, **query: str | int | bool | None) -> str:
 
 
 class RegistryClient:
-    """Its methods block for at most the time limit of each request, and raise CommandFailed."""
+    """Its methods block for at most the time limit of each request, and raise Failed."""
 
     def __init__(self, registry: Registry) -> None:
         self.registry = registry
@@ -205,7 +220,7 @@ class RegistryClient:
                 f"{self._servers[0]} {what} ({message.rstrip('.')}): use a profile or client file "
                 f"with your Kafka user, or with {USER_INFO}"
             )
-        raise Refused(message, response.status, error.error_code)
+        raise _REFUSALS.get(response.status, Refused)(message, response.status, error.error_code)
 
     def _take_kafka_login(self) -> bool:
         """Whether there is a login that has not been tried, such as a newer token."""
@@ -214,9 +229,9 @@ class RegistryClient:
         try:
             tried, found = self._authorization, authorization_of(self.registry.kafka_login())
         except (ClientError, OSError) as error:
-            raise CommandFailed(f"cannot log in to the schema registry: {error}") from error
+            raise LoginFailed(f"cannot log in to the schema registry: {error}") from error
         if found and not (self.registry.inherits or all(s.is_private for s in self._servers)):
-            raise CommandFailed(
+            raise LoginFailed(
                 f"{self._servers[0]} needs a login, and without TLS your Kafka password is not "
                 f"sent to it: use https, or set {SOURCE}=SASL_INHERIT"
             )
@@ -228,7 +243,7 @@ class RegistryClient:
         headers = {"Accept": f"{MEDIA_TYPE}, application/json"}
         headers |= {"Content-Type": MEDIA_TYPE} if body is not None else {}
         headers |= {"Authorization": self._authorization} if self._authorization else {}
-        failures, code = [], ExitCode.UNREACHABLE
+        failures, is_late = [], False
         for _ in range(len(self._servers)):
             server, is_sent = self._servers[0], False
             deadline = time.monotonic() + self.registry.timeout_s
@@ -238,13 +253,12 @@ class RegistryClient:
                     request = admin_port.Request(method, server.path + path, headers, body)
                     return admin_port.ask(connection, str(server.address), request, deadline)
             except OSError as error:
-                is_late = is_sent and isinstance(error, TimeoutError)
-                code = ExitCode.TIMED_OUT if is_late else code
+                is_late |= is_sent and isinstance(error, TimeoutError)
                 failures.append(f"{server}: {self._reason(error, server, is_sent)}")
             if is_sent and method != "GET":
                 break
             self._servers.append(self._servers.pop(0))
-        raise CommandFailed(self._unreachable(failures), code)
+        raise (TimedOut if is_late else Unreachable)(self._unreachable(failures))
 
     def _connect(self, server: Server, deadline: float) -> socket.socket:
         plain = dial(server.address, left_s(deadline))

@@ -11,10 +11,10 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
-from cli.exits import CommandFailed, ExitCode
-from cli.input import dev_registry, registries
-from cli.input.registries import PREFIX, SOURCE, TOKEN, USER_INFO
-from cli.shared_options import Target
+from cli.client_settings import dev_registry, registries
+from cli.client_settings.registries import PREFIX, SOURCE, TOKEN, USER_INFO
+from cli.errors import Failed, Invalid
+from cli.target import Target
 from partitions.client.security import Login
 from partitions.client.security.logins import Bearer, Password
 from raftlog.addresses import Address
@@ -70,7 +70,7 @@ class Registry:
 
 
 def registry_of(target: Target) -> Registry:
-    """Nothing is connected yet. CommandFailed (USAGE) if none is named, or a setting is wrong."""
+    """Nothing is connected yet. Raises Invalid if none is named, or a setting is wrong."""
     servers, origin = _agreed(target.registry)
     own, kafka = dict(target.registry.settings), dict(target.client_settings)
     source = own.get(SOURCE, "").upper()
@@ -78,7 +78,7 @@ def registry_of(target: Target) -> Registry:
         raise _usage(f"client setting {SOURCE}: it is USER_INFO, URL or SASL_INHERIT")
 
     def kafka_login() -> Login | None:
-        from cli.input.security import parse
+        from cli.client_settings.security import parse
 
         is_sasl = kafka.get("security.protocol", "").lower().startswith("sasl")
         plain = kafka | {"security.protocol": "sasl_plaintext"}
@@ -119,7 +119,7 @@ def _authorization(own: Mapping[str, str], servers: tuple[Server, ...]) -> str |
 
 def _tls(own: Mapping[str, str], kafka: Mapping[str, str], timeout_s: float) -> ssl.SSLContext:
     """Without settings of its own, the cluster's authority is trusted beside the system's."""
-    from cli.input.security import parse
+    from cli.client_settings.security import parse
 
     given = {
         name.removeprefix(PREFIX): value
@@ -129,7 +129,7 @@ def _tls(own: Mapping[str, str], kafka: Mapping[str, str], timeout_s: float) -> 
     settings = given or {name: kafka[name] for name in _INHERITED if name in kafka}
     try:
         context = parse(settings | {"security.protocol": "ssl"}, timeout_s).tls
-    except CommandFailed as error:
+    except Failed as error:
         raise _usage(
             error.message.replace(" ssl.", f" {PREFIX}ssl." if given else " ssl.")
         ) from None
@@ -182,5 +182,5 @@ def _server(url: str, origin: str) -> Server:
     return Server(Address(parts.hostname, port or default), is_tls, path, user_info)
 
 
-def _usage(message: str) -> CommandFailed:
-    return CommandFailed(message, ExitCode.USAGE)
+def _usage(message: str) -> Failed:
+    return Invalid(message)

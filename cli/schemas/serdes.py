@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import Final, NamedTuple
 from uuid import UUID
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.schemas.client import NO_SUBJECT, Entry, Refused, RegistryClient
 from partitions.registry import formats
 from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, Schema
@@ -61,7 +61,7 @@ def frame_of(data: bytes, header: bytes | None = None) -> Frame | None:
 
 
 def parsed(client: RegistryClient, entry: Entry) -> Schema:
-    """With all that it refers to. Raises InvalidSchema and CommandFailed."""
+    """With all that it refers to. Raises InvalidSchema and Failed."""
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
@@ -79,7 +79,7 @@ def parsed(client: RegistryClient, entry: Entry) -> Schema:
     try:
         return formats.parse(entry.type, entry.schema, texts, stored=True)
     except MissingLibrary as error:
-        raise CommandFailed(str(error), ExitCode.PRECONDITION) from None
+        raise PreconditionFailed(str(error)) from None
 
 
 class Decoder:
@@ -90,10 +90,10 @@ class Decoder:
         self._lock = threading.Lock()
         self._schemas: dict[int | UUID, Schema | InvalidData] = {}
         self._unknown_keys: dict[str, int] = {}
-        self._failure: tuple[float, CommandFailed] | None = None
+        self._failure: tuple[float, Failed] | None = None
 
     def decode(self, topic: str, field: str, frame: Frame) -> Decoded:
-        """Raises InvalidData about this key or value, and CommandFailed about the registry."""
+        """Raises InvalidData about this key or value, and Failed about the registry."""
         with self._lock:
             schema = self._schemas.get(frame.schema) or self._fetch(topic, field, frame.schema)
         if isinstance(schema, InvalidData):
@@ -117,11 +117,10 @@ class Decoder:
             found = unknown if entry is None else parsed(self._client, entry)
         except InvalidSchema as error:
             found = InvalidData(f"Schema {wanted} cannot be used. {error}")
-        except Refused:
+        except (Refused, PreconditionFailed):
             raise
-        except CommandFailed as error:
-            if error.exit_code != ExitCode.PRECONDITION:
-                self._failure = time.monotonic() + PAUSE_S, error
+        except Failed as error:
+            self._failure = time.monotonic() + PAUSE_S, error
             raise
         if field == "key":
             self._unknown_keys[topic] = misses + 1 if found is unknown else 0
@@ -157,7 +156,7 @@ def encoder(
     try:
         schema = parsed(client, entry)
     except InvalidSchema as error:
-        raise CommandFailed(f"schema {entry.id} cannot be used. {error}") from None
+        raise Failed(f"schema {entry.id} cannot be used. {error}") from None
     name = _message(schema, message, f"--{field}-message")
     prefix = b"\0" + ((entry.id or 0) & 0xFFFFFFFF).to_bytes(4)
 
@@ -185,7 +184,7 @@ def _chosen(client: RegistryClient, own_subject: str, choice: str) -> Entry:
     except Refused as error:
         if error.code != NO_SUBJECT:
             raise
-        raise CommandFailed(
+        raise Failed(
             f"no such subject: {subject}. A schema is chosen as latest, SUBJECT, SUBJECT:VERSION "
             "or id:NUMBER; `quorate schema register` adds one"
         ) from None
@@ -199,5 +198,5 @@ def _message(schema: Schema, wanted: str | None, option: str) -> str | None:
     found = found or [name for name in names if name.endswith(f".{wanted}")]
     if len(found) != 1:
         choices = f"give one of {', '.join(names[:30])}" if names else "only Protobuf has messages"
-        raise CommandFailed(f"{option} {wanted}: {choices}", ExitCode.USAGE)
+        raise Invalid(f"{option} {wanted}: {choices}")
     return found[0]

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import Final
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.connecting import doing
 from metadata.cluster.access_rules import (
     AclFilter,
@@ -29,7 +29,7 @@ _NOT_LISTED: Final[dict[int, str]] = {
 }
 
 
-class NotListed(CommandFailed):
+class NotListed(Failed):
     """The cluster has no rules, or the client may not see them."""
 
     def __init__(self, code: int) -> None:

@@ -14,7 +14,7 @@ from cli.kafka.connecting import doing
 from cli.security.access_rules import AUTHORIZER, described, listed
 from cli.security.facts import AccessRule, Broker, Facts
 from cli.security.users import credentials
-from cli.shared_options import Address, step_s
+from cli.target import step_s
 from cli.terminal.output import note
 from metadata.cluster.access_rules import AclFilter
 from metadata.cluster.records import Acl
@@ -25,7 +25,7 @@ from metadata.settings.security import LISTENER_PREFIX
 from partitions import wire
 from partitions.client import Client, Node, configs
 from partitions.client.dialing import dial, reason_of
-from raftlog.addresses import join
+from raftlog.addresses import Address, join
 from raftlog.engine.network.certificates import Certificate, parse_certificate
 
 CONNECT_S: Final = 3.0
@@ -44,7 +44,7 @@ class _Port(NamedTuple):
 
 
 async def collect(client: Client) -> Facts:
-    """Everything that the rules look at. Raises CommandFailed if a broker does not answer."""
+    """Everything that the rules look at. Raises Failed if a broker does not answer."""
     settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
     certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from metadata.input.units import bytes_per_second, is_bare
 
 if TYPE_CHECKING:
@@ -50,9 +50,8 @@ def parse(name: str, text: str) -> float:
     if unit is None:
         from metadata.settings.table import suggestion
 
-        raise CommandFailed(
-            f"there is no quota {name!r}.{suggestion(name, UNITS)} See `quorate quota --help`",
-            ExitCode.USAGE,
+        raise Invalid(
+            f"there is no quota {name!r}.{suggestion(name, UNITS)} See `quorate quota --help`"
         )
     reason = ""
     try:
@@ -64,7 +63,7 @@ def parse(name: str, text: str) -> float:
     except ValueError as error:
         reason = f": {error}"
     example = {"B/s": "", "%": " such as 50%", "/s": " such as 5/s"}[unit]
-    raise CommandFailed(f"{name} = {text[:80]!r} is not a limit{example}{reason}", ExitCode.USAGE)
+    raise Invalid(f"{name} = {text[:80]!r} is not a limit{example}{reason}")
 
 
 def shown(name: str, value: float) -> str:

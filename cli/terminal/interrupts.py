@@ -15,20 +15,13 @@ import threading
 from types import FrameType
 from typing import Any
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Terminated
 
 _SECOND: dict[int, Any] = {
     signal.SIGINT: signal.default_int_handler,
     signal.SIGTERM: signal.SIG_DFL,
 }
 """The original handlers, which a second signal runs."""
-
-
-class Terminated(CommandFailed):
-    """Raised after a SIGTERM."""
-
-    def __init__(self) -> None:
-        super().__init__("ended by SIGTERM", ExitCode.TERMINATED)
 
 
 class Interrupts:

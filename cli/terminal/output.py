@@ -13,11 +13,9 @@ import io
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TextIO
 
-import click
-
-from cli.exits import CommandFailed
+from cli.errors import Failed, SettingsRefused
 from metadata.input.text import LAYOUT, printable, printable_json
 
 _WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
@@ -27,20 +25,39 @@ Row = Mapping[str, Any]
 
 def echo(*lines: str) -> None:
     """Print each argument as one line on stdout; without any, an empty line."""
-    click.echo("\n".join(map(printable, lines)))
+    _write_line(sys.stdout, "\n".join(map(printable, lines)))
 
 
 def note(*lines: str) -> None:
     """Print each argument as one line on stderr, for the user."""
-    click.echo("\n".join(map(printable, lines)), err=True)
+    _write_line(sys.stderr, "\n".join(map(printable, lines)))
+
+
+def show_failure(failure: Failed) -> None:
+    """Print a failure on stderr."""
+    text = f"quorate: {failure.message}"
+    note(*(text.split("\n") if isinstance(failure, SettingsRefused) else [text]))
+
+
+def note_json(document: object) -> None:
+    """Print one JSON document on one line of stderr."""
+    _write_json(sys.stderr, document)
+
+
+def _write_line(stream: TextIO | None, text: str) -> None:
+    """The stream is None if the process was started without it."""
+    if stream is not None:
+        stream.write(text + "\n")
+        stream.flush()
 
 
 def emit_bytes(data: bytes) -> None:
     """Write to stdout byte for byte; to a terminal, as whole lines that it does not obey."""
     if sys.stdout.isatty():
-        click.echo(printable(data, LAYOUT).removesuffix("\n"))
+        _write_line(sys.stdout, printable(data, LAYOUT).removesuffix("\n"))
     else:
-        click.echo(data, nl=False)
+        sys.stdout.buffer.write(data)
+        sys.stdout.buffer.flush()
 
 
 def for_terminal(text: str) -> bytes:
@@ -72,17 +89,21 @@ def is_of_output(error: OSError) -> bool:
     return error.filename is None and error.errno in _WRITE_ERRORS
 
 
-def output_failed(error: OSError) -> CommandFailed:
+def output_failed(error: OSError) -> Failed:
     """The failure for results that could not be written (the disk full, say)."""
-    return CommandFailed(f"cannot write the output: {error.strerror or error}")
+    return Failed(f"cannot write the output: {error.strerror or error}")
 
 
 def emit_json(document: object) -> None:
     """Print one JSON document on one line per top-level call."""
+    _write_json(sys.stdout, document)
+
+
+def _write_json(stream: TextIO | None, document: object) -> None:
     import json
 
-    is_utf8 = (sys.stdout.encoding or "utf-8").lower() == "utf-8"
-    click.echo(printable_json(json.dumps(document, ensure_ascii=not is_utf8)))
+    is_utf8 = stream is None or (stream.encoding or "utf-8").lower() == "utf-8"
+    _write_line(stream, printable_json(json.dumps(document, ensure_ascii=not is_utf8)))
 
 
 def emit_rows(output: str, rows: Sequence[Row], columns: Mapping[str, str]) -> None:

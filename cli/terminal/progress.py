@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
-from cli.shared_options import Address
 from cli.terminal.output import note
+from raftlog.addresses import Address
 
 if TYPE_CHECKING:
     from concurrent.futures import Future

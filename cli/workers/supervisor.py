@@ -11,7 +11,8 @@ from subprocess import Popen
 import structlog
 import trio
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, PreconditionFailed
+from cli.exits import ExitCode
 from cli.supervision import processes
 from cli.supervision.kept_process import FINAL, KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
@@ -51,7 +52,7 @@ class WorkerSupervisor:
         self._ready = False
 
     async def run(self) -> None:
-        """Run until SIGTERM or SIGINT. CommandFailed when no worker is left."""
+        """Run until SIGTERM or SIGINT. Fails when no worker is left."""
         reactor, page = TrioReactor(), None
         if self._admin is not None:
             page = await unless_stopped(partial(self._page, self._admin, Complaints(reactor)))
@@ -73,17 +74,19 @@ class WorkerSupervisor:
                 outer.cancel_scope.cancel()
         if all(worker.given_up for worker in self._workers):
             reasons = "; ".join(f"broker {each.node}: {each.given_up}" for each in self._workers)
-            raise CommandFailed(f"no worker is left: {reasons}", self._code())
+            raise self._failure_type()(f"no worker is left: {reasons}")
         log.info("workers stopped", workers=len(self._workers))
 
     async def _page(self, admin: Endpoint, lines: Complaints) -> AdminPort:
         sock = await listen(admin.host, admin.port, "admin.listener", self._notifier.status)
         return AdminPort(sock, MachineEndpoints(self._workers).answer, lines)
 
-    def _code(self) -> ExitCode:
+    def _failure_type(self) -> type[Failed]:
         """One that keeps systemd from restarting all, if that would not help any of them."""
         codes = {worker.last_status for worker in self._workers}
-        return ExitCode(max(codes)) if codes <= set(FINAL) else ExitCode.FAILED
+        if not codes <= set(FINAL):
+            return Failed
+        return PreconditionFailed if ExitCode.PRECONDITION in codes else Invalid
 
     async def _stop_at_signal(self, signals: AsyncIterator[int]) -> None:
         await anext(signals)

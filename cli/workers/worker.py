@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import PreconditionFailed
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess
 from cli.workers.notifications import Watchdog
@@ -42,7 +42,7 @@ class Worker:
 
 
 def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Worker, ...]:
-    """The workers of these settings. CommandFailed if a directory is not formatted, or in
+    """The workers of these settings. Fails if a directory is not formatted, or in
     use."""
     workers = tuple(
         [
@@ -52,18 +52,17 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Work
     )
     missing = [each for each in workers if not (Path(each.directory) / FILE_NAME).exists()]
     if missing:
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"{missing[0].directory}, the directory of broker {missing[0].node}, is not formatted "
             f"({len(missing)} of {len(workers)} are not): `quorate storage format` with the same "
-            "settings prepares all of them; with --ignore-formatted it keeps the others",
-            ExitCode.PRECONDITION,
+            "settings prepares all of them; with --ignore-formatted it keeps the others"
         )
     for each in workers:
         try:
             with DirectoryLock(each.directory):
                 pass
         except (Misconfigured, OSError) as error:
-            raise CommandFailed(f"broker {each.node}: {error}", ExitCode.PRECONDITION) from error
+            raise PreconditionFailed(f"broker {each.node}: {error}") from error
     return workers
 
 

@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from cli.commands.consume import watched
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.records.ranges import watermarks
 from cli.shared_options import Address, Target
 from cli.terminal.interrupts import Interrupts
@@ -63,7 +63,7 @@ def test_a_partition_between_two_leaders_is_asked_again(code: int) -> None:
     ("code", "timeout_s"), [(KafkaError._UNKNOWN_PARTITION, 0.0), (KafkaError._TRANSPORT, 30.0)]
 )
 def test_other_errors_and_the_end_of_the_time_are_failures(code: int, timeout_s: float) -> None:
-    with pytest.raises(CommandFailed, match="asking for the end of t partition 0"):
+    with pytest.raises(Failed, match="asking for the end of t partition 0"):
         ask(Asked(code, 1 << 30), timeout_s)
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.group_reader import GroupReader
 from cli.shared_options import Address, Target
 from tests.cli.conftest import Runner
@@ -128,7 +128,7 @@ def test_a_commit_that_fails_at_the_end_is_a_failure(capsys: pytest.CaptureFixtu
     reader, source = reading(member)
     next(source)
     next(source)
-    with pytest.raises(CommandFailed, match="were printed; committing them"):
+    with pytest.raises(Failed, match="were printed; committing them"):
         reader.commit_printed(member, TARGET)  # type: ignore[arg-type]
     member.revoke(member, [TopicPartition("t", 0)])
     assert "read some records again" in capsys.readouterr().err

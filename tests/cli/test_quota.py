@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode, exit_code
 from cli.security.quotas import parse, shown
 from tests.cli.conftest import Runner
 
@@ -40,9 +41,9 @@ def test_units(name: str, text: str, value: float) -> None:
     ],
 )
 def test_what_is_no_limit(name: str, text: str) -> None:
-    with pytest.raises(CommandFailed) as refused:
+    with pytest.raises(Failed) as refused:
         parse(name, text)
-    assert refused.value.exit_code == ExitCode.USAGE
+    assert exit_code(refused.value) == ExitCode.USAGE
 
 
 @pytest.mark.parametrize(

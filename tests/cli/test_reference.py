@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.commands.broker import COMMAND_LINE_VARIABLES
 from cli.reference import reference
+from cli.variables import COMMAND_LINE_VARIABLES
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/reference/cli.md"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from cli.commands.broker import COMMAND_LINE_VARIABLES
+from cli.variables import COMMAND_LINE_VARIABLES
 from metadata.settings import load_settings
 from metadata.settings.loading import InvalidSettings
 

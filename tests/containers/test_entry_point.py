@@ -10,7 +10,7 @@ from cli.container import decisions, volume
 from cli.container.decisions import Refusal, Seat, Wait
 from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import Waiting
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.main import main
 from metadata.settings import load_settings
 from metadata.settings.logins import plain_passwords
@@ -140,13 +140,13 @@ def test_the_users_of_a_jaas_file(tmp_path):
     ],
 )
 def test_a_variable_that_cannot_be_honoured_stops_the_start(variable, text):
-    with pytest.raises(CommandFailed, match=variable):
+    with pytest.raises(Failed, match=variable):
         read_container(None, {variable: text})
 
 
 def test_several_voters_do_not_found_themselves():
     variables = {"QUORATE_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1", "QUORATE_PEER_SECRET": "word"}
-    with pytest.raises(CommandFailed, match="single broker"):
+    with pytest.raises(Failed, match="single broker"):
         Waiting(read_container(None, variables | {"QUORATE_FOUND_IF_EMPTY": "true"}))
 
 
@@ -157,7 +157,7 @@ def test_a_volume_with_other_data_is_not_empty(tmp_path):
     with pytest.raises(Misconfigured, match=r"no meta\.properties"):
         volume.formatted(container)
     (tmp_path / "bootstrap.checkpoint").touch()
-    with pytest.raises(CommandFailed, match="Apache Kafka"):
+    with pytest.raises(Failed, match="Apache Kafka"):
         volume.formatted(container)
 
 

@@ -24,7 +24,8 @@ from confluent_kafka.admin import (
 from kafka.admin import AlterConfigOp, KafkaAdminClient
 from kafka.admin import ConfigResource as PythonResource
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode, exit_code
 from cli.kafka.configs import BROKER, TOPIC, Change, Owner, alter, describe
 from cli.kafka.connecting import run
 from cli.shared_options import Address, Target
@@ -386,6 +387,6 @@ def test_without_a_quorum_nothing_is_changed_and_that_is_said(cluster: Cluster) 
     cluster.kill(1)
     cluster.kill(2)
     target = Target((cluster.brokers[3].kafka,), 3.0)
-    with pytest.raises(CommandFailed) as caught:
+    with pytest.raises(Failed) as caught:
         run(target, alter, topic, [Change("set", "retention.ms", "5")])
-    assert caught.value.exit_code == ExitCode.TIMED_OUT
+    assert exit_code(caught.value) == ExitCode.TIMED_OUT

@@ -18,7 +18,8 @@ from structlog.testing import capture_logs
 
 import metadata
 from cli.kafka import connecting as commands
-from cli.shared_options import Address, step_s, target_options
+from cli.shared_options import Address, target_options
+from cli.target import step_s
 from metadata.host import client_connections
 from metadata.store.errors import Unavailable
 from partitions.client import Client, dialing

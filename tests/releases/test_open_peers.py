@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.commands.broker import load
-from cli.exits import CommandFailed
+from cli.broker_settings import load
+from cli.errors import Failed
 from partitions.recover.open_peers import may_stay_open
 from tests.live.conftest import command
 from tests.releases import unpack
@@ -30,7 +30,7 @@ def exposed(data: Path) -> Broker:
 
 
 def check_refused(broker: Broker) -> None:
-    with pytest.raises(CommandFailed, match="could join as a broker"):
+    with pytest.raises(Failed, match="could join as a broker"):
         load(None, tuple((name, str(value)) for name, value in broker.settings.items()))
 
 

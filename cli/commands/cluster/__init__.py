@@ -13,8 +13,9 @@ import click
 
 from cli.commands.cluster.balance import balance
 from cli.commands.cluster.recover import recover
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.completion import complete_brokers
+from cli.errors import Failed, Invalid
+from cli.exits import ExitCode, exit_code
+from cli.input.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 
@@ -78,10 +79,10 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
         word, reasons, store = verdict(summary), summary["reasons"], summary["store"]
         notes = {key: summary[key] for key in notes}
         code = {OK: ExitCode.OK, DEGRADED: ExitCode.FAILED}.get(word, ExitCode.UNAVAILABLE)
-    except CommandFailed as failure:
-        if failure.exit_code == ExitCode.USAGE:
-            raise
-        code, reasons = ExitCode(failure.exit_code), [failure.message]
+    except Invalid:
+        raise
+    except Failed as failure:
+        code, reasons = exit_code(failure), [failure.message]
     if output == "json":
         emit_json({"verdict": word, "reasons": reasons, "store": store, **notes})
     else:
@@ -178,7 +179,7 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
 
 
 def _summary(target: Target) -> dict[str, Any]:
-    """What all brokers say. CommandFailed if none responds."""
+    """What all brokers say. Fails if none responds."""
     from cli.kafka.connecting import complete, connected
     from cli.kafka.health import summarize
     from cli.kafka.survey import require_view, survey

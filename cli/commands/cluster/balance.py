@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from cli.commands.reassign import until_moved
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import TimedOut
 from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
@@ -56,10 +56,9 @@ def balance(
     if output == "json":
         emit_json(document if dry_run else {**document, "partitions_changed": moved})
     if not dry_run and moved < len(plan.changes):
-        raise CommandFailed(
+        raise TimedOut(
             f"{len(plan.changes) - moved} of {len(plan.changes)} partitions have not moved after "
-            f"{wait_s:g} s",
-            ExitCode.TIMED_OUT,
+            f"{wait_s:g} s"
         )
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import output_option
 
@@ -145,32 +145,30 @@ def recover(
 
 def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path | None) -> None:
     if leader is not None and (choice.named or reports or choice.accept_worse):
-        raise CommandFailed(
+        raise Invalid(
             "--follow takes the groups from the report: use it without selected groups and "
-            "--compare",
-            ExitCode.USAGE,
+            "--compare"
         )
     if leader is None and choice.forced and not choice.named:
-        raise CommandFailed(
+        raise Invalid(
             "--force-unclean-recovery needs selected groups: add --metadata, --partition TOPIC:N "
-            "or --all-partitions-of TOPIC",
-            ExitCode.USAGE,
+            "or --all-partitions-of TOPIC"
         )
 
 
 def place_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
     """The directory that one of the two options names."""
-    from cli.commands.broker import load
+    from cli.broker_settings import load
     from raftlog.wal.wal import PART_BYTES
 
     if (config is None) == (data_dir is None):
-        raise CommandFailed("give either --config or --data-dir", ExitCode.USAGE)
+        raise Invalid("give either --config or --data-dir")
     if data_dir is not None:
         return DataDirectory(data_dir, PART_BYTES)
     settings = load(config, ())
     data = Path(settings.text("log.dirs"))
     if not data.is_dir():
-        raise CommandFailed(f"log.dirs: there is no directory {data}", ExitCode.PRECONDITION)
+        raise PreconditionFailed(f"log.dirs: there is no directory {data}")
     return DataDirectory(data, settings.integer("wal.part.bytes"), settings.static)
 
 
@@ -187,18 +185,17 @@ def locked(data: Path) -> Iterator[None]:
 
 @contextmanager
 def machine_errors(data: Path) -> Iterator[None]:
-    """Turn errors of the directory into CommandFailed."""
+    """Turn errors of the directory into Failed."""
     from raftlog.errors import CorruptLog, DiskFailed, Inaccessible, Misconfigured
 
     try:
         yield
     except (Misconfigured, Inaccessible) as error:
-        raise CommandFailed(f"{data}: {error}", ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(f"{data}: {error}") from error
     except CorruptLog as error:
-        raise CommandFailed(
+        raise PreconditionFailed(
             f"{data}: its write-ahead log cannot be trusted, so nothing can be recovered from it: "
-            f"{error}",
-            ExitCode.PRECONDITION,
+            f"{error}"
         ) from error
     except (DiskFailed, OSError) as error:
-        raise CommandFailed(f"{data}: {error}") from error
+        raise Failed(f"{data}: {error}") from error

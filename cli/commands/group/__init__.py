@@ -13,7 +13,8 @@ import click
 from cli.commands.group.changes import delete, delete_offsets
 from cli.commands.group.reset import reset_offsets
 from cli.commands.group.selection import groups_argument, selected
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode
 from cli.kafka import groups
 from cli.kafka.connecting import run
 from cli.shared_options import Target, output_option, target_options
@@ -167,12 +168,12 @@ def describe(
 
 async def _described(
     client: Client, names: tuple[str, ...], all_groups: bool
-) -> tuple[list[dict[str, Any]], list[CommandFailed]]:
+) -> tuple[list[dict[str, Any]], list[Failed]]:
     found, failures = [], []
     for name in await selected(client, names, all_groups):
         try:
             found.append(await groups.describe(client, name))
-        except CommandFailed as failure:
+        except Failed as failure:
             failures.append(failure)
     return found, failures
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import click
 
 from cli.commands.group.selection import groups_argument, selected
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut
+from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
-from cli.kafka.completion import complete_groups, complete_topics
+from cli.input.partitions import PartitionSelectionType
 from cli.kafka.connecting import doing, failed_of, failure, run
 from cli.kafka.error_codes import code_name
-from cli.kafka.topic_partitions import PartitionSelection, PartitionSelectionType
+from cli.kafka.topic_partitions import PartitionSelection
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_rows
 from metadata.input.text import hint
@@ -41,7 +42,7 @@ def delete(
         if error and if_exists and error.code is ErrorCode.GROUP_ID_NOT_FOUND:
             row["outcome"] = "did not exist"
         elif error:
-            failures.append(failure(error, f"deleting group {name!r}", down=ExitCode.TIMED_OUT))
+            failures.append(failure(error, f"deleting group {name!r}", down=TimedOut))
             row |= {"outcome": "failed", "error": failures[-1].message}
         rows.append(row)
     columns = (
@@ -101,7 +102,7 @@ def delete_offsets(
     if failed:
         subscribed = any(row["error"] == ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC.name for row in failed)
         advice = "; stop the consumers of that topic first" if subscribed else ""
-        raise CommandFailed(f"{text}: {len(failed)} of {len(rows)} failed{advice}")
+        raise Failed(f"{text}: {len(failed)} of {len(rows)} failed{advice}")
 
 
 async def _delete_offsets(
@@ -113,10 +114,9 @@ async def _delete_offsets(
             found = await resets.delete_offsets(client, group, await _named(client, group, wanted))
             return [(*partition, code) for partition, code in found.items()]
         if any(partitions for _, partitions in wanted):
-            raise CommandFailed(
+            raise Invalid(
                 f"{group} is a share group, which only forgets whole topics: give --topic TOPIC, "
-                f"or set single partitions with {hint('quorate group reset-offsets', group)}",
-                ExitCode.USAGE,
+                f"or set single partitions with {hint('quorate group reset-offsets', group)}"
             )
         codes = await resets.forget_topics(client, group, [topic for topic, _ in wanted])
         return [(topic, None, code) for topic, code in codes.items()]
@@ -133,7 +133,7 @@ async def _named(
     if whole:
         found |= {each for each in await positions(client, group) if each.topic in whole}
         if nothing := whole - {topic for topic, _ in found}:
-            raise CommandFailed(
+            raise Failed(
                 f"group {group!r} has committed nothing for {', '.join(sorted(nothing))}; "
                 f"{hint('quorate group describe', group)} shows its offsets"
             )

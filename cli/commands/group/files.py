@@ -11,7 +11,7 @@ import io
 import re
 from collections.abc import Iterator, Mapping
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from metadata.input.files import PLAN, InvalidFile, Source, read_text
 from partitions.client import TopicPartition
 
@@ -25,9 +25,9 @@ _ROWS = "a row is topic,partition,offset or group,topic,partition,offset"
 
 
 def to_csv(group: str | None, offsets: Mapping[TopicPartition, int]) -> str:
-    """The rows of one group. CommandFailed if its name would not read back the same."""
+    """The rows of one group. Fails if its name would not read back the same."""
     if group is not None and _CONTROL.search(group):
-        raise CommandFailed(f"group {group!r} has control characters: use --output json, not CSV")
+        raise Failed(f"group {group!r} has control characters: use --output json, not CSV")
     first = "" if group is None else f"{_cell(group)},"
     rows = sorted(offsets.items())
     return "".join(f"{first}{_cell(topic)},{number},{at}\n" for (topic, number), at in rows)

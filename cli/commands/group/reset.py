@@ -11,16 +11,14 @@ import click
 
 from cli.commands.group.files import read_csv, to_csv
 from cli.commands.group.selection import groups_argument, require_one_choice, selected
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut
+from cli.input.completion import complete_topics
+from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import InputFile
 from cli.input.values import Duration, Moment
-from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR, Plan, reset
-from cli.kafka.topic_partitions import (
-    PartitionSelection,
-    PartitionSelectionType,
-)
+from cli.kafka.topic_partitions import PartitionSelection
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
@@ -113,7 +111,7 @@ def reset_offsets(
     ]
     goal = _only([each for each in goals if each is not None], from_file)
     if bool(wanted) is all_topics and (wanted or from_file is None):
-        raise CommandFailed("give --topic, or --all-topics", ExitCode.USAGE)
+        raise Invalid("give --topic, or --all-topics")
     plans: Mapping[str, Plan]
     if isinstance(goal, Goal):
         plans = dict.fromkeys(run(target, selected, names, all_groups), goal)
@@ -130,10 +128,9 @@ def _ago(duration_ms: int) -> Goal:
 
 def _only(goals: list[Goal], file: Path | None) -> Goal | Path:
     if len(goals) + (file is not None) != 1:
-        raise CommandFailed(
+        raise Invalid(
             "give exactly one of --to-earliest, --to-latest, --to-current, --to-offset, "
-            "--shift-by, --to-datetime, --by-duration and --from-file",
-            ExitCode.USAGE,
+            "--shift-by, --to-datetime, --by-duration and --from-file"
         )
     return file or goals[0]
 
@@ -177,9 +174,9 @@ async def _reset_all(
             if output == "csv" and several:
                 to_csv(group, {})  # refuses its name before anything is changed
             text = f"resetting offsets of group {group!r}"
-            with doing(text, COORDINATOR, down=ExitCode.TIMED_OUT):
+            with doing(text, COORDINATOR, down=TimedOut):
                 rows += await reset(client, group, wanted, goal, execute)
-        except CommandFailed as failure:
+        except Failed as failure:
             if not several:
                 raise
             failed += 1
@@ -192,13 +189,13 @@ async def _reset_all(
         note(f"group {group!r} {made}")
     refused = [row["group"] for row in rows if row["error"]]
     if refused and not several:
-        raise CommandFailed(
+        raise Failed(
             f"resetting offsets of group {refused[0]!r}: {len(refused)} of {len(rows)} failed"
         )
     if not execute:
         note("nothing was changed; repeat this with --execute to apply it")
     if failed or refused:
-        raise CommandFailed(f"{failed + len(set(refused))} of {len(plans)} groups failed")
+        raise Failed(f"{failed + len(set(refused))} of {len(plans)} groups failed")
 
 
 def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:

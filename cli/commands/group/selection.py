@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
+from cli.input.completion import complete_groups
 from cli.input.names import name_argument
-from cli.kafka.completion import complete_groups
 from cli.kafka.groups import listing
 from cli.shared_options import Command
 from partitions.client import Client
@@ -23,15 +23,15 @@ def groups_argument(command: Command) -> Command:
 def require_one_choice(names: tuple[str, ...], all_groups: bool) -> None:
     """A usage error unless there are either names or `--all-groups`."""
     if bool(names) is all_groups:
-        raise CommandFailed("give GROUP, or --all-groups", ExitCode.USAGE)
+        raise Invalid("give GROUP, or --all-groups")
 
 
 async def selected(client: Client, names: tuple[str, ...], all_groups: bool) -> list[str]:
-    """Each group once. CommandFailed if all are wanted, and a broker does not list its own."""
+    """Each group once. Fails if all are wanted, and a broker does not list its own."""
     require_one_choice(names, all_groups)
     if names:
         return list(dict.fromkeys(names))
     found, failures = await listing(client)
     if failures:
-        raise CommandFailed(f"--all-groups: the groups of a broker are missing: {failures[0]}")
+        raise Failed(f"--all-groups: the groups of a broker are missing: {failures[0]}")
     return [each.group for each in found]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from cli.errors import Failed
 from cli.input.paths import UserPath
 from cli.terminal.output import emit_record, emit_rows, note
 
@@ -52,7 +53,7 @@ class Suite(click.Group):
                 "unfinished run"
             )
             raise
-        except (click.ClickException, click.exceptions.Exit, click.Abort, BrokenPipeError):
+        except (Failed, click.ClickException, click.exceptions.Exit, click.Abort, BrokenPipeError):
             raise
         except Exception:  # Python's own exit code would say that the system is at fault
             note(*format_exc().splitlines())

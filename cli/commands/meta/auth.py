@@ -9,10 +9,10 @@ import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import encoded
+from cli.input.passwords import read_password
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
-from cli.terminal.passwords import read_password
 from metadata.input.text import printable
 
 if TYPE_CHECKING:

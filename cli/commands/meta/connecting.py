@@ -1,11 +1,11 @@
-"""Connects to a store for one command, and maps its errors to exit codes."""
+"""Connects to a store for one command, and gives its errors our types."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, LoginFailed, TimedOut, Unreachable
 from cli.logs import configure
 from cli.shared_options import Members
 from cli.terminal.output import note
@@ -25,7 +25,7 @@ def ask(members: Members, question: Callable[[Store], Awaitable[T]]) -> T:
 
 
 def use(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
-    """The result of `work`, without a time limit. CommandFailed at once if no member is
+    """The result of `work`, without a time limit. Fails at once if no member is
     reachable."""
     import trio
 
@@ -44,7 +44,7 @@ async def connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> 
     try:
         return await _connected(members, work)
     except Misconfigured as error:
-        raise CommandFailed(str(error), ExitCode.USAGE) from error
+        raise Invalid(str(error)) from error
 
 
 async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
@@ -61,27 +61,20 @@ async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) ->
             store.on_unreachable = lambda: note(f"quorate: {store.problem}; waiting for a member")
             return await work(store)
         problem = store.problem
-    raise CommandFailed(
-        f"no store responds: {problem}; is it running, and is --address right?",
-        ExitCode.UNREACHABLE,
-    )
+    raise Unreachable(f"no store responds: {problem}; is it running, and is --address right?")
 
 
-def failure(error: StoreError) -> CommandFailed:
-    """The error as a message and an exit code."""
-    from metadata.store.errors import (
-        InvalidRequest,
-        LoginRequired,
-        OutcomeUnknown,
-        TooLarge,
-        Unavailable,
-    )
+def failure(error: StoreError) -> Failed:
+    """A store's error as one of ours."""
+    from metadata.store import errors
 
-    if isinstance(error, LoginRequired):
-        return CommandFailed(f"{error}: give --user")
-    code = ExitCode.FAILED
-    if isinstance(error, Unavailable | OutcomeUnknown):
-        code = ExitCode.TIMED_OUT
-    elif isinstance(error, InvalidRequest | TooLarge):
-        code = ExitCode.USAGE
-    return CommandFailed(str(error), code)
+    if isinstance(error, errors.LoginRequired):
+        return LoginFailed(f"{error}: give --user")
+    kinds: list[tuple[type[Exception], type[Failed]]] = [
+        (errors.Unavailable, TimedOut),
+        (errors.OutcomeUnknown, TimedOut),
+        (errors.InvalidRequest, Invalid),
+        (errors.TooLarge, Invalid),
+        (errors.LoginFailed, LoginFailed),
+    ]
+    return next((ours for its, ours in kinds if isinstance(error, its)), Failed)(str(error))

@@ -14,7 +14,7 @@ import click
 
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, PreconditionFailed
 from cli.input.values import Amount
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, note
@@ -114,7 +114,7 @@ def show_leader(name: str, output: str, members: Members) -> None:
     """Print the leader's value."""
     found = ask(members, lambda store: store.leader(name))
     if found is None:
-        raise CommandFailed(f"{name} has no leader")
+        raise Failed(f"{name} has no leader")
     if output == "json":
         emit_json(document(found))
     else:
@@ -170,9 +170,7 @@ async def _run(command: Sequence[str], held: Held, store: Store, signals: _Signa
     try:
         process = await trio.lowlevel.open_process(command, env=environment)
     except OSError as error:
-        raise CommandFailed(
-            f"cannot run {command[0]}: {error.strerror}", ExitCode.PRECONDITION
-        ) from error
+        raise PreconditionFailed(f"cannot run {command[0]}: {error.strerror}") from error
     signals.end = process.terminate
     store.nursery.start_soon(_give_notice, process, held)
     try:

@@ -10,7 +10,7 @@ import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.lease import LEASE
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from cli.input.values import Seconds
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
@@ -46,7 +46,7 @@ def get(key: str, revision: int, max_age: float, output: str, members: Members) 
     name = os.fsencode(key)
     found = ask(members, lambda store: store.get(name, revision=revision, max_age=max_age))
     if found is None:
-        raise CommandFailed(f"no such key: {key}")
+        raise Failed(f"no such key: {key}")
     if output == "json":
         emit_json(document(found))
         return
@@ -82,7 +82,7 @@ def put(key: str, value: str, lease: int | None, output: str, members: Members) 
 def delete(key: str | None, prefix: str | None, output: str, members: Members) -> None:
     """Delete a key, or all with a prefix, and print the number of deleted keys."""
     if (key is None) == (prefix is None):
-        raise CommandFailed("give a key or --prefix", ExitCode.USAGE)
+        raise Invalid("give a key or --prefix")
     count = ask(members, lambda store: store.delete(encoded(key), prefix=encoded(prefix)))
     emit_record(output, {"deleted": count})
 
@@ -133,7 +133,7 @@ def range_(
     The table escapes bytes that cannot be printed as \\x00; JSON has them as {"base64": ...}.
     """
     if prefix is not None and start is not None:
-        raise CommandFailed("give START and END, or --prefix", ExitCode.USAGE)
+        raise Invalid("give START and END, or --prefix")
     found = ask(
         members,
         lambda store: store.range(
@@ -178,13 +178,10 @@ def document(found: KeyValue) -> dict[str, Any]:
 
 
 def standard_input() -> bytes:
-    """The whole input; CommandFailed when it is larger than a value may be."""
+    """The whole input; fails when it is larger than a value may be."""
     from metadata.store.operations import VALUE_BYTES_MAX
 
     data = sys.stdin.buffer.read(VALUE_BYTES_MAX + 1)
     if len(data) > VALUE_BYTES_MAX:
-        raise CommandFailed(
-            f"standard input is larger than a value may be ({VALUE_BYTES_MAX} bytes)",
-            ExitCode.USAGE,
-        )
+        raise Invalid(f"standard input is larger than a value may be ({VALUE_BYTES_MAX} bytes)")
     return data

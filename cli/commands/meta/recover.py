@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from cli.commands.cluster.recover import locked, machine_errors, place_of
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import output_option
 
@@ -73,7 +73,7 @@ def recover(
     from cli.offline.store_recovery import Choice, recover_store
 
     if (config is None) == (directory is None):
-        raise CommandFailed("give either --directory or --config", ExitCode.USAGE)
+        raise Invalid("give either --directory or --config")
     place, choice = place_of(config, directory), Choice(reports, accept_worse_copy, empty, forced)
     with machine_errors(place.data), locked(place.data):
         wall_ms, digits = int(time.time() * 1000), secrets.token_bytes(8)

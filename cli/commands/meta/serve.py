@@ -11,18 +11,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, PreconditionFailed
 from cli.input.paths import UserPath
 from cli.input.values import Mebibytes
 from cli.logs import FORMATS, configure
-from cli.meta_credentials import (
-    ALTERNATE_PEER_SECRET_VARIABLE,
-    ALTERNATE_SECRET_VARIABLE,
-    KEY_PASSWORD_VARIABLE,
-    PEER_SECRET_VARIABLE,
-    PEM_FILE,
-    SECRET_VARIABLE,
-)
+from cli.meta_credentials import PEM_FILE
 from cli.shared_options import (
     DEFAULT_META,
     Address,
@@ -34,6 +27,13 @@ from cli.shared_options import (
 )
 from cli.stacks import write_on_request
 from cli.terminal.output import echo, emit_json, note
+from cli.variables import (
+    ALTERNATE_PEER_SECRET_VARIABLE,
+    ALTERNATE_SECRET_VARIABLE,
+    KEY_PASSWORD_VARIABLE,
+    PEER_SECRET_VARIABLE,
+    SECRET_VARIABLE,
+)
 from raftlog.addresses import InvalidAddress, client_url, is_loopback
 
 if TYPE_CHECKING:
@@ -258,9 +258,9 @@ def serve(
         where = str(address), others, str(listen or address), moved
         trio.run(_run, directory, where, limits, etcd, advertise, metrics, tls, output)
     except (Misconfigured, CorruptLog, MemberLost, NotAMember, Removed) as error:
-        raise CommandFailed(f"{directory}: {error}", ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(f"{directory}: {error}") from error
     except (StoreError, DiskFailed, OSError) as error:
-        raise CommandFailed(f"{directory}: {error}") from error
+        raise Failed(f"{directory}: {error}") from error
 
 
 def _moved(moves: tuple[str, ...]) -> dict[str, str]:

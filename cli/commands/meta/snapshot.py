@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.meta.connecting import use
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, PreconditionFailed
 from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
 from cli.shared_options import (
@@ -53,7 +53,7 @@ def save(file: Path, directory: Path | None, output: str, members: Members) -> N
         else:
             saved = _save_directory(directory, file)
     except OSError as error:
-        raise CommandFailed(f"cannot write {file}: {error.strerror or error}") from error
+        raise Failed(f"cannot write {file}: {error.strerror or error}") from error
     emit_record(output, {"file": str(file), "bytes": int(saved), "stale": saved.stale})
 
 
@@ -75,7 +75,7 @@ def _save_directory(directory: Path, file: Path) -> Saved:
         with locked(directory), saved_parts(OsFileSystem(directory)) as parts:
             return trio.run(save_parts, each(parts), file)
     except (Misconfigured, CannotSave, CorruptLog) as error:
-        raise CommandFailed(f"{directory}: {error}", ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(f"{directory}: {error}") from error
 
 
 @snapshot.command(
@@ -113,5 +113,5 @@ def restore(file: Path, directory: Path, address: Address, output: str) -> None:
     try:
         restore(file, directory, str(address))
     except (Misconfigured, OSError) as error:
-        raise CommandFailed(str(error), ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(str(error)) from error
     emit_record(output, {"directory": str(directory), "address": str(address)})

@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.commands.meta.connecting import connected
-from cli.exits import CommandFailed, ExitCode
-from cli.shared_options import Address, Members, members_options, output_option, step_s
+from cli.errors import Failed
+from cli.exits import ExitCode
+from cli.shared_options import Address, Members, members_options, output_option
+from cli.target import step_s
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
@@ -90,7 +92,7 @@ async def _ask(member: Members) -> dict[str, Any]:
     error = None
     try:
         await connected(member, look)
-    except CommandFailed as failure:
+    except Failed as failure:
         error = failure.message
     except StoreError as failure:
         error = str(failure)

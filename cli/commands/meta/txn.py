@@ -19,7 +19,8 @@ import click
 
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import document
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
+from cli.exits import ExitCode
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input import files
@@ -72,7 +73,7 @@ def standard_input() -> list[str]:
 
 
 def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Operation]]:
-    """The conditions, the `then` and the `else` operations. CommandFailed names an invalid line."""
+    """The conditions, the `then` and the `else` operations. The error names an invalid line."""
     parts: dict[str, list[Any]] = {"if": [], "then": [], "else": []}
     for number, line in enumerate(lines, 1):
         try:
@@ -82,7 +83,7 @@ def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Op
                 parts[words[0]].append(make(*map(os.fsencode, words[1:])))
         except (ValueError, KeyError, TypeError):
             text = f"line {number}: not a line of a transaction: {printable(line[:200])}; {_FORM}"
-            raise CommandFailed(text, ExitCode.USAGE) from None
+            raise Invalid(text) from None
     return parts["if"], parts["then"], parts["else"]
 
 

@@ -12,7 +12,7 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.commands.meta.keys import document, encoded
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from cli.records.rendering import json_value
 from cli.shared_options import Members, members_options, output_option
 from cli.terminal.output import echo, emit_json
@@ -49,7 +49,7 @@ def watch(
     twice. Exits with 1 when --after is older than the store's history.
     """
     if (key is None) == (prefix is None):
-        raise CommandFailed("give a key or --prefix", ExitCode.USAGE)
+        raise Invalid("give a key or --prefix")
 
     async def follow(store: Store) -> None:
         import trio

@@ -16,11 +16,11 @@ from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
 from cli.commands.queue.work import work
-from cli.exits import CommandFailed
+from cli.errors import Failed
+from cli.input.completion import complete_topics
 from cli.input.paths import InputFile
 from cli.input.values import Seconds, Separator
 from cli.kafka import configs
-from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
 from cli.kafka.groups import COORDINATOR
 from cli.kafka.queues import PREFIX, among, require_queue
@@ -105,13 +105,11 @@ async def _create(
     letters = PREFIX + name
     there = set() if if_not_exists else await require_queue(client)
     if name in there and letters in there:
-        raise CommandFailed(
+        raise Failed(
             f"there is a queue {name} already; with --if-not-exists its settings are changed"
         )
     if name in there:
-        raise CommandFailed(
-            f"there is a topic {name} already; with --if-not-exists it becomes a queue"
-        )
+        raise Failed(f"there is a topic {name} already; with --if-not-exists it becomes a queue")
     # Before the topic: workers must not begin with the default settings.
     await _set(client, configs.Owner(configs.GROUP, name), settings)
     # Dead letters stay until they are sent again or trimmed.

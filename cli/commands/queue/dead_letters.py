@@ -13,9 +13,9 @@ import click
 from cli.commands.consume import consume_partitions, places_of, read_ranges
 from cli.commands.produce import Tally, send_all
 from cli.commands.queue.queues import SENT_S, sender
-from cli.exits import CommandFailed
+from cli.errors import Failed
+from cli.input.completion import complete_topics
 from cli.kafka import clients
-from cli.kafka.completion import complete_topics
 from cli.kafka.connecting import doing, run
 from cli.kafka.queues import PREFIX, require_queue
 from cli.kafka.queues.letters import Origin, origin, own_headers
@@ -84,7 +84,7 @@ def send_again(queue: str, letters: str, output: str, target: Target) -> None:
     if copied:
         run(target, _delete_copied, letters, copied)
     if reviver.missing:
-        raise CommandFailed(f"{reviver.missing} dead letters had no copy of their message")
+        raise Failed(f"{reviver.missing} dead letters had no copy of their message")
 
 
 async def _delete_copied(client: Client, letters: str, ends: dict[TopicPartition, int]) -> None:

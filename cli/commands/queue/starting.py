@@ -7,17 +7,17 @@ import errno
 import os
 import shutil
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
 
 _SHORTAGES = (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ETXTBSY)
 _FIRST_LINE_BYTES = 512
 
 
-class CannotStart(CommandFailed):
+class CannotStart(Failed):
     """Through no fault of the message. `temporary`: this machine is short of something."""
 
     def __init__(self, message: str, *, temporary: bool = False) -> None:
-        super().__init__(message, ExitCode.FAILED)
+        super().__init__(message)
         self.temporary = temporary
 
 

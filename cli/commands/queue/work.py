@@ -12,8 +12,8 @@ import click
 from cli.commands.queue.commands import CommandRunner
 from cli.commands.queue.starting import obstacle
 from cli.commands.queue.worker import QUIET_S, Worker
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.completion import complete_topics
+from cli.errors import Failed, Invalid
+from cli.input.completion import complete_topics
 from cli.kafka.connecting import complete, connected, failure, run, told
 from cli.kafka.queues import require_queue, settings_of
 from cli.kafka.queues.progress import offsets
@@ -76,7 +76,7 @@ def work(
     Ctrl-C ends them, and others get their messages.
     """
     if reason := obstacle(command[0]):
-        raise CommandFailed(reason, ExitCode.USAGE)
+        raise Invalid(reason)
     run(target, require_settings, name)
     runner = CommandRunner(command, DeliveriesMax(name, target).ask)
     with Interrupts() as interrupts, connected(target) as client:
@@ -93,11 +93,11 @@ def work(
 
 
 async def require_settings(client: Client, name: str) -> None:
-    """CommandFailed if the workers' group has no settings of its own: a new one would begin at the
+    """Fails if the workers' group has no settings of its own: a new one would begin at the
     topic's end, and have no dead letters."""
     await require_queue(client, name)
     if all(row["source"] != "group" for row in (await settings_of(client, name)).values()):
-        raise CommandFailed(
+        raise Failed(
             f"{name} is a topic, but not a queue; "
             f"{hint('quorate queue create', name, options='--if-not-exists')} makes it one"
         )
@@ -152,7 +152,7 @@ class DeliveriesMax:
         """The last known number if no broker answers."""
         try:
             self._last = self._read()
-        except CommandFailed as error:
+        except Failed as error:
             note(f"{error.message}; assuming {self._last} deliveries")
         return self._last
 
@@ -173,5 +173,5 @@ class AllDone:
         self._next_s = time.monotonic() + EMPTY_S
         try:
             return not any(each.lag for each in run(self._target, offsets, self._queue).values())
-        except CommandFailed:
+        except Failed:
             return False  # brokers fail and come back, and the member says so

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 
 from cli.commands.queue.starting import CannotStart
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.connecting import complete, told
 from cli.terminal.output import note
 from partitions.client.groups.share_consumer import RELEASE, RENEW, UNUSED, Message, ShareConsumer
@@ -42,7 +42,7 @@ class Worker:
         self._renewed_s = time.monotonic()
         self._idle_since_s: float | None = None
         self._short_s = self._noted_s = -QUIET_S
-        self._failure: CommandFailed | None = None
+        self._failure: Failed | None = None
         self.finished: Counter[int] = Counter()
         """Messages by type of acknowledgement."""
 

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.servers.web.options import Listener, listener_options
+from cli.commands.listening import listener_options
+from cli.servers.web.listener import Listener
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout
 

@@ -18,8 +18,8 @@ from cli.commands.topic.compact import compact
 from cli.commands.topic.restore import restore
 from cli.commands.topic.resume import resume
 from cli.exits import ExitCode
+from cli.input.completion import complete_assignments, complete_topics
 from cli.input.names import name_argument
-from cli.kafka.completion import complete_assignments, complete_topics
 from cli.shared_options import Setting, Target, output_option, target_options
 from cli.terminal.output import emit_rows, note
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
+from cli.input.completion import complete_assignments, complete_settings, complete_topics
 from cli.input.names import name_argument
-from cli.kafka.completion import complete_assignments, complete_settings, complete_topics
 from cli.shared_options import Setting, Target, output_option, partitions_option, target_options
 from cli.terminal.output import emit_rows
 
@@ -101,7 +101,7 @@ def trim(
     from cli.kafka.topic_partitions import PartitionSelection, offsets_failure
 
     if (before is None) is not everything:
-        raise CommandFailed("give --before OFFSET, or --everything", ExitCode.USAGE)
+        raise Invalid("give --before OFFSET, or --everything")
     found = run(target, topics.trim, PartitionSelection(name, partitions), before)
     rows, failures = [], []
     for place, first in sorted(found.items()):

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.completion import complete_topics
+from cli.errors import Failed, TimedOut
+from cli.input.completion import complete_topics
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows
 
@@ -63,16 +63,15 @@ def compact(name: str, now: bool, wait_s: float, output: str, target: Target) ->
 
 
 def _judge(states: list[ReplicaState], requested_ms: int, wait_s: float) -> None:
-    """Raise CommandFailed unless all replicas are compacted."""
+    """Raise Failed unless all replicas are compacted."""
     failed = [each for each in states if each.error]
     if failed:
-        raise CommandFailed(
+        raise Failed(
             f"{len(failed)} of {len(states)} replicas are not known to be compacted; ERROR says why"
         )
     left = [each for each in states if each.requested_ms < requested_ms]
     if left:
-        raise CommandFailed(
+        raise TimedOut(
             f"{len(left)} of {len(states)} replicas are not compacted after {wait_s:g} s; the "
-            "brokers continue",
-            ExitCode.TIMED_OUT,
+            "brokers continue"
         )

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
-from cli.kafka.completion import complete_assignments
+from cli.errors import Failed, Invalid
+from cli.input.completion import complete_assignments
 from cli.shared_options import Setting, Target, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows, note
 
@@ -92,7 +92,7 @@ def restore(
     if lists:
         run(target, show_list, source, output)
     elif source is None:
-        raise CommandFailed("give a SOURCE, or --list to see them", ExitCode.USAGE)
+        raise Invalid("give a SOURCE, or --list to see them")
     else:
         given = {key: plain_value(TOPIC, key, text) for key, text in configs}
         new = name, replication_factor or -1, given
@@ -163,7 +163,7 @@ async def bring_back(
         raise failure
     if empty := [number for number in range(len(offsets)) if number not in topic.partitions]:
         why = topic.problems[0] if topic.problems else "they are missing"
-        raise CommandFailed(
+        raise Failed(
             f"{len(empty)} of {len(offsets)} partitions begin empty, whatever segments the store "
             f"has of them, for lack of their manifests: {why}. Keep {topic.folder}"
         )

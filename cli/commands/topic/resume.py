@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid, TimedOut
+from cli.input.completion import complete_topics
 from cli.input.names import name_argument
-from cli.kafka.completion import complete_topics
 from cli.shared_options import Target, output_option, partitions_option, target_options, wait_option
 from cli.terminal.output import emit_rows, note
 
@@ -55,7 +55,7 @@ def resume(
     from cli.kafka.connecting import run
 
     if not (dry_run or discard):
-        raise CommandFailed("give --dry-run to see what is deleted, then --discard", ExitCode.USAGE)
+        raise Invalid("give --dry-run to see what is deleted, then --discard")
     run(target, end_stops, name, partitions, None if dry_run else wait_s, output)
 
 
@@ -83,8 +83,8 @@ async def end_stops(
         note(f"quorate: to keep the stored records, first run {save}")
     elif left:
         text = f"{len(left)} of {len(found)} partitions are still stopped: {left[min(left)].reason}"
-        raise CommandFailed(text, ExitCode.TIMED_OUT)
+        raise TimedOut(text)
     if unknown:
-        raise CommandFailed(f"partition {unknown[0]} has no leader that responds: try again")
+        raise Failed(f"partition {unknown[0]} has no leader that responds: try again")
     if not found:
         note("quorate: no partition is stopped")

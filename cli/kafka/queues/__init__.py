@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka import configs
 from cli.kafka.groups import LOCKED, record_counts
 from cli.kafka.queues.progress import RecordCounter, offsets
@@ -30,11 +30,11 @@ def among(topics: Collection[str]) -> list[str]:
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:
-    """The names of all topics. CommandFailed if one of `names` is not among them."""
+    """The names of all topics. Fails if one of `names` is not among them."""
     topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
     for name in names:
         if name not in topics:
-            raise CommandFailed(
+            raise Failed(
                 f"no such queue: {name}; create it with {hint('quorate queue create', name)}"
             )
     return topics

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, TimedOut
 from cli.kafka import log_dirs
 from cli.kafka.cluster_description import brokers, describe, metadata
 from cli.kafka.configs import no_broker
@@ -77,7 +77,7 @@ async def layout(client: Client) -> Layout:
 
 
 async def layout_with(client: Client, broker: int) -> Layout:
-    """The same; CommandFailed if the broker is not registered."""
+    """The same; fails if the broker is not registered."""
     found = await layout(client)
     if broker not in found.nodes:
         raise no_broker(broker, found.nodes)
@@ -91,21 +91,21 @@ def locations(there: Layout, *, without: int) -> dict[int, Location]:
 
 
 def replacing(broker: int, successor: int, there: Layout) -> dict[Place, list[int]]:
-    """The partitions of a lost broker, with `successor` in its place. CommandFailed if the one is
+    """The partitions of a lost broker, with `successor` in its place. Fails if the one is
     alive, or the other is not."""
     if there.nodes[broker].is_live:
-        raise CommandFailed(
+        raise Failed(
             f"broker {broker} was alive a few seconds ago. If it is lost, try again in ten "
             "seconds; otherwise use `quorate broker decommission`"
         )
     if successor not in there.nodes or not there.nodes[successor].is_live:
-        raise CommandFailed(
+        raise Failed(
             f"broker {successor} is not running, or has only just started: `quorate cluster "
             "status` shows when it is there"
         )
     held = {place: nodes for place, nodes in there.replicas.items() if broker in nodes}
     if any(successor in nodes for nodes in held.values()):
-        raise CommandFailed(
+        raise Failed(
             f"broker {successor} has replicas of the same partitions: `quorate broker decommission "
             f"{broker:d}` distributes them over all brokers"
         )
@@ -191,7 +191,7 @@ async def list_moving(client: Client, places: set[Place]) -> list[dict[str, Any]
 
 
 async def offline_on(client: Client, broker: int) -> set[Place]:
-    """The partitions whose replica on this broker is offline. CommandFailed without an answer."""
+    """The partitions whose replica on this broker is offline. Fails without an answer."""
     address = (await brokers(client))[broker]
     with doing(f"broker {broker}", takes="this broker"):
         answer = await log_dirs.ask(client, address)
@@ -215,7 +215,7 @@ async def remove_offline(
     led = await leaders(client)
     for topic, number in sorted(damaged):
         if led.get((topic, number), -1) < 0:
-            raise CommandFailed(
+            raise Failed(
                 f"{topic}-{number} has no leader, so there is nothing to replicate: see "
                 "docs/operate/recovery.md"
             )
@@ -228,10 +228,9 @@ async def remove_offline(
     finally:  # also when the user interrupts this
         await reassign(client, {place: there[place] for place in damaged})
     if left:
-        raise CommandFailed(
+        raise TimedOut(
             f"{len(left)} offline replicas could not be removed after {wait_s:g} s: run this again "
-            "when `quorate cluster status` shows that the other brokers are running",
-            ExitCode.TIMED_OUT,
+            "when `quorate cluster status` shows that the other brokers are running"
         )
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka import log_dirs, reassignments
 from cli.kafka.cluster_description import brokers
 from cli.kafka.connecting import ask_each
 from cli.kafka.reassignments import Layout
 from cli.kafka.survey import ASK_S, DRAINING, own_settings
-from cli.shared_options import step_s
+from cli.target import step_s
 from cli.terminal.output import note
 from metadata.cluster.decisions.balance import (
     Load,
@@ -62,7 +62,7 @@ def situation(
 
 
 def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[Place, Nodes]:
-    """New nodes for the partitions of a broker. CommandFailed if one has no other place."""
+    """New nodes for the partitions of a broker. Fails if one has no other place."""
     members = [
         each._replace(share=Share.NOTHING) if each.node == broker else each
         for each in _members(there, seen)
@@ -70,7 +70,7 @@ def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[Place,
     plan = evacuate(members, {place: Load(nodes) for place, nodes in there.replicas.items()})
     for place, nodes in sorted(there.replicas.items()):
         if broker in plan.get(place, nodes):
-            raise CommandFailed(
+            raise Failed(
                 f"{place[0]}-{place[1]} has a replica on every other broker that is running and "
                 "not drained: add a broker first, or reduce the replicas with `quorate topic "
                 "reassign`"

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from cli.kafka import log_dirs
 from cli.kafka.cluster_description import brokers, metadata
 from cli.kafka.connecting import ask_each
-from cli.shared_options import step_s
+from cli.target import step_s
 from metadata.cluster.decisions.balance import Place
 from partitions.client import Client
 

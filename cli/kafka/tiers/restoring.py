@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, TimedOut
 from cli.kafka.connecting import doing
 from cli.kafka.tiers.states import State, states
 from cli.kafka.tiers.stored import StoredTopic
@@ -65,7 +65,7 @@ async def create(
     offsets = offsets_of(source)
     settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets])
     if (length := len(settings[RESTORE_OFFSETS])) > STORED_BYTES_MAX:
-        raise CommandFailed(
+        raise Failed(
             f"{source.name} has too many partitions for a restore: the offsets of its "
             f"{len(offsets):,} partitions take {length:,} characters, and the limit is "
             f"{STORED_BYTES_MAX:,}. Nothing was changed"
@@ -77,7 +77,7 @@ async def create(
         except ClientError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
-            raise CommandFailed(f"topic {name!r} exists: give another name with --as") from None
+            raise Failed(f"topic {name!r} exists: give another name with --as") from None
     if RETENTION not in settings and not validate_only:
         found = await configs.describe(
             client, ResourceType.TOPIC, [name], [RETENTION], accept=ALL_ERRORS
@@ -104,7 +104,7 @@ def _warn_of_retention(source: StoredTopic, retention: str | None) -> None:
 
 async def wait(
     client: Client, name: str, offsets: Offsets, wait_s: float
-) -> tuple[dict[int, State], CommandFailed | None]:
+) -> tuple[dict[int, State], Failed | None]:
     """The last known state of each partition, and why not all of them are restored."""
     known: dict[int, State] = {}
     begin_s = told_s = moved_s = client.network.now_s()
@@ -122,10 +122,10 @@ async def wait(
         if not left:
             return known, None
         if problems and now_s - moved_s >= min(PROBLEM_S, wait_s):
-            return known, CommandFailed(f"{count}, and the brokers keep trying: {problems[0]}")
+            return known, Failed(f"{count}, and the brokers keep trying: {problems[0]}")
         if now_s - begin_s >= wait_s:
             text = f"{count}; the brokers continue, and the same command waits again"
-            return known, CommandFailed(text, ExitCode.TIMED_OUT)
+            return known, TimedOut(text)
         if now_s - told_s >= PROGRESS_S:
             told_s = now_s
             note(f"quorate: {count}; {copied} segments are copied")

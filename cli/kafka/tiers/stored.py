@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from cli.kafka.connecting import doing
 from metadata.settings.tiering import TOPIC_FOLDER
 from partitions import wire
@@ -83,23 +83,22 @@ async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
 
 
 async def chosen(client: Client, source: str) -> StoredTopic:
-    """The one topic with this name, or this folder. Raises CommandFailed."""
+    """The one topic with this name, or this folder. Raises Failed."""
     if re.fullmatch(TOPIC_FOLDER, source):
         with doing(f"reading {source}", _TAKES):
             found = list(filter(None, [await _read(client, source, whole=True)]))
     else:
         found = await listed(client, source)
     if not found:
-        raise CommandFailed(
+        raise Failed(
             f"the object store has no topic {source}; `quorate topic restore --list` shows all"
         )
     if len(found) > 1:
-        raise CommandFailed(
+        raise Invalid(
             f"the object store has {len(found)} topics called {source}: name one by its folder, "
             f"{' or '.join([each.folder for each in found])}. With --list you see their times, "
-            "and which are this cluster's",
-            ExitCode.USAGE,
+            "and which are this cluster's"
         )
     if not found[0].partitions:
-        raise CommandFailed(f"{source} cannot be restored: {found[0].problems[0]}")
+        raise Failed(f"{source} cannot be restored: {found[0].problems[0]}")
     return found[0]

@@ -14,7 +14,7 @@ from cli.servers.console.cache import Cache
 from cli.servers.console.elections import Elections
 from cli.servers.console.health import Watch
 from cli.servers.web.logins import User
-from cli.shared_options import Target, step_s
+from cli.target import Target, step_s
 from partitions import wire
 from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, Retry
 

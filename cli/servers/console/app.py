@@ -7,7 +7,6 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final
 
-import click
 from starlette import routing
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
@@ -15,8 +14,8 @@ from starlette.responses import RedirectResponse, Response
 from starlette.staticfiles import StaticFiles
 from starlette.types import Message, Receive, Scope, Send
 
-from cli.exits import ExitCode
-from cli.kafka.connecting import told
+from cli.errors import Denied, Failed, LoginFailed, NotFound, TimedOut, Unavailable, Unreachable
+from cli.kafka.connecting import failure, told
 from cli.servers.console import guards, login, views
 from cli.servers.console.health import DOWN
 from cli.servers.console.rendering import FOLDER, Templates, as_json
@@ -26,17 +25,15 @@ from cli.servers.console.site import Site
 from cli.servers.console.visit import Visit
 from cli.servers.console.words import sentence
 from cli.servers.web.logins import LoginRefused
-from partitions.client import ClientError, Failure
+from partitions.client import ClientError
 from partitions.errors import ErrorCode
 
 LIVE: Final = "x-live"
 """The header of a page that updates itself."""
-_MISSING: Final = (
-    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-    ErrorCode.UNKNOWN_TOPIC_ID,
-    ErrorCode.GROUP_ID_NOT_FOUND,
-    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
-    ErrorCode.RESOURCE_NOT_FOUND,
+_STATUSES: Final = (
+    (Denied, 403),
+    (NotFound, 404),
+    (LoginFailed | Unavailable | Unreachable | TimedOut, 503),
 )
 _TITLES: Final = {
     403: "Not allowed",
@@ -98,7 +95,7 @@ class Console:
             response = self._response(request, visit, route, await _called(route, visit, names))
         except LoginRefused as error:
             return self._to_login(request, str(error))
-        except (Refused, ClientError, click.ClickException) as error:
+        except (Refused, ClientError, Failed) as error:
             status, text = _explained(error)
             title = _TITLES.get(status, "That did not work")
             data = {"error": text, "status": status, "title": title}
@@ -191,26 +188,16 @@ def _json(data: Data, status: int = 200) -> Response:
     return Response(as_json(data), status, media_type="application/json")
 
 
-def _explained(error: Refused | ClientError | click.ClickException) -> tuple[int, str]:
-    """The status and the sentence."""
+def _explained(error: Refused | ClientError | Failed) -> tuple[int, str]:
+    """The status and the sentence. The advice of a failure is for terminals, and is left out."""
     if isinstance(error, Refused):
         return error.status, str(error)
+    failed = failure(error) if isinstance(error, ClientError) else error
+    status = next((status for kind, status in _STATUSES if isinstance(failed, kind)), 400)
     cause = error if isinstance(error, ClientError) else error.__cause__
-    if isinstance(cause, ClientError):
-        where = f" ({cause.address})" if cause.address and _status(cause) == 503 else ""
-        still = "; it may still be applied" if cause.unknown else ""
-        return _status(cause), sentence(f"{told(cause)}{where}{still}")
-    assert isinstance(error, click.ClickException)
-    is_down = error.exit_code in (ExitCode.UNREACHABLE, ExitCode.TIMED_OUT)
-    status = 403 if "AUTHORIZATION_FAILED]" in error.message else 400
-    return 503 if is_down else status, sentence(error.message)
-
-
-def _status(error: ClientError) -> int:
-    if error.code in _MISSING:
-        return 404
-    if error.failure is not Failure.ERROR_CODE or error.retriable:
-        return 503
-    if error.code.name.endswith("AUTHORIZATION_FAILED"):
-        return 403
-    return 501 if error.code is ErrorCode.UNSUPPORTED_VERSION else 400
+    if not isinstance(cause, ClientError):
+        return status, sentence(failed.reason)
+    where = f" ({cause.address})" if cause.address and status == 503 else ""
+    still = "; it may still be applied" if cause.unknown else ""
+    status = 501 if cause.code is ErrorCode.UNSUPPORTED_VERSION else status
+    return status, sentence(f"{told(cause)}{where}{still}")

@@ -12,7 +12,7 @@ from typing import Final
 
 import trio
 
-from cli.debug_bundle.locations import address_of
+from cli.admin_port import address_of
 from cli.kafka import broker_metrics
 from cli.servers.console import history
 from cli.servers.console.history import History

@@ -17,5 +17,5 @@ PACKAGES: Final = {
 
 
 def require() -> None:
-    """Raises CommandFailed with a sentence that names them."""
+    """Raises Failed with a sentence that names them."""
     extras.require("The schema registry", "registry", PACKAGES)

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 
 import trio
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.connecting import failure
 from cli.servers.registry import app
 from cli.servers.web import server
@@ -69,7 +69,7 @@ class TrioHost:
 
 
 async def opened(logins: Logins, topic: str, replicas: int | None = None) -> Registry:
-    """An instance that has read the topic, which is created if need be. Raises CommandFailed.
+    """An instance that has read the topic, which is created if need be. Raises Failed.
 
     It waits for brokers as long as `--timeout` says: they may be starting at the same time.
     """
@@ -84,7 +84,7 @@ async def opened(logins: Logins, topic: str, replicas: int | None = None) -> Reg
     except ClientError as error:
         raise failure(error) from error
     except Refusal as error:
-        raise CommandFailed(str(error)) from error
+        raise Failed(str(error)) from error
     return registry
 
 

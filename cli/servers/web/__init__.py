@@ -1,6 +1,6 @@
 """What the console and the schema registry share: they serve HTTP, as clients of a cluster.
 
-`options` has the command's options, and `extras` says which packages are missing; these two import
+`listener` says where to listen, and `extras` which packages are missing; these two import
 little. `running` opens the port, unless that would be unsafe, and runs trio until a signal.
 `server` serves an ASGI application there. `logins` turns a user's Kafka credentials into a client.
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from importlib.util import find_spec
 from typing import Final
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import PreconditionFailed
 
 CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
 
@@ -22,9 +22,9 @@ def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
 
 
 def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
-    """CommandFailed (PRECONDITION) with the sentence of `missing`."""
+    """Raises PreconditionFailed with the sentence of `missing`."""
     if sentence := missing(what, extra, packages):
-        raise CommandFailed(sentence, ExitCode.PRECONDITION)
+        raise PreconditionFailed(sentence)
 
 
 def _is_installed(module: str) -> bool:

@@ -17,9 +17,9 @@ from typing import Final
 
 import trio
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from cli.kafka import connecting
-from cli.shared_options import Target, step_s
+from cli.target import Target, step_s
 from partitions.client import NO_RETRY, Client, ClientError, Network
 from partitions.client.security import Login, Security
 from partitions.client.security.logins import Bearer, Password
@@ -72,7 +72,7 @@ class Logins:
     def __init__(
         self, target: Target, network: Callable[[Security], Network] | None = None
     ) -> None:
-        """Users get the target's TLS and mechanism. CommandFailed (USAGE) if these are wrong."""
+        """Users get the target's TLS and mechanism. Raises Invalid if these are wrong."""
         self.target = target
         self._network = network or partial(_sockets, target)
         settings = dict(target.client_settings)
@@ -83,7 +83,7 @@ class Logins:
         if self.required:
             if self.mechanism not in (*PASSWORDS, TOKENS):
                 text = f"users can log in here with {', '.join(PASSWORDS)} or {TOKENS}"
-                raise CommandFailed(f"client setting sasl.mechanism: {text}", ExitCode.USAGE)
+                raise Invalid(f"client setting sasl.mechanism: {text}")
             settings["security.protocol"] = protocol.removeprefix("sasl_")
         self._security = connecting.security(
             Target(target.bootstrap, target.timeout_s, tuple(settings.items()))

@@ -14,8 +14,8 @@ from typing import Final
 import trio
 
 from cli import parent_exit
-from cli.exits import CommandFailed, ExitCode
-from cli.servers.web.options import Listener
+from cli.errors import Failed, Invalid, PreconditionFailed
+from cli.servers.web.listener import Listener
 from metadata.input.certificates import read_pem
 from raftlog.addresses import Address, is_loopback
 from raftlog.boundary import Boundary
@@ -51,7 +51,7 @@ class Port:
 
 @contextmanager
 def listening(listener: Listener, *, has_login: bool) -> Iterator[Port]:
-    """The open port. Raises CommandFailed, also if it would serve other machines unprotected."""
+    """The open port. Raises Failed, also if it would serve other machines unprotected."""
     tls = _tls(listener)
     if listener.descriptor is None:
         _check_protection(listener, has_login)
@@ -59,7 +59,7 @@ def listening(listener: Listener, *, has_login: bool) -> Iterator[Port]:
         host, port = opened.getsockname()[:2]
         host = listener.address.host if listener.descriptor is None else host
         if listener.descriptor is not None and not is_loopback(host):
-            raise CommandFailed("--listen-fd is only for sockets on loopback", ExitCode.USAGE)
+            raise Invalid("--listen-fd is only for sockets on loopback")
         if listener.stop_with_stdin:
             parent_exit.stop_with_stdin()
         yield Port(opened, Address(host, port), tls, listener.hosts)
@@ -75,13 +75,13 @@ def _check_protection(listener: Listener, has_login: bool) -> None:
         )
     if needs and not is_loopback(listener.address.host):
         text = f"other machines can reach {listener.address}, so it needs {' and '.join(needs)}"
-        raise CommandFailed(text, ExitCode.USAGE)
+        raise Invalid(text)
 
 
 def _tls(listener: Listener) -> TlsContext | None:
     if listener.tls_cert is None:
         if listener.tls_key is not None:
-            raise CommandFailed("--tls-key needs --tls-cert", ExitCode.USAGE)
+            raise Invalid("--tls-key needs --tls-cert")
         return None
     files = {"--tls-cert": listener.tls_cert, "--tls-key": listener.tls_key}
     own = tuple([Pem(name, os.fspath(file)) for name, file in files.items() if file])
@@ -89,7 +89,7 @@ def _tls(listener: Listener) -> TlsContext | None:
     try:
         return TlsContext(options, ssl.CERT_NONE, alpn=["http/1.1"])
     except Misconfigured as error:
-        raise CommandFailed(str(error), ExitCode.USAGE) from error
+        raise Invalid(str(error)) from error
 
 
 def _listen(listener: Listener) -> socket.socket:
@@ -102,11 +102,11 @@ def _listen(listener: Listener) -> socket.socket:
     except OSError as error:
         reason = (error.strerror or str(error)).partition(" (while")[0].lower()
         text = f"cannot listen on {address}: {reason}; give another --listen"
-        raise CommandFailed(text, ExitCode.PRECONDITION) from error
+        raise PreconditionFailed(text) from error
 
 
 def run(main: Callable[[], Awaitable[object]]) -> None:
-    """Run `main` until it ends, or until SIGINT or SIGTERM. Raises a task's CommandFailed."""
+    """Run `main` until it ends, or until SIGINT or SIGTERM. Raises a task's Failed."""
 
     async def until_signal() -> None:
         with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
@@ -126,6 +126,6 @@ def run(main: Callable[[], Awaitable[object]]) -> None:
         first: BaseException = group
         while isinstance(first, BaseExceptionGroup):
             first = first.exceptions[0]
-        if isinstance(first, CommandFailed):
+        if isinstance(first, Failed):
             raise first from None
         raise

@@ -8,7 +8,8 @@ import pytest
 
 from cli.bench.reading import Reader, whole_batches
 from cli.bench.topics import PREFIX, topic_for
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode
 from cli.kafka.topics import described
 from partitions.client import Client, TopicPartition, records, topics
 from partitions.records import Record, build_batch
@@ -45,7 +46,7 @@ def test_what_would_not_work_is_refused_before_connecting(quorate, monkeypatch, 
 
 def test_the_second_cluster_gets_the_load_but_not_the_login(quorate, monkeypatch, tmp_path):
     def stop(*_):
-        raise CommandFailed("enough")
+        raise Failed("enough")
 
     seen, first, second = [], tmp_path / "first", tmp_path / "second"
     first.write_text("security.protocol=SASL_PLAINTEXT\nsasl.password=secret\nacks=1\n")

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 import trustme
 
+from cli.client_settings.security import parse
 from cli.debug_bundle import brokers, groups, metrics
-from cli.exits import CommandFailed
-from cli.input.security import parse
+from cli.errors import Failed
 from cli.kafka.configs import BROKER, TOPIC, given
 from cli.kafka.survey import View
 from cli.shared_options import Address
@@ -66,7 +66,7 @@ def test_groups_are_described_while_there_is_time(monkeypatch: pytest.MonkeyPatc
 
     async def describe(client: Any, group: str) -> dict[str, Any]:
         if group == "b":
-            raise CommandFailed("its coordinator is gone")
+            raise Failed("its coordinator is gone")
         return {"lag": 1, "offsets": [{"topic": "t"}]}
 
     def collected(limit_s: float) -> Any:

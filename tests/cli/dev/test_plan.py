@@ -19,7 +19,8 @@ from hypothesis import strategies as st
 
 from cli.dev import directories, ports, ready, security
 from cli.dev import plan as plans
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode, exit_code
 from cli.shared_options import Address
 from cli.supervision.restarts import (
     AT_ONCE_S,
@@ -53,9 +54,9 @@ def test_port_zero_picks_different_free_ports_outside_the_ephemeral_range(tmp_pa
 
 @pytest.mark.parametrize("port", [65535, 65500])
 def test_ports_that_do_not_fit_are_refused(tmp_path: Path, port: int) -> None:
-    with pytest.raises(CommandFailed) as caught:
+    with pytest.raises(Failed) as caught:
         plans.create(tmp_path, 3, port)
-    assert caught.value.exit_code == ExitCode.USAGE
+    assert exit_code(caught.value) == ExitCode.USAGE
 
 
 def test_a_plan_is_kept_and_found_again(tmp_path: Path) -> None:
@@ -92,9 +93,9 @@ def test_a_kept_plan_is_not_contradicted(
     tmp_path: Path, nodes: int | None, port: int | None
 ) -> None:
     plans.obtain(tmp_path, 3, 9092).brokers[0].data.mkdir(parents=True)
-    with pytest.raises(CommandFailed) as caught:
+    with pytest.raises(Failed) as caught:
         plans.obtain(tmp_path, nodes, port)
-    assert caught.value.exit_code == ExitCode.PRECONDITION
+    assert exit_code(caught.value) == ExitCode.PRECONDITION
     assert str(tmp_path) in caught.value.message
 
 
@@ -103,7 +104,7 @@ def test_a_kept_plan_is_not_contradicted(
 )
 def test_a_damaged_plan_is_named(tmp_path: Path, text: str) -> None:
     (tmp_path / plans.PLAN_FILE).write_text(text, encoding="utf-8")
-    with pytest.raises(CommandFailed) as caught:
+    with pytest.raises(Failed) as caught:
         plans.obtain(tmp_path, None, None)
     assert plans.PLAN_FILE in caught.value.message
 
@@ -245,9 +246,9 @@ def test_a_taken_port_is_reported_with_its_process() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
         assert ports.try_to_listen(Address("127.0.0.1", port)) is not None
-        with pytest.raises(CommandFailed) as caught:
+        with pytest.raises(Failed) as caught:
             ports.check([Address("127.0.0.1", port)])
-    assert caught.value.exit_code == ExitCode.PRECONDITION
+    assert exit_code(caught.value) == ExitCode.PRECONDITION
     assert f"port {port} is in use by " in caught.value.message
     assert f"(pid {os.getpid()})" in caught.value.message
     ports.check([Address("127.0.0.1", port)])
@@ -266,24 +267,24 @@ def test_of_a_port_that_a_dev_cluster_has_the_dev_is_to_be_stopped(tmp_path: Pat
     ) as dev:
         assert dev.stdout is not None
         port = int(dev.stdout.readline())
-        with pytest.raises(CommandFailed, match=f"`quorate dev` with pid {dev.pid}, which would"):
+        with pytest.raises(Failed, match=f"`quorate dev` with pid {dev.pid}, which would"):
             ports.check([Address("127.0.0.1", port)])
         dev.communicate("\n")
 
 
 @pytest.mark.parametrize("port", [65534, 65434])
 def test_a_port_that_is_too_high_is_refused_with_the_highest(tmp_path: Path, port: int) -> None:
-    with pytest.raises(CommandFailed, match=r"At most --port 65333$") as caught:
+    with pytest.raises(Failed, match=r"At most --port 65333$") as caught:
         plans.create(tmp_path, 3, port)
-    assert caught.value.exit_code == ExitCode.USAGE
+    assert exit_code(caught.value) == ExitCode.USAGE
     assert plans.create(tmp_path, 3, 65333).brokers[2].admin.port == 65535
 
 
 def test_no_free_ports(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(free_ports, "ATTEMPTS_MAX", 0)
-    with pytest.raises(CommandFailed, match="no 3 free ports") as refused:
+    with pytest.raises(Failed, match="no 3 free ports") as refused:
         plans.create(tmp_path, 1, 0)
-    assert refused.value.exit_code == ExitCode.PRECONDITION
+    assert exit_code(refused.value) == ExitCode.PRECONDITION
 
 
 def test_dev_refuses_to_start_beside_something_else(quorate: Runner, tmp_path: Path) -> None:
@@ -338,7 +339,7 @@ def test_a_secure_cluster_keeps_its_files(tmp_path: Path) -> None:
     assert directories.prepare(again, tmp_path / plans.PLAN_FILE, fsync=True) == {}
     assert {file.name: file.read_bytes() for file in files.iterdir()} == kept
     shutil.rmtree(files)
-    with pytest.raises(CommandFailed, match="is gone, which had the certificates"):
+    with pytest.raises(Failed, match="is gone, which had the certificates"):
         directories.prepare(again, tmp_path / plans.PLAN_FILE, fsync=True)
 
 
@@ -347,5 +348,5 @@ def test_an_open_cluster_does_not_become_secure(tmp_path: Path) -> None:
     plan = plans.obtain(tmp_path, 3, 0)
     assert not plan.secure, "nothing was formatted yet"
     directories.prepare(plan, tmp_path / plans.PLAN_FILE, fsync=True)
-    with pytest.raises(CommandFailed, match="was made without it"):
+    with pytest.raises(Failed, match="was made without it"):
         plans.obtain(tmp_path, None, None, secure=True)

@@ -7,14 +7,14 @@ from contextlib import contextmanager
 
 import pytest
 
+from cli.client_settings import dev_registry
+from cli.client_settings.registries import RegistrySettings
 from cli.commands.dev import _services, welcome
 from cli.dev import directories, services
 from cli.dev import plan as plans
 from cli.dev.options import Options
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
-from cli.input import dev_registry
-from cli.input.registries import RegistrySettings
 from cli.schemas.connecting import _agreed
 from metadata.settings.loading import load_settings
 from raftlog import free_ports

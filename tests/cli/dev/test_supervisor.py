@@ -21,7 +21,8 @@ from cli.dev.options import Options
 from cli.dev.plan import BrokerPlan, Plan
 from cli.dev.services import Service
 from cli.dev.supervisor import Supervisor
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode, exit_code
 from cli.supervision import processes
 from tests.cli import fake_broker
 
@@ -66,9 +67,9 @@ class Bench:
                 yield
                 self.supervisor.stop()
 
-    async def fails(self) -> CommandFailed:
+    async def fails(self) -> Failed:
         """Run to the failure that must come."""
-        with trio.fail_after(PATIENCE_S), pytest.raises(CommandFailed) as caught:
+        with trio.fail_after(PATIENCE_S), pytest.raises(Failed) as caught:
             await self.supervisor.run(self.ready.set)
         return caught.value
 
@@ -202,7 +203,7 @@ async def test_observers_are_no_majority(tmp_path: Path) -> None:
     async with bench.running():
         assert sorted(bench.supervisor.pids) == [1, 3]
     failure = await Bench(tmp_path / "b", {1: "fail"}, nodes=5, refused={2: "gone"}).fails()
-    assert failure.exit_code == ExitCode.PRECONDITION
+    assert exit_code(failure) == ExitCode.PRECONDITION
     assert "1 of 3 voters can start, and the cluster needs 2" in failure.message
     assert "broker 2: gone" in failure.message
     assert "broker 1: it failed right after its start" in failure.message
@@ -214,7 +215,7 @@ async def test_without_a_majority_all_reasons_are_named(
 ) -> None:
     bench = Bench(tmp_path, {1: status, 3: status})
     failure = await bench.fails()
-    assert failure.exit_code == code
+    assert exit_code(failure) == code
     for broker in (1, 3):
         assert f"broker {broker}: " in failure.message
     assert "the disk is on fire" in failure.message
@@ -226,7 +227,7 @@ async def test_refused_by_too_many_nothing_is_started(tmp_path: Path) -> None:
     bench = Bench(tmp_path, {}, refused={1: "gone", 2: "gone too"})
     logs = [broker.log for broker in bench.plan.brokers]
     failure = await bench.fails()
-    assert failure.exit_code == ExitCode.PRECONDITION
+    assert exit_code(failure) == ExitCode.PRECONDITION
     assert "broker 2: gone too" in failure.message
     assert not any(map(os.path.exists, logs))
 
@@ -259,7 +260,7 @@ async def test_the_last_broker_gone_is_the_end(tmp_path: Path) -> None:
 async def test_a_cluster_that_does_not_serve_times_out(tmp_path: Path) -> None:
     bench = Bench(tmp_path, {2: "silent"}, ready_timeout_s=0.5)
     failure = await bench.fails()
-    assert failure.exit_code == ExitCode.TIMED_OUT
+    assert exit_code(failure) == ExitCode.TIMED_OUT
     assert not bench.ready.is_set()
     assert not bench.ready_file.exists()
     assert bench.supervisor.pids == {}

@@ -10,10 +10,11 @@ import click
 import pytest
 from click.shell_completion import ShellComplete
 
-from cli.exits import CommandFailed, ExitCode
-from cli.input import profiles
+from cli.client_settings import profiles
+from cli.client_settings.client_files import read_client_file
+from cli.errors import Failed
+from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
-from cli.input.client_files import read_client_file
 from cli.input.destination import cluster_of
 from cli.kafka import clients
 from cli.main import cli
@@ -93,7 +94,7 @@ def test_tls_that_only_seems_to_be_on_is_told():
 
 def test_a_protocol_before_an_address_must_be_the_real_one(monkeypatch):
     monkeypatch.setattr("cli.input.destination.KAFKA_PORT", 9092)
-    with pytest.raises(CommandFailed, match="set it to SSL"):
+    with pytest.raises(Failed, match="set it to SSL"):
         decided("-b", "SSL://a:1")
 
 
@@ -141,7 +142,7 @@ def test_a_profile_keeps_address_and_login(quorate, monkeypatch):
     profiles.path_of("prod").chmod(0o644)
     assert "0600" in decided().warnings[0]
     monkeypatch.setenv("QUORATE_BOOTSTRAP", "c:1")
-    with pytest.raises(CommandFailed, match="profile prod names b:1 and QUORATE_BOOTSTRAP names c"):
+    with pytest.raises(Failed, match="profile prod names b:1 and QUORATE_BOOTSTRAP names c"):
         decided()
     quorate("profile", "delete", "prod")
     assert (str(decided()), profiles.names()) == ("c:1 (QUORATE_BOOTSTRAP)", [])
@@ -151,7 +152,7 @@ def test_a_file_with_an_address_does_not_get_the_current_profiles_login(quorate)
     quorate("profile", "create", "prod", "-b", "a:1", "--user", "u", "--use", stdin=b"pw")
     Path("c").write_text("bootstrap.servers=b:1")
     assert decided("--client-config", "c")[1:3] == ("c", {})
-    with pytest.raises(CommandFailed, match="c names b:1 and profile prod names a:1"):
+    with pytest.raises(Failed, match="c names b:1 and profile prod names a:1"):
         decided("--client-config", "c", "--profile", "prod")
 
 

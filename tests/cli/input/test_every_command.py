@@ -7,7 +7,8 @@ from pathlib import Path
 import click
 import pytest
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Unreachable
+from cli.exits import ExitCode
 from cli.input.destination import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
 from cli.kafka import clients
@@ -24,7 +25,7 @@ def run(quorate, monkeypatch):
 
     def stop(target, **more):
         running.librdkafka.append(settings(target, **more))
-        raise CommandFailed("librdkafka is next", ExitCode.UNREACHABLE)
+        raise Unreachable("librdkafka is next")
 
     def running(command, *options):
         return quorate(*command.with_options(*options), stdin=b"password\n")

@@ -13,9 +13,9 @@ import click
 import pytest
 import trustme
 
+from cli.client_settings.client_files import read_client_file
 from cli.commands.meta.txn import _words, standard_input
-from cli.input.client_files import read_client_file
-from cli.terminal.passwords import read_password
+from cli.input.passwords import read_password
 from jepsen import runs
 from metadata.input.certificates import read_pem
 from metadata.input.settings_files import read_settings

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from cli.client_settings.client_files import read_client_file
 from cli.commands.queue.queues import sender
 from cli.exits import ExitCode
 from cli.input.addresses import parse_addresses
-from cli.input.client_files import read_client_file
 from cli.kafka import clients
 from cli.shared_options import Target
 from metadata.input.files import InvalidFile

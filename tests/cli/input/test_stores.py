@@ -13,8 +13,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-from cli.exits import CommandFailed
-from cli.input.security import parse
+from cli.client_settings.security import parse
+from cli.errors import Failed
 from tests.cli.input.test_destination import decided
 from tests.cli.kafka.test_security import PATIENCE_S, server
 
@@ -81,11 +81,11 @@ def test_both_kinds_of_clients_trust_the_server_and_show_their_certificate(form)
 
 
 def test_a_store_that_cannot_be_used_is_explained():
-    with pytest.raises(CommandFailed, match=r"trust: .*password is wrong"):
+    with pytest.raises(Failed, match=r"trust: .*password is wrong"):
         settings_of(as_pkcs12().replace("changeit", "other"))
-    with pytest.raises(CommandFailed, match="trust is not usable PEM: it has no private key"):
+    with pytest.raises(Failed, match="trust is not usable PEM: it has no private key"):
         settings_of(as_pem().replace("=own", "=trust"))
     Path("my trust.jks").write_bytes(b"\xfe\xed\xfe\xed\0\0\0\2")
-    with pytest.raises(CommandFailed) as caught:
+    with pytest.raises(Failed) as caught:
         settings_of("ssl.truststore.location=my trust.jks")
     assert "-srckeystore 'my trust.jks' -destkeystore 'my trust.p12'" in caught.value.message

@@ -12,8 +12,8 @@ from urllib.parse import parse_qsl
 import pytest
 from joserfc import jwk, jwt
 
-from cli.exits import CommandFailed
-from cli.input.security import GRANTS, parse
+from cli.client_settings.security import GRANTS, parse
+from cli.errors import Failed
 from partitions.client import ClientError
 from tests.cli.input.test_destination import decided
 
@@ -130,5 +130,5 @@ def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error
     ],
 )
 def test_wrong_settings(provider, settings, said):
-    with pytest.raises(CommandFailed, match=said):
+    with pytest.raises(Failed, match=said):
         login(provider.setting | SECRET | settings)

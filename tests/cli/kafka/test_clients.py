@@ -12,7 +12,8 @@ import pytest
 from confluent_kafka import KafkaError
 
 from cli.commands.produce import Tally, send_all
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode
 from cli.kafka import topics
 from cli.kafka.clients import told
 from cli.kafka.topic_partitions import Place, Positions
@@ -176,7 +177,7 @@ class Unanswered:
 
 def test_records_that_were_not_answered_in_time_name_where_to_look() -> None:
     client: Any = Unanswered()
-    with pytest.raises(CommandFailed, match=r"1 of 1 .*; see `quorate cluster status`"):
+    with pytest.raises(Failed, match=r"1 of 1 .*; see `quorate cluster status`"):
         send_all(client, "t", -1, [], [Outgoing(None, b"x")], Tally(), 1.0, "table")
 
 
@@ -238,7 +239,7 @@ def test_a_leader_that_does_not_answer_is_asked_once(monkeypatch: pytest.MonkeyP
 
     async def answers(client: Any, specs: Mapping[Place, Any]) -> Positions:
         asked.append(set(specs))
-        failures = {silent: CommandFailed("t 1: silent")} if silent in specs else {}
+        failures = {silent: Failed("t 1: silent")} if silent in specs else {}
         return Positions({place: 5 for place in specs if place != silent}, set(), failures)
 
     monkeypatch.setattr(topics, "positions", answers)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from confluent_kafka import KafkaError
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka import clients, cluster_description, configs, log_dirs, quorum
 from cli.kafka.error_codes import code_name
 from partitions import wire
@@ -47,7 +47,7 @@ def test_what_is_refused_is_refused_by_number(ask) -> None:
 
 
 def test_a_change_that_is_refused() -> None:
-    with pytest.raises(CommandFailed, match="changing broker 1: error 9999"):
+    with pytest.raises(Failed, match="changing broker 1: error 9999"):
         run(configs.alter(REFUSING, configs.Owner(configs.BROKER, "1"), []))
 
 

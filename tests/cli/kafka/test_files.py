@@ -11,7 +11,7 @@ import re
 import pytest
 
 from cli.commands.group.files import read_csv, to_csv
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.reassignments.files import read_plan, to_document
 from metadata.input.files import InvalidFile
 from tests.metadata.input.saving import WAYS, saved
@@ -80,7 +80,7 @@ def test_names_read_back_the_same_and_are_no_formulas() -> None:
         assert offsets(text) == {group: places}
         cells = next(csv.reader(io.StringIO(text)))
         assert not any(re.match(r"\s*[=+@-]|\t", cell) for cell in cells)
-    with pytest.raises(CommandFailed, match="control characters"):
+    with pytest.raises(Failed, match="control characters"):
         to_csv("a\rb", {})
 
 

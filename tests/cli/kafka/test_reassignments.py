@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka.reassignments import Layout, Node, balance
 from cli.kafka.reassignments.balance import Seen
 from metadata.cluster.decisions.balance import Nodes, Place
@@ -44,5 +44,5 @@ def test_a_drained_broker_gets_nothing() -> None:
 
 
 def test_without_another_broker_nothing_is_moved() -> None:
-    with pytest.raises(CommandFailed, match="t-1 has a replica on every other broker"):
+    with pytest.raises(Failed, match="t-1 has a replica on every other broker"):
         without(4, layout({0: (4,), 1: (1, 2, 3, 4)}))

@@ -15,9 +15,9 @@ import pytest
 import trustme
 from confluent_kafka import KafkaException, Producer
 
-from cli.exits import CommandFailed
-from cli.input import client_files
-from cli.input.security import parse
+from cli.client_settings import client_files
+from cli.client_settings.security import parse
+from cli.errors import Failed
 from cli.kafka import clients, connecting
 from cli.kafka.cluster_description import running
 from cli.shared_options import Address, Target
@@ -138,7 +138,7 @@ def test_certificates(tmp_path: Path) -> None:
     ],
 )
 def test_wrong_settings(settings: dict[str, str], said: str) -> None:
-    with pytest.raises(CommandFailed) as caught:
+    with pytest.raises(Failed) as caught:
         parse(settings, 1)
     assert said in caught.value.message
 

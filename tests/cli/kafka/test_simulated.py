@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from cli.exits import ExitCode
+from cli.exits import ExitCode, exit_code
 from cli.kafka.topic_partitions import offsets_failure
 from cli.security.access_rules import AUTHORIZER, STANDARD
 from partitions.client import Client, ClientError, Failure, TopicPartition, records
@@ -126,7 +126,7 @@ def test_a_group_without_a_coordinator_is_a_timeout(quorate, simulated, command)
     ],
 )
 def test_the_exit_code_when_a_leader_or_a_coordinator_is_missing(error, code):
-    assert offsets_failure(TopicPartition("t", 0), error).exit_code == code
+    assert exit_code(offsets_failure(TopicPartition("t", 0), error)) == code
 
 
 def test_trimming_a_partition_without_a_leader_fails(ask, quorate, simulated):

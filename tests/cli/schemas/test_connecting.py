@@ -9,7 +9,7 @@ import click
 import pytest
 import trustme
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.schemas.connecting import Server, registry_of
 from cli.shared_options import registry_option, target_options
 from tests.cli.schemas.kit import prepared
@@ -52,7 +52,7 @@ def chosen(*arguments: str) -> str:
 def test_the_default_is_only_that_of_the_default_cluster(quorate):
     assert chosen() == chosen("-b", "localhost") == "http://127.0.0.1:8081 (the default)"
     for other in ("prod.example", "localhost:19092"):
-        with pytest.raises(CommandFailed, match="no schema registry is known for this cluster"):
+        with pytest.raises(Failed, match="no schema registry is known for this cluster"):
             chosen("-b", other)
 
 
@@ -62,7 +62,7 @@ def test_the_command_line_wins_and_other_places_have_to_agree(file, monkeypatch)
     monkeypatch.setenv("QUORATE_SCHEMA_REGISTRY", "b.example")
     assert chosen(*config).startswith("http://b.example:8081 (")
     monkeypatch.setenv("QUORATE_SCHEMA_REGISTRY", "http://u:secret@c.example")
-    with pytest.raises(CommandFailed, match="which registry is meant") as caught:
+    with pytest.raises(Failed, match="which registry is meant") as caught:
         chosen(*config)
     assert "secret" not in caught.value.message
     assert chosen(*config, "--schema-registry", "d:1") == "http://d:1"
@@ -71,7 +71,7 @@ def test_the_command_line_wins_and_other_places_have_to_agree(file, monkeypatch)
 
 @pytest.mark.parametrize("url", ["", "ftp://a", "http://a:port", "http://[", "a,"])
 def test_what_is_no_url_is_refused(url):
-    with pytest.raises(CommandFailed, match="is not a URL"):
+    with pytest.raises(Failed, match="is not a URL"):
         chosen("--schema-registry", url)
 
 

@@ -7,8 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from cli.exits import CommandFailed
-from cli.input.registries import RegistrySettings
+from cli.client_settings.registries import RegistrySettings
+from cli.errors import Failed
 from cli.records.parsing import Text, json_records, schema_records
 from cli.schemas import serdes
 from cli.schemas.client import RegistryClient
@@ -79,7 +79,7 @@ def test_keys_that_are_numbers_do_not_cause_a_request_each(client, registry):
 @pytest.mark.parametrize("code", [40301, 404, 50001])
 def test_a_registrys_refusal_is_not_taken_for_an_unknown_schema(client, registry, code):
     registry.responses["GET /schemas/ids/7"] = code
-    with pytest.raises(CommandFailed, match=str(code)):
+    with pytest.raises(Failed, match=str(code)):
         Decoder(client).decode("t", "value", frame_of(TEA))
 
 
@@ -87,7 +87,7 @@ def test_a_message_is_chosen_by_its_name(client, registry):
     text = 'syntax = "proto3"; package p; message A {} message B { int32 n = 1; }'
     registry.add("p", 9, text, schemaType="PROTOBUF")
     assert encoder(client, "t", "value", "id:9", "B")(b'{"n": 1}') == b"\0\0\0\0\x09\2\2\x08\1"
-    with pytest.raises(CommandFailed, match=r"--value-message C: give one of p\.A, p\.B"):
+    with pytest.raises(Failed, match=r"--value-message C: give one of p\.A, p\.B"):
         encoder(client, "t", "value", "p", "C")
 
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
+from cli.input.shells import _quoted
 from cli.records.rendering import formatter, json_lines
-from cli.terminal.output import echo, emit_bytes, emit_json, note, tolerate_any_text
-from cli.terminal.shells import _quoted
+from cli.terminal.output import echo, emit_bytes, emit_json, note, show_failure, tolerate_any_text
 from metadata.input.text import hint, printable, shell_word
 from tests.cli.terminal.test_output import FakeMessage
 
@@ -29,7 +29,6 @@ WRITES = re.compile(
     r"|(from|import) rich\b(?!`)|\bprint\(|click\.(confirm|prompt)\((?!\s*(printable|f?\"))"
 )
 MAY_WRITE = {
-    "exits.py",
     "terminal/output.py",
     "reference.py",  # our own texts
     "commands/completion.py",
@@ -101,7 +100,7 @@ def test_a_name_is_no_option():
 def test_lines_and_errors_are_escaped(capsys):
     echo(NAME, NAME)
     note(NAME)
-    CommandFailed(NAME).show()
+    show_failure(Failed(NAME))
     assert capsys.readouterr() == (f"{SHOWN}\n{SHOWN}\n", f"{SHOWN}\nquorate: {SHOWN}\n")
     assert printable(b"gr\xfc") == printable("gr\udcfc") == r"gr\xfc"
 

@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 
 from cli.commands.produce import Tally, send_all
-from cli.exits import ExitCode
+from cli.errors import Terminated
+from cli.exits import ExitCode, exit_code
 from cli.shared_options import Address
 from cli.terminal import progress
-from cli.terminal.interrupts import Interrupts, Terminated
+from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import Reachability, waiting
 
 LONG_S = 120.0
@@ -75,7 +76,7 @@ def test_sigterm_ends_a_command_in_order_and_the_second_at_once() -> None:
         os.kill(os.getpid(), signal.SIGTERM)
         with pytest.raises(Terminated) as ended:
             interrupts.check()
-        assert ended.value.exit_code == ExitCode.TERMINATED == 128 + signal.SIGTERM
+        assert exit_code(ended.value) == ExitCode.TERMINATED == 128 + signal.SIGTERM
         assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
     assert signal.getsignal(signal.SIGTERM) is before
 

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 import trio
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed
+from cli.exits import ExitCode, exit_code
 from cli.workers import supervisor as supervisors
 from cli.workers.notifications import NotificationSocket
 from cli.workers.supervisor import WorkerSupervisor
@@ -63,15 +64,15 @@ def test_nothing_starts_unless_all_directories_are_formatted_and_free(tmp_path: 
         | {"peer.listener": "127.0.0.1:9192"}
     )
     for directory in (tmp_path, tmp_path / "worker-1"):
-        with pytest.raises(CommandFailed, match=f"{directory}, .* is not formatted") as refused:
+        with pytest.raises(Failed, match=f"{directory}, .* is not formatted") as refused:
             make_workers(settings, ())
-        assert refused.value.exit_code == ExitCode.PRECONDITION
+        assert exit_code(refused.value) == ExitCode.PRECONDITION
         directory.mkdir(exist_ok=True)
         (directory / FILE_NAME).touch()
     assert [each.node for each in make_workers(settings, ())] == [1, 1001]
     with (
         DirectoryLock(tmp_path / "worker-1"),
-        pytest.raises(CommandFailed, match=r"broker 1001: .* in use by process"),
+        pytest.raises(Failed, match=r"broker 1001: .* in use by process"),
     ):
         make_workers(settings, ())
 
@@ -98,10 +99,10 @@ async def test_without_workers_it_ends_with_the_reasons(
     workers = [worker(at, f"import sys; sys.exit({code})") for at, code in enumerate(codes)]
     with (
         trio.fail_after(PATIENCE_S),
-        pytest.raises(CommandFailed, match="no worker is left") as end,
+        pytest.raises(Failed, match="no worker is left") as end,
     ):
         await WorkerSupervisor(workers, None, {}).run()
-    assert end.value.exit_code == ExitCode(expected)
+    assert exit_code(end.value) == ExitCode(expected)
     assert f"broker 1: {workers[1].given_up}" in end.value.message
 
 

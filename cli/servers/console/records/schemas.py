@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.schemas.client import RegistryClient
 from cli.schemas.connecting import registry_of
 from cli.schemas.serdes import Decoder, Frame, UnknownSchema, frame_of
@@ -49,7 +49,7 @@ async def by_schema(
     except InvalidData as error:
         is_number = field == "key" and isinstance(error, UnknownSchema)  # Those start with 0.
         return BySchema(note=None if is_number else str(error))
-    except CommandFailed as error:
+    except Failed as error:
         return BySchema(note=f"It may have schema {frame.schema}: {error.message.rstrip('.')}.")
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Denied, Failed, TimedOut, Unavailable
 from cli.kafka import groups
 from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED, REDELIVERED
@@ -128,11 +128,10 @@ async def preview(visit: Visit, group: str) -> Data:
         plan = partial(groups.reset, visit.client, group, chosen, goal, execute=False)
         try:
             rows = await visit.shared(("preview", group, goal, *chosen), plan)
-        except CommandFailed as error:
-            is_wrong = error.exit_code in (ExitCode.FAILED, ExitCode.USAGE)
-            if not is_wrong or isinstance(error.__cause__, ClientError):
+        except Failed as error:
+            if isinstance(error, Denied | Unavailable | TimedOut) or error.__cause__ is not None:
                 raise
-            raise Refused(f"This cannot be reset: {error.message}.", 400) from None
+            raise Refused(f"This cannot be reset: {error.reason}.", 400) from None
     shifts = [row["new"] - row["old"] for row in rows if row["old"] is not None]
     fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
     return {

@@ -10,7 +10,7 @@ from typing import Final
 
 import trio
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.kafka import queues
 from cli.kafka.connecting import told
 from cli.kafka.groups import LOCKED
@@ -69,8 +69,8 @@ async def listing(visit: Visit) -> Data:
     async def row(name: str) -> Data:
         try:
             return await _stats(visit, name, 0)
-        except (ClientError, CommandFailed) as error:
-            reason = told(error) if isinstance(error, ClientError) else error.message
+        except (ClientError, Failed) as error:
+            reason = told(error) if isinstance(error, ClientError) else error.reason
             return {"queue": name, "problem": reason}
 
     page = visit.paged(forms.searched(visit, await _names(visit), str), PER_PAGE)

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 from starlette.responses import Response
 
-from cli.debug_bundle.locations import address_of
+from cli.admin_port import address_of
 from cli.kafka.broker_metrics import ANYWHERE
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import Field

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.input.client_files import read_client_file
-from cli.input.security import parse
+from cli.client_settings.client_files import read_client_file
+from cli.client_settings.security import parse
 from cli.security import users
 from partitions.client import Client, Retry, topics
 from partitions.client.security import Security

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from cli.input.registries import RegistrySettings
+from cli.client_settings.registries import RegistrySettings
 from partitions.client import topics
 from partitions.records import Record
 from tests.cli.schemas.kit import TEA, prepared

@@ -6,7 +6,7 @@ from base64 import b64encode
 
 import pytest
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins
 from cli.shared_options import Address, Target
 from partitions.client import ClientError, topics
@@ -56,5 +56,5 @@ async def test_a_login_outlasts_the_brokers_but_not_its_password() -> None:
 
 def test_a_mechanism_without_passwords_is_refused() -> None:
     settings = (("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "GSSAPI"))
-    with pytest.raises(CommandFailed, match="users can log in here with SCRAM"):
+    with pytest.raises(Failed, match="users can log in here with SCRAM"):
         Logins(Target((Address("localhost", 1),), 1.0, settings))

@@ -11,9 +11,9 @@ import pytest
 import trio
 import trustme
 
-from cli.exits import CommandFailed
+from cli.errors import Failed
 from cli.servers.web import extras, server
-from cli.servers.web.options import Listener
+from cli.servers.web.listener import Listener
 from cli.servers.web.running import listening
 from raftlog.addresses import Address
 from raftlog.boundary import watching
@@ -160,7 +160,7 @@ async def test_tls(tmp_path) -> None:
 )
 def test_other_machines_need_protection(options, has_login: bool, said: str) -> None:
     listener = Listener(Address("0.0.0.0", 0), **options)
-    with pytest.raises(CommandFailed, match=said), listening(listener, has_login=has_login):
+    with pytest.raises(Failed, match=said), listening(listener, has_login=has_login):
         pass
 
 

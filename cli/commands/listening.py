@@ -3,33 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, fields
-from pathlib import Path
+from dataclasses import fields
 from typing import Any, Final
 
 import click
 
 from cli.input.addresses import parse_address
 from cli.input.paths import InputFile
+from cli.servers.web.listener import Listener
 from cli.shared_options import Command, passed_as
 from raftlog.addresses import Address, InvalidAddress, split
 
 LOOPBACK: Final = "127.0.0.1"
-
-
-@dataclass(frozen=True, slots=True)
-class Listener:
-    """Where and how a command listens."""
-
-    address: Address
-    tls_cert: Path | None = None
-    tls_key: Path | None = None
-    hosts: tuple[str, ...] = ()
-    unsafe_no_tls: bool = False
-    unsafe_no_login: bool = False
-    descriptor: int | None = None
-    """A listening socket of the parent, instead of `address`."""
-    stop_with_stdin: bool = False
 
 
 class _ListenAddress(click.ParamType[Address]):

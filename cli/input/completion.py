@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from cli.input.destination import cluster_of
-from cli.shared_options import Address, Target
+from cli.target import Target
+from raftlog.addresses import Address
 
 if TYPE_CHECKING:
     from partitions import wire

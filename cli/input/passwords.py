@@ -7,7 +7,7 @@ from typing import Final
 
 import click
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from cli.input.encoding import not_text
 from metadata.input import files
 from metadata.input.text import is_utf8, printable
@@ -27,8 +27,5 @@ def read_password(prompt: str) -> str:
     if not is_utf8(given):
         raise not_text("the password")
     if not 0 < len(given) <= CHARACTERS_MAX:
-        raise CommandFailed(
-            f"a password has 1 to {CHARACTERS_MAX} characters: give it on standard input",
-            ExitCode.USAGE,
-        )
+        raise Invalid(f"a password has 1 to {CHARACTERS_MAX} characters: give it on standard input")
     return given

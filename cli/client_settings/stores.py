@@ -12,7 +12,7 @@ import warnings
 from collections.abc import Mapping
 from typing import Final
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Invalid
 from metadata.input.files import InvalidFile
 
 _BLOCK: Final = re.compile(
@@ -28,7 +28,7 @@ _INLINE: Final = {
 
 def with_contents(settings: Mapping[str, str]) -> dict[str, str]:
     """The settings with `ssl.ca.pem`, `ssl.certificate.pem` and `ssl.key.pem` instead of files.
-    CommandFailed (USAGE) if one cannot be used."""
+    Raises Invalid if one cannot be used."""
     found = dict(settings)
     password = found.pop("ssl.truststore.password", "")
     if not found.get("security.protocol", "").lower().endswith("ssl"):
@@ -66,7 +66,7 @@ def _read(name: str, path: str, password: str) -> str:
     try:
         return read_pem(path, lambda data: _from_pkcs12(data, path, password))
     except InvalidFile as error:
-        raise CommandFailed(f"client setting {name}: {error}", ExitCode.USAGE) from error
+        raise Invalid(f"client setting {name}: {error}") from error
 
 
 def _from_pkcs12(data: bytes, path: str, password: str) -> str:
@@ -91,7 +91,7 @@ def _needed(text: str, kind: str, name: str, place: str) -> str:
     if found := _blocks(text, kind):
         return found
     cause = f"{place} is not usable PEM: it has no {kind.lower()}"
-    raise CommandFailed(f"client setting {name}: {cause}", ExitCode.USAGE)
+    raise Invalid(f"client setting {name}: {cause}")
 
 
 def _blocks(text: str, kind: str) -> str:

@@ -12,7 +12,7 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cli.exits import CommandFailed, ExitCode
+from cli.errors import Failed, Invalid
 from metadata.input import files
 from metadata.input.files import InvalidFile
 
@@ -39,10 +39,9 @@ def directory() -> Path:
 def path_of(name: str) -> Path:
     """The file of a profile, which need not exist."""
     if name == NONE or not _NAME.fullmatch(name):
-        raise CommandFailed(
+        raise Invalid(
             f"{name[:80]!r} cannot be the name of a profile: use up to 64 letters, digits and "
-            f"`_.@-`, but not `{NONE}`",
-            ExitCode.USAGE,
+            f"`_.@-`, but not `{NONE}`"
         )
     return directory() / "profiles" / f"{name}.json"
 
@@ -66,16 +65,16 @@ def use(name: str) -> None:
 
 
 def existing(name: str) -> Path:
-    """The file of a profile; CommandFailed if there is none."""
+    """The file of a profile; fails if there is none."""
     path = path_of(name)
     if not os.path.exists(path):
         known = f"there are: {', '.join(names())}" if names() else "see `quorate profile --help`"
-        raise CommandFailed(f"there is no profile {name}; {known}", ExitCode.USAGE)
+        raise Invalid(f"there is no profile {name}; {known}")
     return path
 
 
 def load(name: str) -> Profile:
-    """Raises CommandFailed and InvalidFile."""
+    """Raises Failed and InvalidFile."""
     path = existing(name)
     document = files.read_json(path, files.CLIENT_SETTINGS)
     if not isinstance(document, dict) or not document.keys() <= {"settings", "meta"}:
@@ -105,7 +104,7 @@ def delete(name: str) -> None:
     try:
         path.unlink()
     except OSError as error:
-        raise CommandFailed(f"cannot delete {path}: {error.strerror}") from error
+        raise Failed(f"cannot delete {path}: {error.strerror}") from error
 
 
 def _write(path: Path, text: str) -> None:
@@ -124,4 +123,4 @@ def _write(path: Path, text: str) -> None:
                 system.sync(descriptor)
             os.replace(draft, path)
     except OSError as error:
-        raise CommandFailed(f"cannot write {path}: {error.strerror}") from error
+        raise Failed(f"cannot write {path}: {error.strerror}") from error

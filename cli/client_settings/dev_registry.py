@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from cli.input import profiles
+from cli.client_settings import profiles
 
 URL_BYTES_MAX: Final = 256
 

@@ -16,10 +16,10 @@ from functools import partial
 from typing import Final
 from uuid import uuid4
 
-from cli.exits import CommandFailed, ExitCode
-from cli.input import openssl
-from cli.input.client_files import GUARDED, is_known
-from cli.input.stores import with_contents
+from cli.client_settings import openssl
+from cli.client_settings.client_files import GUARDED, is_known
+from cli.client_settings.stores import with_contents
+from cli.errors import Failed, Invalid
 from metadata.input import files
 from partitions.client.security import Login, Security
 from partitions.client.security.logins import Bearer, Password
@@ -46,7 +46,7 @@ GRANTS: Final = ("client_credentials", "urn:ietf:params:oauth:grant-type:jwt-bea
 
 
 def parse(given: Mapping[str, str], timeout_s: float) -> Security:
-    """CommandFailed (USAGE) if a setting is wrong. `timeout_s` is for an identity provider."""
+    """Raises Invalid if a setting is wrong. `timeout_s` is for an identity provider."""
     for name in given:
         if name not in GUARDED and not is_known(name):
             raise _wrong(name, "there is no such setting")
@@ -57,9 +57,9 @@ def parse(given: Mapping[str, str], timeout_s: float) -> Security:
     )
 
 
-def _wrong(name: str, reason: str) -> CommandFailed:
+def _wrong(name: str, reason: str) -> Failed:
     """The error for a setting."""
-    return CommandFailed(f"client setting {name}: {reason}", ExitCode.USAGE)
+    return Invalid(f"client setting {name}: {reason}")
 
 
 def _one_of(given: Mapping[str, str], name: str, values: tuple[str, ...]) -> str:
@@ -171,7 +171,7 @@ def _apply(name: str, use: Callable[[str], None], value: str) -> None:
 
 
 def _load(name: str, pem: str, load: Callable[[str], None]) -> None:
-    """CommandFailed (USAGE) if OpenSSL refuses it."""
+    """Raises Invalid if OpenSSL refuses it."""
     try:
         with secret_file(pem.encode("ascii", "replace")) as path:
             load(path)

@@ -14,8 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cli.input import java_clients, registries
-from cli.input.providers import resolved
+from cli.client_settings import java_clients, registries
+from cli.client_settings.providers import resolved
 from metadata.input import files
 from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties

@@ -1,0 +1,48 @@
+"""Loads a broker's settings, for all commands that start a broker or prepare its directory."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cli.errors import SettingsRefused
+from cli.variables import COMMAND_LINE_VARIABLES
+
+if TYPE_CHECKING:
+    from metadata.settings.loading import BrokerSettings
+
+
+def may_stay_open(directory: str) -> bool:
+    """For `load_settings`, which seldom asks."""
+    from partitions.recover import open_peers
+
+    return open_peers.may_stay_open(directory)
+
+
+def load(
+    config: Path | None,
+    overrides: tuple[tuple[str, str], ...],
+    workers: int | None = None,
+    environment: dict[str, str] | None = None,
+) -> BrokerSettings:
+    """Load the settings from file, environment and flags, and check them together. `workers`
+    overrides the setting broker.workers."""
+    from socket import getfqdn
+
+    from metadata.input.settings_files import read_settings
+    from metadata.settings.loading import load_settings
+    from raftlog.errors import Misconfigured
+
+    try:
+        return load_settings(
+            None if config is None else read_settings(config),
+            dict(os.environ) if environment is None else environment,
+            dict(overrides) | ({} if workers is None else {"broker.workers": str(workers)}),
+            file_name=str(config or "no file"),
+            ignored_environment=COMMAND_LINE_VARIABLES,
+            may_stay_open=may_stay_open,
+            host_name=getfqdn,
+        )
+    except Misconfigured as error:
+        raise SettingsRefused(str(error)) from error

@@ -1,0 +1,27 @@
+"""click's type for some partitions of a topic."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from cli.kafka.topic_partitions import PartitionSelection
+
+
+class PartitionSelectionType(click.ParamType[PartitionSelection]):
+    """`topic` or `topic:0,1,2`."""
+
+    name = "topic[:partition,...]"
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> PartitionSelection:
+        """Parse, or fail with the part that is wrong. Names of topics hold no colon."""
+        if isinstance(value, PartitionSelection):
+            return value
+        topic, colon, numbers = str(value).partition(":")
+        parts = numbers.split(",") if colon else []
+        if not topic or not all(part.isdecimal() and int(part) < 2**31 for part in parts):
+            self.fail(f"{value!r} is not topic or topic:0,1,2", param, ctx)
+        return PartitionSelection(topic, tuple(sorted({int(part) for part in parts})))
