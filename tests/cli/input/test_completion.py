@@ -9,7 +9,7 @@ import time
 import pytest
 from click.shell_completion import BashComplete
 
-from cli.kafka import completion
+from cli.input import completion
 from cli.main import COMMANDS, VARIABLE, cli
 from partitions.client import Client, Coordinator, TopicPartition, offsets, topics
 from tests.cli.conftest import Runner
