@@ -43,7 +43,7 @@ def test_both_ways_tell_the_same_about_tiers(simulated, monkeypatch):
         (cluster,) = await tiers.folders(client)
         (topic,) = await tiers.folders(client, cluster)
         stored = await tiers.stored_partitions(client, f"{cluster}/{topic}", [0, 1])
-        state = (await tiers.states(client, (await client.brokers())[node], ["t", "none"]))[place]
+        state = (await tiers.states(client, (await client.brokers())[node], ["t"]))[place]
         with pytest.raises(ClientError, match="look again"):
             await tiers.resume(client, ANY, place, "id")
         return stored, state | {"pending_seconds": 0}
