@@ -12,11 +12,13 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
-from cli.errors import Failed, Invalid
-from cli.input.paths import InputFile
+from cli.errors import Failed, Invalid, PreconditionFailed
+from cli.input.paths import InputFile, UserPath
+from cli.kafka import connecting
 from cli.schemas.client import NO_SUBJECT, NO_VERSION, Entry, Reference, Refused, RegistryClient
 from cli.schemas.connecting import registry_of
 from cli.schemas.files import read_schema
+from cli.schemas.proto_tree import read_tree
 from cli.schemas.serdes import subject_and_version
 from cli.shared_options import (
     Command,
@@ -25,11 +27,14 @@ from cli.shared_options import (
     output_option,
     passed_as,
     registry_target_options,
+    target_options,
 )
 from cli.terminal.output import echo, emit_bytes, emit_json, emit_record, emit_rows, note
 from cli.terminal.progress import Progress
 from metadata.input.text import hint
-from partitions.registry.formats import LEVELS, TYPES
+from partitions.registry import names, review
+from partitions.registry.codes import Refusal
+from partitions.registry.formats import LEVELS, TYPES, MissingLibrary
 
 COLUMNS: Final = {"subject": "SUBJECT", "version": "VERSION", "id": "ID", "type": "TYPE"}
 _ALREADY_DELETED: Final = (40404, 40406)
@@ -38,6 +43,7 @@ _DESCRIPTION: Final = re.compile(
     re.DOTALL,
 )
 _NO_REASON: Final = ("{oldSchema", "{validateFields", "{compatibility")
+_FOLDER: Final = UserPath(exists=True, file_okay=False)
 _NUMBER: Final = click.IntRange(1, 2**31 - 1)
 
 
@@ -80,7 +86,8 @@ class Draft(NamedTuple):
             if not chosen:
                 raise Invalid(f"--reference {name}= names no subject")
             subject, version = subject_and_version(chosen)
-            version = version or client.version(subject).version or 1
+            meant = names.to_ask(self.subject, subject)
+            version = version or client.version(meant).version or 1
             references.append(Reference(name, subject, version))
         return Entry(text, kind, references)
 
@@ -217,16 +224,123 @@ def register(draft: Draft, output: str, target: Target) -> None:
     """
     client = _client(target)
     entry = draft.entry(client)
+    number, version = _register(client, draft, entry, output)
+    row = {"subject": draft.subject, "version": version, "id": number, "type": entry.type}
+    emit_record(output, row)
+
+
+def _register(
+    client: RegistryClient, draft: Draft, entry: Entry, output: str
+) -> tuple[int, int | None]:
+    """The id and the version."""
     try:
-        number, version = client.register(draft.subject, entry, normalize=draft.normalize)
+        return client.register(draft.subject, entry, normalize=draft.normalize)
     except Refused as error:
         if error.status == HTTPStatus.CONFLICT:
             verdict = client.check(draft.subject, entry, None, normalize=draft.normalize)
             if not verdict.is_compatible:
                 _report(client, draft, entry, verdict.messages or [], output)
         raise
-    row = {"subject": draft.subject, "version": version, "id": number, "type": entry.type}
-    emit_record(output, row)
+
+
+@schema.command(
+    "register-tree",
+    epilog="Example: quorate schema register-tree protos --subject shop/order.proto=orders-value",
+)
+@click.argument("folder", type=_FOLDER)
+@click.option(
+    "--subject",
+    "subjects",
+    type=Setting(),
+    multiple=True,
+    metavar="FILE=SUBJECT",
+    help="Register this file of the folder under this subject too. May be repeated.",
+)
+@click.option(
+    "--import-path",
+    "-I",
+    "import_paths",
+    type=_FOLDER,
+    multiple=True,
+    help="Another folder in which imports are found. May be repeated.",
+)
+@click.option("--normalize", is_flag=True, help="Ignore differences in order that have no meaning.")
+@click.option("--dry-run", is_flag=True, help="Only compile the files, and list them.")
+@output_option
+@registry_target_options
+def register_tree(
+    folder: Path,
+    subjects: tuple[tuple[str, str], ...],
+    import_paths: tuple[Path, ...],
+    normalize: bool,
+    dry_run: bool,
+    output: str,
+    target: Target,
+) -> None:
+    """Register all .proto files in FOLDER, each after its imports and with references to them.
+
+    A file's subject is its path in the folder, as with Confluent's serializers. Nothing is
+    registered unless all files compile. Unchanged files keep their versions, so run it again
+    after a change or a failure.
+    """
+    tree = read_tree(folder, import_paths)
+    for name, subject in subjects:
+        if not subject.strip() or name not in [each.name for each in tree]:
+            cause = f"the folder has no file {name}" if subject.strip() else "it names no subject"
+            raise Invalid(f"--subject {name}={subject}: {cause}")
+        if names.context_of(subject) != names.DEFAULT:
+            text = "for a context, end the registry's URL with /contexts/NAME"
+            raise Invalid(f"--subject {name}={subject}: {text}")
+    client, rows = None if dry_run else _client(target), []
+    versions: dict[str, int] = {}
+    for file in tree:
+        references = [Reference(name, name, versions.get(name, 1)) for name in file.imports]
+        for subject in (file.name, *(each for name, each in subjects if name == file.name)):
+            number = version = None
+            if client is not None:
+                entry = Entry(file.text, "PROTOBUF", references)
+                draft = Draft(subject, file.path, "PROTOBUF", (), normalize)
+                number, version = _register(client, draft, entry, output)
+                versions.setdefault(file.name, version or 1)
+            rows.append({"file": file.name, "subject": subject, "version": version, "id": number})
+    emit_rows(
+        output, rows, {"file": "FILE", "subject": "SUBJECT", "version": "VERSION", "id": "ID"}
+    )
+
+
+@schema.command(
+    "check-topic", epilog="Example: quorate schema check-topic --bootstrap old-kafka:9092"
+)
+@click.argument("topic", default="_schemas")
+@output_option
+@target_options
+def check_topic(topic: str, output: str, target: Target) -> None:
+    """Tell what quorate's registry would skip in another registry's TOPIC (default: _schemas).
+
+    It only reads, from any Kafka cluster. Exits with 1 if a record would be skipped that the other
+    registry uses, or if a subject would be limited.
+    """
+    try:
+        state = connecting.run(target, review.read, topic, target.timeout_s)
+        found = [each._asdict() for each in review.findings(state)]
+    except Refusal as error:
+        raise Failed(str(error)) from None
+    except MissingLibrary as error:
+        raise PreconditionFailed(str(error)) from None
+    counts = {
+        "subjects": len(state.subjects),
+        "versions": sum(map(len, state.subjects.values())),
+        "schemas": sum(len(each.schemas) for each in state.contexts.values()),
+        "skipped_records": state.skipped,
+    }
+    if output == "json":
+        emit_json({"topic": topic, **counts, "findings": found})
+    else:
+        emit_record(output, {"topic": topic, **counts})
+        if found:
+            emit_rows(output, found, {name: name.upper() for name in review.Finding._fields})
+    if any(each["kind"] != "ignored" for each in found):
+        raise Failed(f"the topic {topic} would not move in whole")
 
 
 @schema.command(epilog="Example: quorate schema check orders-value order.avsc")

@@ -20,6 +20,7 @@ from cli.schemas.connecting import NAME_IT, Registry, Server, authorization_of
 from partitions.client import ClientError
 from partitions.client.dialing import dial, left_s, reason_of
 from partitions.client.security.tls import CLOSED, advice
+from partitions.registry import names
 
 T = TypeVar("T")
 MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
@@ -37,7 +38,7 @@ class Reference(Struct, frozen=True):
 
 
 class Entry(Struct, rename="camel"):
-    """A schema. Responses by id lack subject, version and id."""
+    """A schema. Responses by id lack the id, and may lack subject and version."""
 
     schema: str
     schema_type: str | None = None
@@ -110,7 +111,9 @@ class RegistryClient:
     def subjects(self, prefix: str = "", *, deleted: bool = False) -> list[str]:
         """Sorted. `deleted`: also those that are softly deleted."""
         found = self.ask(list[str], path_of("subjects", subjectPrefix=prefix, deleted=deleted))
-        return sorted(name for name in found if name.startswith(prefix))
+        return sorted(
+            name for name in found if name.startswith(prefix) or _is_in_context(name, prefix)
+        )
 
     def latest_versions(self, prefix: str = "") -> Iterator[Entry]:
         """Those of all subjects, in few requests. Some registries cannot, and give none."""
@@ -285,6 +288,11 @@ class RegistryClient:
         if origin == "the default":
             return f"{text}. Start one with `quorate dev --registry`, or {NAME_IT}"
         return f"{text} [{origin}]" if origin else text
+
+
+def _is_in_context(subject: str, prefix: str) -> bool:
+    """Below /contexts/NAME, a registry answers with the context that the prefix lacks."""
+    return names.split(subject)[1].startswith(prefix.removeprefix(names.ANY))
 
 
 def _body(new: Entry) -> dict[str, Any]:

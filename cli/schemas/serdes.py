@@ -16,7 +16,7 @@ from uuid import UUID
 
 from cli.errors import Failed, Invalid, PreconditionFailed
 from cli.schemas.client import NO_SUBJECT, Entry, Refused, RegistryClient
-from partitions.registry import formats
+from partitions.registry import formats, names
 from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, Schema
 from partitions.registry.formats.limits import REFERENCES_MAX
 
@@ -71,7 +71,8 @@ def parsed(client: RegistryClient, entry: Entry) -> Schema:
                 seen.add(reference.name)
                 if len(seen) > REFERENCES_MAX:
                     raise InvalidSchema(f"It has more than {REFERENCES_MAX} references.")
-                inner = client.version(reference.subject, reference.version, deleted=True)
+                subject = names.to_ask(one.subject or "", reference.subject)
+                inner = client.version(subject, reference.version, deleted=True)
                 add(inner)
                 texts[reference.name] = inner.schema
 
@@ -83,19 +84,21 @@ def parsed(client: RegistryClient, entry: Entry) -> Schema:
 
 
 class Decoder:
-    """Asks for each schema once. Threads may share it."""
+    """Asks for each schema once for each subject, whose context decides what an id means. Threads
+    may share it."""
 
     def __init__(self, client: RegistryClient) -> None:
         self._client = client
         self._lock = threading.Lock()
-        self._schemas: dict[int | UUID, Schema | InvalidData] = {}
+        self._schemas: dict[tuple[str, str, int | UUID], Schema | InvalidData] = {}
         self._unknown_keys: dict[str, int] = {}
         self._failure: tuple[float, Failed] | None = None
 
     def decode(self, topic: str, field: str, frame: Frame) -> Decoded:
         """Raises InvalidData about this key or value, and Failed about the registry."""
         with self._lock:
-            schema = self._schemas.get(frame.schema) or self._fetch(topic, field, frame.schema)
+            wanted = topic, field, frame.schema
+            schema = self._schemas.get(wanted) or self._fetch(*wanted)
         if isinstance(schema, InvalidData):
             raise type(schema)(str(schema))
         try:
@@ -126,7 +129,7 @@ class Decoder:
             self._unknown_keys[topic] = misses + 1 if found is unknown else 0
         if len(self._schemas) >= SCHEMAS_KEPT_MAX:
             del self._schemas[next(iter(self._schemas))]
-        self._schemas[wanted] = found
+        self._schemas[topic, field, wanted] = found
         return found
 
     def _entry(self, wanted: int | UUID, subject: str) -> Entry | None:

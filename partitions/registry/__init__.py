@@ -11,6 +11,8 @@ Rules:
   if that schema is deleted (`records`), or its record is unreadable (`state`).
 - What one instance has acknowledged, every instance answers: a read first asks where the log ends
   (`reader`). Only a known id is answered from memory, so a deletion is acknowledged a little later.
+- Compaction changes no answer, also if other registries have written the topic (`foreign`,
+  `repairs`).
 - Schemas are parsed only for the request that needs it, never on the event loop and never while the
   writer is held (`checks`). `formats` knows Avro, Protobuf and JSON Schema, but no subjects or ids.
 

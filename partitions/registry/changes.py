@@ -5,20 +5,22 @@ Their codes and, where clients look at them, their sentences are those of Conflu
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from partitions.records import Record
-from partitions.registry import records
+from partitions.registry import names, records
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.records import NUMBER_MAX, Config, SchemaValue
-from partitions.registry.state import DEFAULT_CONFIG, DEFAULT_MODE, State, Version
+from partitions.registry.state import DEFAULT_CONFIG, Schema, State, Version
 from partitions.registry.writer import Change
 
 LATEST: Final = -1
 MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
+_ALWAYS_SET: Final = (None, names.joined(names.GLOBAL))
+"""They answer with what is in effect, also if they have no settings of their own."""
 
 
 def versions_of(state: State, subject: str, *, deleted: bool = False) -> list[Version]:
@@ -47,29 +49,45 @@ def check_writable(state: State, subject: str | None) -> None:
         raise Refusal(Code.NOT_PERMITTED, f"{what} is in read-only mode")
 
 
-def register(state: State, subject: str, number: int, value: SchemaValue) -> Change[int]:
-    """A new version, whose schema has been checked. The result is its id: that of `value` if it is
-    not negative, else that of an equal schema, else a new one."""
+def register(
+    state: State, subject: str, number: int, value: SchemaValue, spellings: Sequence[str] = ()
+) -> Change[SchemaValue]:
+    """A new version, whose schema has been checked. The result is what is stored. Its id is that
+    of `value` if it is not negative, else that of an equal schema in the subject's context, else a
+    new one. `spellings` are other texts that an equal schema may have."""
     if number > NUMBER_MAX or state.version(subject, number) is not None:
         text = f"Subject {subject} cannot get a version {number}: that number is in use"
         raise Refusal(Code.NOT_PERMITTED, text)
-    kind = value.schema_type or "AVRO"
-    equal = [each.id for each in state.guids.get(value.guid(), ()) if each.type == kind]
-    chosen = value.id if value.id >= 0 else min(equal, default=state.max_id + 1)
-    if chosen in state.schemas and chosen not in equal:
+    context, kind = state.context(names.context_of(subject)), value.schema_type or "AVRO"
+    equal = [
+        each.id
+        for text in (*spellings, value.schema)
+        for each in sorted(state.guids.get(replace(value, schema=text).guid(), ()), key=_id)
+        if (each.type, each.context) == (kind, context.name)
+    ]
+    chosen = value.id if value.id >= 0 else next(iter(equal), context.max_id + 1)
+    if chosen in context.schemas and chosen not in equal:
         text = f"Overwrite new schema with id {chosen} is not permitted."
         raise Refusal(Code.NOT_PERMITTED, text)
     if chosen > NUMBER_MAX:
         raise Refusal(Code.NOT_PERMITTED, f"All ids up to {NUMBER_MAX} are used.")
-    stored = state.schemas[chosen].value if chosen in state.schemas else value
+    stored = (
+        context.schemas[chosen].value if chosen in context.schemas else replace(value, id=chosen)
+    )
     replaced = [
         each
         for each in state.versions(subject, deleted=True)
         if each.is_deleted and each.schema.id == chosen and each.number < number
         if not state.referring(each, deleted=True)
     ]
-    record = records.schema(subject, number, replace(stored, id=chosen, deleted=False))
-    return Change(chosen, [record, *_tombstones(replaced)])
+    written = [records.schema(subject, number, replace(stored, deleted=False))]
+    if context.name != names.DEFAULT and not context.is_declared:
+        written.insert(0, records.context(context.name, exists=True))
+    return Change(stored, [*written, *_tombstones(replaced)])
+
+
+def _id(schema: Schema) -> int:
+    return schema.id
 
 
 def delete_version(state: State, subject: str, number: int, permanent: bool) -> Change[int]:
@@ -111,6 +129,16 @@ def delete_subject(state: State, subject: str, permanent: bool) -> Change[list[i
     return Change([each.number for each in going], written, deletes=True)
 
 
+def delete_context(state: State, name: str) -> Change[None]:
+    """Only an empty one. Its settings stay, and its ids are not given out again."""
+    if state.context(name).schemas:
+        text = f"The specified context '{names.joined(name) or name}' is not empty."
+        raise Refusal(Code.CONTEXT_NOT_EMPTY, text)
+    check_writable(state, names.joined(name) or None)
+    is_declared = state.context(name).is_declared
+    return Change(None, [records.context(name, exists=False)] if is_declared else [])
+
+
 def _check_unreferenced(state: State, going: list[Version], permanent: bool) -> None:
     together = {(each.subject, each.number) for each in going}
     for each in going:
@@ -135,7 +163,7 @@ def _without_settings(state: State, subject: str) -> list[Record]:
 
 def own_config(state: State, subject: str | None) -> Config | None:
     """The settings of this very subject, with a level even if it has none of its own."""
-    if subject is not None and subject not in state.configs:
+    if subject not in _ALWAYS_SET and subject not in state.configs:
         return None
     level = {key: state.config(subject)[key] for key in DEFAULT_CONFIG}
     return level | state.configs.get(subject, {})
@@ -143,7 +171,7 @@ def own_config(state: State, subject: str | None) -> Config | None:
 
 def own_mode(state: State, subject: str | None) -> str | None:
     """The mode of this very subject."""
-    return state.modes.get(subject, DEFAULT_MODE if subject is None else None)
+    return state.modes.get(subject, state.mode(subject) if subject in _ALWAYS_SET else None)
 
 
 def update_config(state: State, subject: str | None, given: Config) -> Change[Config]:
@@ -163,21 +191,23 @@ def delete_config(state: State, subject: str | None) -> Change[Config]:
     return Change(before, [records.config(subject, None)])
 
 
-def set_mode(state: State, subject: str | None, mode: str, force: bool) -> Change[str]:
-    """Without `force`, an import needs that there are no versions, and removes deleted ones."""
+def set_mode(state: State, subject: str | None, mode: str | None, force: bool) -> Change[None]:
+    """None removes it. Without `force`, an import needs that there are no versions, and removes
+    deleted ones."""
     going = []
     if mode == "IMPORT" and state.mode(subject) != mode and not force:
-        for name in state.subjects if subject is None else [subject]:
+        for name in (each for each in state.subjects if names.covers(subject, each)):
             if state.versions(name):
                 raise Refusal(Code.NOT_PERMITTED, "Cannot import since found existing subjects")
             going += state.versions(name, deleted=True)
         _check_unreferenced(state, going, permanent=True)
-    return Change(mode, [*_tombstones(going), records.mode(subject, mode)], deletes=bool(going))
+    return Change(None, [*_tombstones(going), records.mode(subject, mode)], deletes=bool(going))
 
 
-def delete_mode(state: State, subject: str | None) -> Change[str]:
-    """The result is the mode before."""
+def delete_mode(state: State, subject: str | None, recursive: bool = False) -> Change[str | None]:
+    """The result is the mode before. `recursive`: also the modes of a context's subjects."""
     before = own_mode(state, subject)
-    if before is None:
+    if before is None and not recursive:
         raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
-    return Change(before, [records.mode(subject, None)])
+    inner = [each for each in state.modes if recursive and each and names.covers(subject, each)]
+    return Change(before, [records.mode(each, None) for each in dict.fromkeys([subject, *inner])])

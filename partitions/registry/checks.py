@@ -7,13 +7,14 @@ state they only look up the versions that schemas refer to, which cannot be dele
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from partitions.registry import formats
+from partitions.registry import formats, names
 from partitions.registry.changes import LATEST
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.formats.limits import (
@@ -31,6 +32,7 @@ class Draft(NamedTuple):
     """A schema as a client sends it."""
 
     text: str
+    """If it is empty, the schema is that of the latest version."""
     type: str = "AVRO"
     references: tuple[Reference, ...] = ()
     metadata: Metadata | None = None
@@ -54,18 +56,21 @@ class Basis(NamedTuple):
     next_version: int
     config: Config
     mode: str
-    referenced: list[tuple[str, Version]]
-    """What the draft imports, by name."""
+    referenced: list[tuple[Reference, Version]]
+    """What the draft imports."""
+    context: str
 
     @classmethod
     def of(cls, state: State, subject: str, draft: Draft) -> Basis:
         """Raises Refusal if a reference does not exist."""
+        context = names.context_of(subject)
         return cls(
             state.versions(subject, deleted=True),
             state.next_version(subject),
             state.config(subject),
             state.mode(subject),
-            [(each.name, _target(state, each)) for each in draft.references],
+            [(each, _target(state, context, each)) for each in draft.references],
+            context,
         )
 
     @property
@@ -76,7 +81,7 @@ class Basis(NamedTuple):
     @property
     def references(self) -> list[Reference]:
         """Those of the draft, with a number in place of LATEST."""
-        return [Reference(name, each.subject, each.number) for name, each in self.referenced]
+        return [replace(given, version=each.number) for given, each in self.referenced]
 
 
 class Candidate(NamedTuple):
@@ -86,11 +91,14 @@ class Candidate(NamedTuple):
     value: SchemaValue
     """As it would be stored, apart from its id and what it inherits."""
     is_normalized: bool
+    spellings: list[str]
+    """The texts under which releases and registries store this schema, the closest first."""
 
 
-def _target(state: State, reference: Reference) -> Version:
-    found = state.version(reference.subject, reference.version)
-    if reference.version == LATEST and (alive := state.versions(reference.subject)):
+def _target(state: State, context: str, reference: Reference) -> Version:
+    subject = names.within(context, reference.subject)
+    found = state.version(subject, reference.version)
+    if reference.version == LATEST and (alive := state.versions(subject)):
         found = alive[-1]
     if found is None:
         raise no_reference(reference.subject, reference.version)
@@ -117,29 +125,30 @@ def _refusing(what: str = "Invalid schema") -> Iterator[None]:
         raise Refusal(Code.INVALID_SCHEMA, f"{what}: {error}") from error
 
 
-def _imports(state: State, references: Sequence[Reference]) -> dict[str, str]:
+def _imports(state: State, context: str, references: Sequence[Reference]) -> dict[str, str]:
     """The texts of all direct and indirect references by name, each after those that it needs."""
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
-    def visit(some: Sequence[Reference]) -> None:
+    def visit(implied: str, some: Sequence[Reference]) -> None:
         for each in some:
             if each.name not in seen:
                 seen.add(each.name)
                 if len(seen) > REFERENCES_MAX:
                     raise too_many_references()
-                found = state.version(each.subject, each.version)
+                found = state.version(names.within(implied, each.subject), each.version)
                 if found is None:
                     raise no_reference(each.subject, each.version)
-                visit(found.schema.value.references or ())
+                visit(found.schema.context, found.schema.value.references or ())
                 texts[each.name] = found.schema.value.schema
 
-    visit(references)
+    visit(context, references)
     return texts
 
 
-def _stored(state: State, schema: Schema) -> formats.Schema:
-    imports = _imports(state, schema.value.references or ())
+def parse_stored(state: State, schema: Schema) -> formats.Schema:
+    """A registered schema, with all that it refers to."""
+    imports = _imports(state, schema.context, schema.value.references or ())
     with _refusing(f"The registered schema with id {schema.id} cannot be parsed"):
         return formats.parse(schema.type, schema.value.schema, imports, stored=True)
 
@@ -147,7 +156,7 @@ def _stored(state: State, schema: Schema) -> formats.Schema:
 def formatted(state: State, schema: Schema, name: str) -> str:
     """A registered schema in another format, such as `serialized`."""
     with _refusing():
-        return _stored(state, schema).formatted(name)
+        return parse_stored(state, schema).formatted(name)
 
 
 def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidate:
@@ -156,14 +165,18 @@ def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidat
         text = f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes."
         raise Refusal(Code.SCHEMA_TOO_LARGE, text)
     references = basis.references
-    normalize = draft.normalize or basis.config.get("normalize") is True
+    is_import = draft.id >= 0
+    normalize = not is_import and (draft.normalize or basis.config.get("normalize") is True)
     if normalize:
         references = sorted(set(references), key=lambda each: (each.name, each.subject))
     with _refusing():
         is_strict = is_new and basis.config.get("validateNewSchemas") is not False
-        parsed = _parsed(draft, _imports(state, references), is_strict=is_strict)
+        parsed = _parsed(draft, _imports(state, basis.context, references), is_strict=is_strict)
         text = parsed.normalized if normalize else parsed.canonical
-    if draft.id >= 0 and not normalize and not draft.is_descriptor:
+        spellings = [*parsed.former_texts(normalized=normalize), text]
+    if draft.type != "PROTOBUF":
+        spellings += _as_karapace_stores(draft.text)
+    if is_import and not draft.is_descriptor:
         text = draft.text  # an imported schema keeps its guid
     value = SchemaValue(
         id=draft.id,
@@ -172,7 +185,19 @@ def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidat
         metadata=draft.metadata,
         schema=text,
     )
-    return Candidate(parsed, value, normalize)
+    return Candidate(parsed, value, normalize, spellings)
+
+
+def _as_karapace_stores(text: str) -> list[str]:
+    """It sorts the keys of all objects. Its releases differ in spacing and escapes."""
+    try:
+        document = json.loads(text)
+    except ValueError:  # Avro may have comments.
+        return []
+    return [
+        json.dumps(document, sort_keys=True, separators=separators, ensure_ascii=escapes)
+        for separators, escapes in (((",", ":"), False), ((",", ":"), True), (None, True))
+    ]
 
 
 def _parsed(draft: Draft, imports: dict[str, str], *, is_strict: bool) -> formats.Schema:
@@ -208,17 +233,19 @@ def find(
 ) -> Version | None:
     """The latest of these versions that has the same schema, in whatever spelling."""
     similar = [each for each in reversed(among) if _has_same_context(new.value, each.schema)]
-    for each in similar:
-        if each.schema.value.schema == new.value.schema:
-            return each
+    for text in (*new.parsed.former_texts(normalized=new.is_normalized), new.value.schema):
+        for each in similar:
+            if each.schema.value.schema == text:
+                return each
     with _refusing():
-        wanted = _digest(new.parsed.normalized if new.is_normalized else new.parsed.canonical)
+        wanted = _digests(new.parsed, is_sorted=True)
     deadline_s = now_s() + WORK_SECONDS_MAX
     for each in similar:
         if now_s() > deadline_s:
             text = "The subject's versions take long to parse. Another attempt goes on from here."
             raise Refusal(Code.TIMEOUT, text)
-        if wanted in _spellings(state, each.schema)[new.is_normalized :: 2]:
+        known = _spellings(state, each.schema)
+        if wanted[new.is_normalized] in known[new.is_normalized :: 3] or wanted[2] in known[2::3]:
             return each
     return None
 
@@ -246,17 +273,34 @@ def _spellings(state: State, schema: Schema) -> tuple[bytes, ...]:
     if not schema.spellings:
         forms = []
         with suppress(Refusal, formats.InvalidSchema):  # then it equals none that has been parsed
-            forms.append(_stored(state, schema))
+            forms.append(parse_stored(state, schema))
             if schema.type == "AVRO" and schema.value.references:
                 forms.append(formats.parse("AVRO", forms[0].formatted("resolved"), stored=True))
+        text = schema.value.schema
+        is_sorted = bool(forms) and schema.type != "PROTOBUF" and text in _as_karapace_stores(text)
         schema.spellings = tuple(
-            _digest(text) for each in forms for text in (each.canonical, each.normalized)
+            one for each in forms for one in _digests(each, is_sorted=is_sorted)
         )
     return schema.spellings
 
 
-def _digest(text: str) -> bytes:
-    return hashlib.blake2b(text.encode(), digest_size=16).digest()
+def _digests(schema: formats.Schema, *, is_sorted: bool) -> list[bytes]:
+    """If a text was stored with sorted keys, the order that its client has sent is unknown. Then
+    the third digest is equal for all orders."""
+    texts = [schema.canonical, schema.normalized, schema.sorted_text() if is_sorted else ""]
+    return [hashlib.blake2b(text.encode(), digest_size=16).digest() for text in texts]
+
+
+def with_latest_schema(state: State, subject: str, draft: Draft) -> Draft:
+    """A draft without a text only changes the metadata."""
+    if draft.text:
+        return draft
+    alive = state.versions(subject)
+    if not alive or draft.id >= 0:
+        raise Refusal(Code.INVALID_SCHEMA, "Empty schema")
+    latest = alive[-1].schema
+    references = latest.value.references or ()
+    return draft._replace(text=latest.value.schema, type=latest.type, references=references)
 
 
 def completed(basis: Basis, draft: Draft, new: Candidate) -> SchemaValue:
@@ -283,7 +327,7 @@ def incompatibilities(
     if isinstance(group := basis.config.get("compatibilityGroup"), str):
         own = _property(completed(basis, draft, new), group)
         earlier = [each for each in earlier if _property(each.schema.value, group) == own]
-    parsed = ((each.number, _stored(state, each.schema)) for each in reversed(earlier))
+    parsed = ((each.number, parse_stored(state, each.schema)) for each in reversed(earlier))
     lenient = basis.config.get("compatibilityPolicy") == "LENIENT"
     with _refusing():
         found = formats.messages(formats.check(level, new.parsed, parsed, lenient=lenient))

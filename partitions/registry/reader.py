@@ -22,7 +22,7 @@ from partitions.records import (
     split_batches,
 )
 from partitions.registry.codes import Code, Refusal
-from partitions.registry.state import State
+from partitions.registry.state import REASONS_KEPT, Skipped, State
 
 Lock = AbstractAsyncContextManager[Any]
 """It admits its waiters in order."""
@@ -41,7 +41,14 @@ _FETCH_BYTES: Final = 1024 * 1024
 class Reader:
     """The state of one instance. A caller may be cancelled at any time."""
 
-    def __init__(self, client: Client, topic: str, lock: Lock, tombstones_s: float) -> None:
+    def __init__(
+        self,
+        client: Client,
+        topic: str,
+        lock: Lock,
+        tombstones_s: float,
+        reasons_kept: int = REASONS_KEPT,
+    ) -> None:
         """`client` does not retry. `tombstones_s`: the topic's `delete.retention.ms`."""
         self.partition = TopicPartition(topic, 0)
         self.state = State()
@@ -55,6 +62,7 @@ class Reader:
         self._now_s = client.network.now_s
         self._lock = lock
         self._tombstones_s = tombstones_s
+        self._reasons_kept = reasons_kept
         self._filling = self.state
         """Another state than `state` while the log is read again."""
         self._topic_id: bytes | None = None
@@ -70,8 +78,12 @@ class Reader:
     @property
     def may_answer_by_id(self) -> bool:
         """Is the state recent, or can no better one be had?"""
-        now_s = self._now_s()
-        return now_s < self._current_s + RECENT_S or now_s > self._unanswered_s + SILENCE_S
+        return self._now_s() < self._current_s + RECENT_S or self.is_cut_off
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Have the brokers been silent for too long to wait for them?"""
+        return self._now_s() > self._unanswered_s + SILENCE_S
 
     async def current(self, patience_s: float = PATIENCE_S) -> State:
         """The state with all that any instance has acknowledged. Raises Refusal."""
@@ -133,7 +145,7 @@ class Reader:
             end = max(end, part.last_stable_offset)
         self._read_s = self._now_s()
         if self._filling is not self.state:
-            self._filling.max_id = max(self._filling.max_id, self.state.max_id)
+            self._filling.keep_ids_of(self.state)
             self.state = self._filling
 
     def _may_have_missed_tombstones(self) -> bool:
@@ -141,7 +153,7 @@ class Reader:
 
     async def _begin_again(self) -> None:
         self.position = await self._offset(offsets.EARLIEST)
-        self._filling, self._read_s = State(), self._now_s()
+        self._filling, self._read_s = State(self._reasons_kept), self._now_s()
         self.changes += 1
 
     async def _check_identity(self) -> None:
@@ -197,7 +209,7 @@ class Reader:
                 if record.offset >= self.position:
                     state.apply(record)
         except KafkaError as error:
-            state.skip(header.base_offset, str(error), ids=header.records_count)
+            state.skip(Skipped(header.base_offset, None, str(error)), ids=header.records_count)
 
 
 def explained(error: ClientError) -> str:

@@ -5,7 +5,7 @@ Compaction compares the bytes of keys, so ours have Confluent's fields in Conflu
 One record is our own. A hard deletion leaves only a tombstone, and after compaction nothing would
 tell that the schema's id has been used. So it also writes the highest id, as the value of a NOOP,
 which other registries skip. Its key has the fields in the other order, and is therefore not
-replaced by their NOOPs.
+replaced by their NOOPs. Each context has such a mark.
 """
 
 from __future__ import annotations
@@ -13,16 +13,18 @@ from __future__ import annotations
 import hashlib
 from base64 import b64decode
 from collections.abc import Iterator
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
 from msgspec import Meta, Struct
 
 from partitions.records import Record
+from partitions.registry import names
 
 NUMBER_MAX: Final = 2**31 - 1
 """Of ids and versions."""
-ID_MARK_KEY: Final = b'{"magic":0,"keytype":"NOOP"}'
+ID_MARK_START: Final = b'{"magic":0,"keytype":"NOOP"'
+_TENANT: Final = "default"
 
 Id = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
 Config = dict[str, Any]
@@ -45,12 +47,35 @@ class Metadata(Struct, frozen=True, omit_defaults=True):
     sensitive: list[str] | None = None
 
 
+class Entity(NamedTuple):
+    """What a record sets and its tombstone deletes, however the key is spelled."""
+
+    kind: str
+    subject: str | None
+    """For a context, its name."""
+    version: int | None = None
+
+
 class Key(Struct):
     """The key of a record of any kind."""
 
     keytype: str
     subject: str | None = None
     version: Id | None = None
+    context: str | None = None
+    seq: int | None = None
+    """Only Redpanda writes it."""
+
+    def entity(self) -> Entity | None:
+        """None for records that are events, such as the soft deletion of a subject."""
+        if self.keytype == "SCHEMA":
+            return Entity("SCHEMA", self.subject, self.version)
+        if self.keytype in ("CONFIG", "MODE"):
+            return Entity(self.keytype, self.subject or None)
+        return Entity("CONTEXT", self.context) if self.keytype == "CONTEXT" else None
+
+
+decode_key: Final = msgspec.json.Decoder(Key).decode
 
 
 class SchemaValue(Struct, omit_defaults=True, kw_only=True, rename="camel"):
@@ -124,9 +149,9 @@ class ModeValue(Struct):
 
 
 class DeleteSubjectValue(Struct):
-    """The versions up to this one are soft-deleted."""
+    """The versions up to this one are soft-deleted. Redpanda names none, and means all."""
 
-    version: Id
+    version: Id = NUMBER_MAX
 
 
 class IdMark(Struct, rename="camel"):
@@ -135,12 +160,34 @@ class IdMark(Struct, rename="camel"):
     max_id: Id
 
 
+def key_of(entity: Entity) -> bytes:
+    """In our spelling."""
+    kind, subject, version = entity
+    if kind == "SCHEMA":
+        key = {"keytype": kind, "subject": subject, "version": version, "magic": 1}
+    elif kind == "CONTEXT":
+        key = {"keytype": kind, "tenant": _TENANT, "context": subject, "magic": 0}
+    else:
+        key = {"keytype": kind, "subject": subject, "magic": 0}
+    return msgspec.json.encode(key)
+
+
+def tombstone(entity: Entity) -> Record:
+    """In our spelling."""
+    return _record(entity, None)
+
+
 def schema(subject: str, version: int, value: SchemaValue | None) -> Record:
     """A version, or its tombstone."""
-    key = {"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1}
     if value is not None:
         value = msgspec.structs.replace(value, subject=subject, version=version)
-    return _record(key, value)
+    return _record(Entity("SCHEMA", subject, version), value)
+
+
+def context(name: str, *, exists: bool) -> Record:
+    """A context, or its tombstone."""
+    value = {"tenant": _TENANT, "context": name} if exists else None
+    return _record(Entity("CONTEXT", name), value)
 
 
 def config(subject: str | None, settings: Config | None) -> Record:
@@ -158,17 +205,19 @@ def delete_subject(subject: str, up_to: int) -> Record:
     return _of_subject("DELETE_SUBJECT", subject, {"version": up_to})
 
 
-def id_mark(max_id: int) -> Record:
+def id_mark(context_name: str, max_id: int) -> Record:
     """See the top of this module."""
-    return Record(key=ID_MARK_KEY, value=msgspec.json.encode(IdMark(max_id)))
+    key: dict[str, object] = {"magic": 0, "keytype": "NOOP"}
+    if context_name != names.DEFAULT:
+        key["subject"] = names.joined(context_name)
+    return Record(key=msgspec.json.encode(key), value=msgspec.json.encode(IdMark(max_id)))
 
 
 def _of_subject(kind: str, subject: str | None, value: dict[str, Any] | None) -> Record:
     if value is not None and subject is not None:
         value = {"subject": subject, **value}
-    return _record({"keytype": kind, "subject": subject, "magic": 0}, value)
+    return _record(Entity(kind, subject), value)
 
 
-def _record(key: dict[str, Any], value: object) -> Record:
-    encode = msgspec.json.encode
-    return Record(key=encode(key), value=None if value is None else encode(value))
+def _record(entity: Entity, value: object) -> Record:
+    return Record(key=key_of(entity), value=None if value is None else msgspec.json.encode(value))

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 from weakref import WeakValueDictionary
 
 from partitions.client import NO_RETRY, Client
-from partitions.registry import changes, checks, writer
+from partitions.registry import changes, checks, names, writer
 from partitions.registry.changes import LATEST
 from partitions.registry.checks import Basis, Draft
 from partitions.registry.codes import Code, Refusal
@@ -25,7 +25,6 @@ T = TypeVar("T")
 TIMEOUT_S: Final = 5.0
 """Of each request to a broker."""
 UNSUPPORTED_SETTINGS: Final = (
-    "alias",
     "aliasForDeks",
     "defaultMetadata",
     "overrideMetadata",
@@ -79,14 +78,23 @@ class Registry:
         for client in self._clients:
             client.close()
 
-    async def look_up(self, subject: str, draft: Draft, *, deleted: bool = False) -> Version:
-        """The version of a subject that has this schema."""
-        state = await self.reader.current()
-        among = changes.versions_of(state, subject, deleted=deleted)
-        found = await self._find(state, Basis.of(state, subject, draft), draft, among)
-        if found is None:
-            raise Refusal(Code.SCHEMA_NOT_FOUND, "Schema not found")
-        return found
+    async def look_up(
+        self, subject: str, draft: Draft, *, deleted: bool = False, current: State | None = None
+    ) -> Version:
+        """The version of a subject that has this schema. `current` saves reading the state."""
+        state = current or await self.reader.current()
+        refusals = []
+        for name in (subject, *state.elsewhere(subject)):
+            try:
+                among = changes.versions_of(state, name, deleted=deleted)
+                if found := await self._find(state, Basis.of(state, name, draft), draft, among):
+                    return found
+                refusals.append(Refusal(Code.SCHEMA_NOT_FOUND, "Schema not found"))
+            except Refusal as error:
+                if error.code is Code.TIMEOUT:
+                    raise
+                refusals.append(error)
+        raise refusals[0]
 
     async def check(self, subject: str, draft: Draft, number: int | None = None) -> list[str]:
         """Why a schema is incompatible with one version, or with those that the level names."""
@@ -108,20 +116,32 @@ class Registry:
         """A schema's text in the format of this name."""
         return await self._host.blocking(partial(checks.formatted, self.reader.state, schema, name))
 
-    async def register(self, subject: str, draft: Draft) -> Registered:
+    async def before_change(self) -> State:
+        """The current state, for a request that is going to write."""
+        try:
+            return await self.reader.current()
+        except Refusal as error:
+            raise Refusal(error.code, f"Nothing is changed. {error}") from error
+
+    async def register(
+        self, subject: str, given: Draft, current: State | None = None
+    ) -> Registered:
         """The version that has this schema, which is a new one if there is none."""
         deadline_s = self._now_s() + writer.PATIENCE_S
         while self._now_s() < deadline_s:
-            try:
-                state = await self.reader.current()
-            except Refusal as error:
-                raise Refusal(error.code, f"Nothing is changed. {error}") from error
+            state, current = current or await self.before_change(), None
+            draft = checks.with_latest_schema(state, subject, given)
             basis = Basis.of(state, subject, draft)
-            if found := await self._find(state, basis, draft, _may_be_repeated(basis, draft)):
+            among = _may_be_repeated(basis, draft)
+            if not given.text:
+                among = [each for each in among if each is basis.alive[-1]]
+            if found := await self._find(state, basis, draft, among):
                 return Registered(found.number, found.schema)
             _check_permitted(state, subject, basis, draft)
             turn = self._turns.setdefault(subject, self._host.lock())
             async with turn:
+                if not given.text and Basis.of(self.reader.state, subject, draft) != basis:
+                    continue
                 if done := await self._register(subject, draft, basis, deadline_s):
                     return done
         text = f"Nothing is changed. Others keep changing the subject {subject}; try again."
@@ -154,19 +174,19 @@ class Registry:
                 return Registered(found.number, found.schema)
             _check_permitted(state, subject, basis, draft)
         work = partial(_checked, state, subject, basis, draft)
-        value = await self._host.blocking(work, is_check=True)
+        value, spellings = await self._host.blocking(work, is_check=True)
         number = draft.version if draft.version > 0 else basis.next_version
 
-        def decide(state: State) -> writer.Change[int]:
+        def decide(state: State) -> writer.Change[SchemaValue]:
             if Basis.of(state, subject, draft) != basis:
                 raise _Outdated
-            return changes.register(state, subject, number, value)
+            return changes.register(state, subject, number, value, spellings)
 
         try:
-            value.id = await self.writer.write(decide)
+            stored = await self.writer.write(decide)
         except _Outdated:
             return None
-        return Registered(number, Schema(value, value.guid(), []))
+        return Registered(number, Schema(stored, names.context_of(subject), stored.guid(), []))
 
 
 def _may_be_repeated(basis: Basis, draft: Draft) -> list[Version]:
@@ -196,8 +216,11 @@ def _check_permitted(state: State, subject: str, basis: Basis, draft: Draft) -> 
             raise checks.no_reference(each.subject, each.number)
 
 
-def _checked(state: State, subject: str, basis: Basis, draft: Draft) -> SchemaValue:
-    """The value of a new version, if it is valid and compatible. An import is not checked."""
+def _checked(
+    state: State, subject: str, basis: Basis, draft: Draft
+) -> tuple[SchemaValue, list[str]]:
+    """The value of a new version and its other spellings, if it is valid and compatible. An import
+    is not checked."""
     is_import = draft.id >= 0
     new = checks.parse(state, basis, draft, is_new=not is_import)
     if not is_import and (why := checks.incompatibilities(state, basis, draft, new, basis.alive)):
@@ -206,4 +229,4 @@ def _checked(state: State, subject: str, basis: Basis, draft: Draft) -> SchemaVa
             f'"{subject}", details: [{", ".join(why)}]'
         )
         raise Refusal(Code.INCOMPATIBLE_SCHEMA, text)
-    return checks.completed(basis, draft, new)
+    return checks.completed(basis, draft, new), new.spellings

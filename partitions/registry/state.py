@@ -8,28 +8,32 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from contextlib import suppress
 from sys import intern
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import MsgspecError, Struct
 from msgspec.json import Decoder
 
 from partitions.records import Record
-from partitions.registry import records
-from partitions.registry.records import NUMBER_MAX, Config, Key, SchemaValue
+from partitions.registry import foreign, names, records
+from partitions.registry.records import NUMBER_MAX, Config, Entity, Key, SchemaValue
 
 DEFAULT_CONFIG: Final[Config] = {"compatibilityLevel": "BACKWARD"}
 DEFAULT_MODE: Final = "READWRITE"
-CONTEXT_PREFIX: Final = ":."
-"""Subjects in Confluent's contexts begin with this. Each context has ids of its own."""
-_REASONS_KEPT: Final = 20
+REASONS_KEPT: Final = 20
 _ID: Final = re.compile(rb'"id"\s*:\s*"?(\d{1,10})')
 QUESTIONS: Final = frozenset(
-    ["version", "versions", "uses", "referring", "is_referred_to", "next_version", "config", "mode"]
+    [
+        *("version", "versions", "uses", "referring", "is_referred_to", "next_version", "config"),
+        *("mode", "context", "context_names", "by_id", "aliased", "elsewhere", "has", "rivals_of"),
+        *("targets", "_scopes"),
+    ]
 )
 """The methods that only read. An unexpected exception in any other ends the process."""
 _UNREADABLE: Final = (MsgspecError, ValueError, RecursionError)
-_key: Final = Decoder(Key).decode
+_NO_VALUES: Final = (None, b"", b"null")
+"""Older releases of Karapace delete with an empty value."""
 _schema: Final = Decoder(SchemaValue).decode
 _config: Final = Decoder(Config).decode
 _mode: Final = Decoder(records.ModeValue).decode
@@ -42,12 +46,13 @@ class Schema(Struct, eq=False):
 
     value: SchemaValue
     """Without subject, version and deletion."""
+    context: str
     guid: bytes
     uses: list[tuple[str, int]]
     """Subjects and versions."""
     spellings: tuple[bytes, ...] = ()
-    """Digests of its canonical and its normalized text, once somebody has parsed it. Avro with
-    references has two more, with these written out."""
+    """Digests of its canonical, its normalized and its sorted text, once somebody has parsed it.
+    Avro with references has three more, with these written out."""
 
     @property
     def id(self) -> int:
@@ -58,6 +63,11 @@ class Schema(Struct, eq=False):
     def type(self) -> str:
         """AVRO, PROTOBUF or JSON."""
         return self.value.schema_type or "AVRO"
+
+    def targets(self) -> set[tuple[str, int]]:
+        """The subjects and versions that it refers to."""
+        references = self.value.references or ()
+        return {(names.within(self.context, each.subject), each.version) for each in references}
 
 
 class Version(Struct, frozen=True):
@@ -70,24 +80,50 @@ class Version(Struct, frozen=True):
     timestamp_ms: int
 
 
-class State:
-    """The registry after some prefix of the log. The subject None has the settings for all."""
+class Context(Struct):
+    """The ids of one context."""
 
-    def __init__(self) -> None:
+    name: str
+    schemas: dict[int, Schema] = {}
+    max_id: int = 0
+    marked_id: int = 0
+    """The highest id that the log remembers even if all schemas are deleted."""
+    is_declared: bool = False
+    """Does the log have its record? Its ids stay used after that is deleted."""
+
+
+class Skipped(NamedTuple):
+    """A record that has no effect."""
+
+    offset: int
+    subject: str | None
+    reason: str
+    is_void: bool = False
+    """The registry that wrote it has ignored it too."""
+
+
+class State:
+    """The registry after some prefix of the log. The subject None has the settings for all
+    subjects of the default context."""
+
+    def __init__(self, reasons_kept: int = REASONS_KEPT) -> None:
         self.subjects: dict[str, dict[int, Version]] = {}
-        self.schemas: dict[int, Schema] = {}
+        self.contexts = {names.DEFAULT: Context(names.DEFAULT)}
+        self.schemas = self.contexts[names.DEFAULT].schemas
+        """Those of the default context."""
         self.guids: dict[bytes, list[Schema]] = {}
-        self.referrers: dict[tuple[str, int], set[int]] = {}
-        """The ids of the schemas that refer to a subject's version."""
+        self.referrers: dict[tuple[str, int], set[Schema]] = {}
+        """The schemas that refer to a subject's version."""
         self.configs: dict[str | None, Config] = {}
         self.modes: dict[str | None, str] = {}
-        self.max_id = 0
-        self.marked_id = 0
-        """The highest id that the log remembers even if all schemas are deleted."""
+        self.keys = foreign.Keys()
+        self.races = foreign.Races()
         self.skipped = 0
-        self.reasons: deque[str] = deque(maxlen=_REASONS_KEPT)
-        """Why the last records were skipped. Whoever reports them removes them."""
+        self.reasons: deque[Skipped] = deque(maxlen=reasons_kept)
+        """The last records that were skipped. Whoever reports them removes them."""
         self._skipped_versions: dict[str, int] = {}
+        self._rivals: dict[Entity, Schema] = {}
+        """Skipped versions, and the schema whose id they claim."""
 
     # --- questions
 
@@ -100,16 +136,54 @@ class State:
         """Also if it is soft-deleted."""
         return self.subjects.get(subject, {}).get(number)
 
-    def uses(self, schema_id: int, *, deleted: bool = False) -> list[Version]:
+    def context(self, name: str = names.DEFAULT) -> Context:
+        """An empty one if there is none."""
+        return self.contexts.get(name) or Context(name)
+
+    def context_names(self) -> list[str]:
+        """Sorted, so the default one is first."""
+        return sorted(
+            name
+            for name, each in self.contexts.items()
+            if name == names.DEFAULT or each.is_declared or each.schemas
+        )
+
+    def elsewhere(self, subject: str) -> list[str]:
+        """The subjects with this name in other contexts. They answer reads that name no context,
+        if the default one cannot."""
+        if names.context_of(subject) != names.DEFAULT:
+            return []
+        found = (names.joined(name, subject) for name in self.contexts if name != names.DEFAULT)
+        return sorted(each for each in found if each in self.subjects)
+
+    def aliased(self, subject: str) -> str:
+        """The subject that this one stands for, or itself. An alias of an alias is not followed."""
+        alias = self.configs.get(subject, {}).get("alias")
+        if not alias or not isinstance(alias, str) or names.is_scope(subject):
+            return subject
+        return names.within(names.context_of(subject), alias)
+
+    def by_id(self, number: int, subject: str = "") -> Schema | None:
+        """What an id means to a reader of this subject, or in the context that it stands for."""
+        subject = self.aliased(subject)
+        if len(self.contexts) == 1 and not subject.startswith(":"):
+            return self.schemas.get(number)
+        for name in (subject, *self.elsewhere(subject)):
+            found = self.context(names.context_of(name)).schemas.get(number)
+            if found is not None and any(name == each for each, _ in found.uses):
+                return found
+        return self.context(names.context_of(subject)).schemas.get(number)
+
+    def uses(self, schema: Schema, *, deleted: bool = False) -> list[Version]:
         """The versions that have this schema."""
-        places = self.schemas[schema_id].uses if schema_id in self.schemas else []
-        found = (self.subjects[subject][number] for subject, number in sorted(places))
+        found = (self.subjects[subject][number] for subject, number in sorted(schema.uses))
         return [each for each in found if deleted or not each.is_deleted]
 
     def referring(self, version: Version, *, deleted: bool = False) -> list[Version]:
         """The versions whose schemas refer to this one."""
-        ids = sorted(self.referrers.get((version.subject, version.number), ()))
-        return [use for each in ids for use in self.uses(each, deleted=deleted)]
+        found = self.referrers.get((version.subject, version.number), ())
+        ordered = sorted(found, key=lambda each: (each.context, each.id))
+        return [use for each in ordered for use in self.uses(each, deleted=deleted)]
 
     def is_referred_to(self, version: Version) -> bool:
         """By a version that is not deleted? Then this one cannot be deleted either."""
@@ -120,75 +194,176 @@ class State:
         return max([self._skipped_versions.get(subject, 0), *self.subjects.get(subject, ())]) + 1
 
     def config(self, subject: str | None) -> Config:
-        """The settings that are in effect."""
-        return DEFAULT_CONFIG | self.configs.get(None, {}) | self.configs.get(subject, {})
+        """The settings that are in effect. An alias is not inherited."""
+        found = dict(DEFAULT_CONFIG)
+        for scope in _scopes(subject):
+            found.pop("alias", None)
+            found |= self.configs.get(scope, {})
+        return found
 
     def mode(self, subject: str | None) -> str:
         """The mode that is in effect."""
-        of_all = self.modes.get(None, DEFAULT_MODE)
-        return of_all if of_all == "READONLY_OVERRIDE" else self.modes.get(subject, of_all)
+        found = [self.modes[scope] for scope in _scopes(subject) if scope in self.modes]
+        if "READONLY_OVERRIDE" in (*found, self.modes.get(None)):
+            return "READONLY_OVERRIDE"
+        return found[-1] if found else DEFAULT_MODE
+
+    def has(self, entity: Entity) -> bool:
+        """Does it exist?"""
+        kind, subject, number = entity
+        if kind == "SCHEMA":
+            return number in self.subjects.get(subject or "", ())
+        if kind == "CONTEXT":
+            return self.context(subject or "").is_declared
+        return subject in (self.configs if kind == "CONFIG" else self.modes)
+
+    def rivals_of(self, entity: Entity) -> list[Entity]:
+        """The skipped versions that would get this version's id if its record were replaced."""
+        found = self.version(entity.subject or "", entity.version or 0)
+        if found is None or entity.kind != "SCHEMA":
+            return []
+        wanted = found.schema.context, found.schema.id
+        return [rival for rival, each in self._rivals.items() if (each.context, each.id) == wanted]
 
     # --- records
 
     def apply(self, record: Record) -> None:
         """Take the next committed record into account."""
-        key = None
-        try:
-            key = _key(record.key or b"")
-            if key.subject and key.subject.startswith(CONTEXT_PREFIX):
-                raise ValueError("contexts are not supported")
-            if key.keytype == "SCHEMA":
-                self._apply_schema(key, record)
-            else:
-                self._apply_other(key, record)
-        except _UNREADABLE as error:
-            self.skip(record.offset, str(error))
-            if record.value is not None and _may_have_an_id(key, record):
-                self._reserve_id(record.value)
-
-    def skip(self, offset: int, reason: str, ids: int = 0) -> None:
-        """Count what cannot be used, and leave out as many `ids` as it may have."""
-        self.skipped += 1
-        self.reasons.append(f"offset {offset}: {reason}")
-        self.max_id = min(self.max_id + ids, NUMBER_MAX)
-
-    def _reserve_id(self, value: bytes) -> None:
-        """Ids are given out in order, so one that cannot be found is at most the next."""
-        found = [number for each in _ID.findall(value) if (number := int(each)) <= NUMBER_MAX]
-        self.max_id = max(self.max_id, *found) if found else min(self.max_id + 1, NUMBER_MAX)
-
-    def _apply_schema(self, key: Key, record: Record) -> None:
-        if key.subject is None or key.version is None:
-            raise ValueError("the key of a schema lacks its subject or version")
-        subject, number = intern(key.subject), key.version
-        # Also if the value is unreadable: compaction is going to remove the earlier one.
-        self._remove(subject, number)
-        if record.value is None:
+        key, value = None, None if record.value in _NO_VALUES else record.value
+        if not record.key and value is None:
             return
         try:
-            value = _schema(record.value)
+            key = records.decode_key(record.key or b"")
+            if key.subject and key.subject != names.within(names.DEFAULT, key.subject):
+                raise ValueError("its subject has a malformed context")
+            if key.keytype == "SCHEMA" and (key.subject is None or key.version is None):
+                raise ValueError("the key of a schema lacks its subject or version")
+            if key.seq is None or value is None or self._has_won(key, key.seq, record):
+                self._apply(key, value, record)
+        except _UNREADABLE as error:
+            self.skip(Skipped(record.offset, key.subject if key else None, str(error)))
+            if value is not None and _may_have_an_id(key, record):
+                self._reserve_id(key.subject if key else None, value)
+
+    def skip(self, skipped: Skipped, ids: int = 0) -> None:
+        """Count what cannot be used, and leave out as many `ids` as it may have."""
+        self.skipped += 1
+        self.reasons.append(skipped)
+        if ids:
+            for context in self.contexts.values():
+                context.max_id = min(context.max_id + ids, NUMBER_MAX)
+
+    def keep_ids_of(self, earlier: State) -> None:
+        """The log has been read again, and may have forgotten ids."""
+        for name, each in earlier.contexts.items():
+            context = self.contexts.setdefault(name, Context(name))
+            context.max_id = max(context.max_id, each.max_id)
+
+    def _context_of(self, subject: str | None) -> Context:
+        name = names.context_of(subject or "")
+        return self.contexts.get(name) or self.contexts.setdefault(name, Context(name))
+
+    def _reserve_id(self, subject: str | None, value: bytes) -> None:
+        """Ids are given out in order, so one that cannot be found is at most the next."""
+        context = self._context_of(subject)
+        found = [number for each in _ID.findall(value) if (number := int(each)) <= NUMBER_MAX]
+        context.max_id = max(context.max_id, *found or [min(context.max_id + 1, NUMBER_MAX)])
+
+    def _has_won(self, key: Key, seq: int, record: Record) -> bool:
+        """Does a record of Redpanda count?"""
+        races, entity = self.races, key.entity()
+        if races.is_first(seq, record):
+            return True
+        if races.is_copy(seq, record):  # the copy of a tombstone may have come before it
+            return entity is not None and not self.has(entity)
+        reason = f"its writer has lost the race for seq {seq}"
+        self.skip(Skipped(record.offset, key.subject, reason, is_void=True))
+        if entity is None:
+            races.lost_deletions.add(record.key or b"")
+            return False
+        self.keys.note_void(entity, record.key, existed=self.has(entity))
+        if entity.kind == "SCHEMA":
+            self._reserve_id(key.subject, record.value or b"")
+            with suppress(*_UNREADABLE):
+                races.lost_versions[entity] = _schema(record.value or b""), record
+        return False
+
+    def _apply(self, key: Key, value: bytes | None, record: Record) -> None:
+        entity = key.entity()
+        if entity is None:
+            self._apply_event(key, value, record.key or b"")
+            return
+        existed = self.has(entity)
+        self.keys.note(entity, record.key or b"", has_value=value is not None, existed=existed)
+        if entity.kind == "SCHEMA":
+            self._apply_schema(entity, value, record.timestamp, is_ours=key.seq is None)
+        elif entity.kind == "CONFIG":
+            self.configs.pop(entity.subject, None)
+            if value is not None:
+                self.configs[entity.subject] = _settings(value)
+        elif entity.kind == "MODE":
+            self.modes.pop(entity.subject, None)
+            if value is not None:
+                self.modes[entity.subject] = _mode(value).mode
+        else:
+            prefix = names.joined(entity.subject or names.DEFAULT)
+            self._context_of(prefix).is_declared = value is not None
+
+    def _apply_schema(
+        self, entity: Entity, data: bytes | None, timestamp_ms: int, *, is_ours: bool
+    ) -> None:
+        subject, number = intern(entity.subject or ""), entity.version or 0
+        self._rivals.pop(entity, None)
+        self.races.lost_versions.pop(entity, None)
+        # Also if the value is unreadable: compaction is going to remove the earlier one.
+        self._remove(subject, number)
+        if data is None:
+            return
+        try:
+            value = _schema(data)
             is_deleted = bool(value.deleted)
-            schema = self._schema_of(value)
+            if is_ours and self.races.lost_versions:
+                self._adopt_losers(subject, value)
+            schema = self._schema_of(entity, value)
         except _UNREADABLE:
             self._skipped_versions[subject] = max(number, self._skipped_versions.get(subject, 0))
             raise
         schema.uses.append((subject, number))
-        version = Version(subject, number, schema, is_deleted, record.timestamp)
+        version = Version(subject, number, schema, is_deleted, timestamp_ms)
         self.subjects.setdefault(subject, {})[number] = version
 
-    def _schema_of(self, value: SchemaValue) -> Schema:
-        known = self.schemas.get(value.id)
+    def _adopt_losers(self, subject: str, value: SchemaValue) -> None:
+        """Earlier releases let the loser of a race count. If a version of theirs has its id or
+        refers to it, clients have that id, so it still counts. This release removes losers from
+        the log before it writes."""
+        context = self._context_of(subject)
+        known, targets = (
+            context.schemas.get(value.id),
+            Schema(value, context.name, b"", []).targets(),
+        )
+        claims_id = known is not None and known.value.schema != value.schema
+        for entity, (lost, record) in list(self.races.lost_versions.items()):
+            is_equal = (lost.id, lost.schema) == (value.id, value.schema)
+            if (claims_id and is_equal) or (entity.subject, entity.version) in targets:
+                self.keys.unsettled[entity] = None
+                with suppress(*_UNREADABLE):
+                    self._apply_schema(entity, record.value, record.timestamp, is_ours=False)
+
+    def _schema_of(self, entity: Entity, value: SchemaValue) -> Schema:
+        context = self._context_of(entity.subject)
+        known = context.schemas.get(value.id)
         if known is not None:
-            if known.value.schema != value.schema:
+            if not foreign.is_respelled(known.type, known.value.schema, value.schema):
+                self._rivals[entity] = known
                 raise ValueError(f"id {value.id} belongs to another schema")
             return known
-        schema = Schema(value, value.guid(), [])
+        schema = Schema(value, context.name, value.guid(), [])
         value.subject = value.version = value.deleted = None
-        self.schemas[value.id] = schema
+        context.schemas[value.id] = schema
         self.guids.setdefault(schema.guid, []).append(schema)
-        self.max_id = max(self.max_id, value.id)
-        for each in value.references or ():
-            self.referrers.setdefault((each.subject, each.version), set()).add(value.id)
+        context.max_id = max(context.max_id, value.id)
+        for target in schema.targets():
+            self.referrers.setdefault(target, set()).add(schema)
         return schema
 
     def _remove(self, subject: str, number: int) -> None:
@@ -201,37 +376,28 @@ class State:
         schema.uses.remove((subject, number))
         if schema.uses:
             return
-        del self.schemas[schema.id]
+        del self.contexts[schema.context].schemas[schema.id]
         self.guids[schema.guid].remove(schema)
         if not self.guids[schema.guid]:
             del self.guids[schema.guid]
-        for target in {(each.subject, each.version) for each in schema.value.references or ()}:
-            self.referrers[target].remove(schema.id)
+        for target in schema.targets():
+            self.referrers[target].remove(schema)
             if not self.referrers[target]:
                 del self.referrers[target]
 
-    def _apply_other(self, key: Key, record: Record) -> None:
-        subject, value = key.subject or None, record.value
-        match key.keytype:
-            case "CONFIG":
-                self.configs.pop(subject, None)
-                if value is not None:
-                    self.configs[subject] = _settings(value)
-            case "MODE":
-                self.modes.pop(subject, None)
-                if value is not None:
-                    self.modes[subject] = _mode(value).mode
-            case _ if value is None:
-                pass
-            case "DELETE_SUBJECT":
-                self._delete_softly(subject or "", _deletion(value).version)
-            case "CLEAR_SUBJECT":
-                self._clear(subject)
-            case "NOOP" if record.key == records.ID_MARK_KEY:
-                self.marked_id = _mark(value).max_id
-                self.max_id = max(self.max_id, self.marked_id)
-            case other if other != "NOOP":
-                raise ValueError(f"records of the kind {other[:40]!r} are not supported")
+    def _apply_event(self, key: Key, value: bytes | None, spelling: bytes) -> None:
+        if value is None:
+            self.races.lost_deletions.discard(spelling)
+        elif key.keytype == "DELETE_SUBJECT":
+            self._delete_softly(key.subject or "", _deletion(value).version)
+        elif key.keytype == "CLEAR_SUBJECT":
+            self._clear(key.subject or None)
+        elif key.keytype != "NOOP":
+            raise ValueError(f"records of the kind {key.keytype[:40]!r} are not supported")
+        elif spelling.startswith(records.ID_MARK_START):
+            context = self._context_of(key.subject)
+            context.marked_id = _mark(value).max_id
+            context.max_id = max(context.max_id, context.marked_id)
 
     def _delete_softly(self, subject: str, up_to: int) -> None:
         for old in self.versions(subject):
@@ -239,16 +405,24 @@ class State:
                 new = Version(subject, old.number, old.schema, True, old.timestamp_ms)
                 self.subjects[subject][old.number] = new
 
-    def _clear(self, subject: str | None) -> None:
+    def _clear(self, scope: str | None) -> None:
         """Forget soft-deleted versions. Confluent's registry does so before an import."""
-        for name in list(self.subjects) if subject is None else [subject]:
+        for name in [each for each in self.subjects if not scope or names.covers(scope, each)]:
             for each in self.versions(name, deleted=True):
                 if each.is_deleted:
                     self._remove(name, each.number)
+                    self.keys.note_void(Entity("SCHEMA", name, each.number), None, existed=True)
+
+
+def _scopes(subject: str | None) -> list[str | None]:
+    """Whose settings count for a subject, the widest first."""
+    context = names.joined(names.context_of(subject or "")) or None
+    return list(dict.fromkeys([names.joined(names.GLOBAL), context, subject]))
 
 
 def _may_have_an_id(key: Key | None, record: Record) -> bool:
-    return key is None or key.keytype == "SCHEMA" or record.key == records.ID_MARK_KEY
+    is_mark = (record.key or b"").startswith(records.ID_MARK_START)
+    return key is None or key.keytype == "SCHEMA" or is_mark
 
 
 def _settings(value: bytes) -> Config:

@@ -15,15 +15,15 @@ it as committed, so every other instance can read it too.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from partitions import wire
 from partitions.client import TRANSIENT, Client, ClientError, Coordinator, KeyType, Retry, records
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
+from partitions.registry import repairs
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import RECENT_S, Lock, Reader, explained
-from partitions.registry.records import id_mark
 from partitions.registry.state import State
 
 T = TypeVar("T")
@@ -96,6 +96,10 @@ class Writer:
             await self._network.sleep(RECENT_S * 1.1)  # clocks may differ in speed
         return change.result
 
+    async def repair(self) -> None:
+        """Remove records of other registries that compaction would bring back. Raises Refusal."""
+        await self.write(lambda state: Change(None, repairs.due(state)))
+
     async def _write(self, decide: Callable[[State], Change[T]], deadline_s: float) -> Change[T]:
         reader = self._reader
         why = "earlier changes have taken all the time."
@@ -108,7 +112,10 @@ class Writer:
                 if self._producer is None or self._changes != reader.changes:
                     await self._take_over()
                     change = decide(reader.state)
-                if not change.records or await self._transact(change, deadline_s):
+                if change.records and (first := repairs.due(reader.state)):
+                    if await self._transact(Change(None, first), deadline_s):
+                        continue
+                elif not change.records or await self._transact(change, deadline_s):
                     return change
                 why = "others keep writing to it."
             except ClientError as error:
@@ -127,12 +134,13 @@ class Writer:
         self._producer = _Producer(response.producer_id, response.producer_epoch)
         self._changes = self._reader.changes
 
-    async def _transact(self, change: Change[T], deadline_s: float) -> bool:
+    async def _transact(self, change: Change[Any], deadline_s: float) -> bool:
         """Is it committed? After False or a ClientError, it never will be."""
         reader, producer, self._producer = self._reader, self._producer, None
         assert producer is not None
         decided_at = reader.changes
-        offset = await self._produce(producer, [*_marks(reader.state, change), *change.records])
+        written = repairs.completed(reader.state, change.records, deletes=change.deletes)
+        offset = await self._produce(producer, written)
         if not await self._is_next(offset, decided_at, deadline_s):
             await self._end(producer, commits=False)
             return False
@@ -227,9 +235,3 @@ class Writer:
     def _refusal(self, code: Code, why: str, outcome: str = "Nothing is changed") -> Refusal:
         topic = self._reader.partition.topic
         return Refusal(code, f"{outcome}. The registry cannot write to the topic {topic}: {why}")
-
-
-def _marks(state: State, change: Change[T]) -> list[Record]:
-    """The record of the highest id, if compaction could otherwise make the log forget it."""
-    is_at_risk = change.deletes or state.max_id not in state.schemas
-    return [id_mark(state.max_id)] if is_at_risk and state.max_id > state.marked_id else []

@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, unquote
 import msgspec
 
 from cli.servers.registry import schemas, settings, subjects
-from cli.servers.registry.calls import Call, Route, Verbatim, unsupported
+from cli.servers.registry.calls import Call, Route, Verbatim, context_name, unsupported
 from cli.servers.registry.rights import Rights
 from cli.servers.web.logins import LoginRefused, Logins
 from cli.servers.web.server import Message, Receive, Send
@@ -27,7 +27,6 @@ ROUTES: Final = [each for module in (schemas, subjects, settings) for each in mo
 UNSUPPORTED_PATHS: Final = {
     "associations": "associations",
     "catalog": "the catalog",
-    "contexts": "contexts",
     "dek-registry": "encryption keys (dek-registry)",
     "exporters": "exporters",
 }
@@ -79,8 +78,7 @@ class Api:
         except Refusal as error:
             status, (_, body) = error.code.status, refusal(error.code, str(error))
         else:
-            status = 200
-            body = result.encode() if isinstance(result, Verbatim) else msgspec.json.encode(result)
+            status, body = (204, b"") if result is None else (200, _encoded(result))
         kind = _JSON if headers.get(b"accept", b"").startswith(_JSON) else _ACCEPTED[0]
         head = [(b"content-type", kind), (b"content-length", b"%d" % len(body))]
         if status == Code.UNAUTHORIZED:
@@ -96,10 +94,14 @@ class Api:
             user = await self._logins.of_header(
                 headers.get(b"authorization", b"").decode("latin-1")
             )
+            context = None
+            if parts[0] == "contexts" and len(parts) > 2:
+                context, parts = context_name(_decoded(parts[1])), parts[2:]
             route, variables = self._route("GET" if method == "HEAD" else method, parts)
             if method in ("POST", "PUT"):
                 _check_media_type(headers)
-            call = Call(self._registry, self._rights, user, _query(scope["query_string"]), body)
+            query = _query(scope["query_string"])
+            call = Call(self._registry, self._rights, user, query, body, context)
             return await route(call, *variables)
         except LoginRefused as error:
             raise Refusal(Code.UNAUTHORIZED, str(error)) from error
@@ -127,6 +129,10 @@ class Api:
         raise Refusal(Code.NOT_FOUND, "HTTP 404 Not Found")
 
 
+def _encoded(result: object) -> bytes:
+    return result.encode() if isinstance(result, Verbatim) else msgspec.json.encode(result)
+
+
 def _decoded(part: str) -> str:
     try:
         return unquote(part, errors="strict")
@@ -138,10 +144,14 @@ def _query(text: bytes) -> dict[str, list[str]]:
     if not text:
         return {}
     try:
-        query = parse_qs(text.decode(), errors="strict", max_num_fields=PARAMETERS_MAX)
+        given = parse_qs(
+            text.decode(), keep_blank_values=True, errors="strict", max_num_fields=PARAMETERS_MAX
+        )
     except ValueError:
         sentence = f"The query is not UTF-8, or has more than {PARAMETERS_MAX} parameters."
         raise Refusal(Code.BAD_REQUEST, sentence) from None
+    # An empty prefix means the default context, and none means all of them.
+    query = {name: some for name, some in given.items() if any(some) or name == "subjectPrefix"}
     if lacking := UNSUPPORTED_PARAMETERS.intersection(query):
         raise unsupported(f"the parameter {min(lacking)}")
     return query

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Final, TypeVar
@@ -14,12 +15,14 @@ import trio
 
 from cli.servers.registry.rights import Need, Rights
 from cli.servers.web.logins import User
+from partitions.client import ClientError
+from partitions.registry import names
 from partitions.registry.changes import LATEST
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import SILENCE_S
 from partitions.registry.records import NUMBER_MAX, SchemaValue
 from partitions.registry.registry import Registry
-from partitions.registry.state import CONTEXT_PREFIX, Schema, State, Version
+from partitions.registry.state import Schema, State, Version
 
 T = TypeVar("T")
 Route = Callable[..., Awaitable[object]]
@@ -27,8 +30,6 @@ Route = Callable[..., Awaitable[object]]
 Document = dict[str, Any]
 
 SUBJECT_CHARACTERS_MAX: Final = 1000
-_DEFAULT_CONTEXT: Final = ":.:"
-_ANY_CONTEXT: Final = ":*:"
 
 
 class Routes:
@@ -67,6 +68,8 @@ class Call:
     user: User
     query: dict[str, list[str]]
     body: bytes
+    context: str | None = None
+    """That of a path that begins with /contexts/NAME."""
 
     def text(self, name: str) -> str:
         """A parameter of the query, or an empty text."""
@@ -92,11 +95,29 @@ class Call:
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise Refusal(Code.BAD_REQUEST, f"The request is not JSON: {error}") from error
 
-    async def subject(self, given: str, need: Need) -> str:
-        """The name of a subject on which the user has this right."""
-        name = subject_name(given)
-        await self.rights.require(self.user, need, name)
-        return name
+    def qualified(self, given: str) -> str:
+        """A subject in the context of the path, unless it names its own."""
+        return names.within(self.context or names.DEFAULT, given.removeprefix(names.ANY))
+
+    def prefix(self, default: str = "") -> str:
+        """The query's `subjectPrefix`, for `names.has_prefix`."""
+        is_given = "subjectPrefix" in self.query or self.context is not None
+        given = self.text("subjectPrefix") if is_given else default
+        return given if given.startswith(names.ANY) else self.qualified(given)
+
+    async def permitted(self, subject: str, need: Need) -> str:
+        """The subject, if its name is valid and the user has this right on it."""
+        check_subject(subject)
+        await self.rights.require(self.user, need, subject)
+        return subject
+
+    async def subject(self, given: str, need: Need) -> tuple[str, State]:
+        """The subject that a path means, and the current state. Of an alias, the user needs this
+        right on both names."""
+        name = await self.permitted(self.qualified(given), need)
+        state = await (self.current() if need is Need.READ else self.registry.before_change())
+        target = state.aliased(name)
+        return name if target == name else await self.permitted(target, need), state
 
     async def readable(self, subjects: Iterable[str]) -> list[str]:
         """Those that the user may read."""
@@ -112,6 +133,14 @@ class Call:
         if not reader.may_answer_by_id:
             with trio.move_on_after(SILENCE_S):
                 await reader.recent()
+        return reader.state
+
+    async def best(self) -> State:
+        """The current state, or the recent one if brokers do not respond."""
+        reader = self.registry.reader
+        if not reader.is_cut_off:
+            with trio.move_on_after(SILENCE_S), suppress(ClientError):
+                await reader.catch_up()
         return reader.state
 
     async def schema_text(self, schema: Schema) -> str:
@@ -141,24 +170,24 @@ def content(value: SchemaValue, guid: bytes) -> Document:
     return document
 
 
-def unqualified(given: str) -> str:
-    """A name or a prefix without the default context, which is the only one."""
-    name = given.removeprefix(_DEFAULT_CONTEXT).removeprefix(_ANY_CONTEXT)
-    if name.startswith(CONTEXT_PREFIX):
-        raise unsupported("contexts (subjects that begin with ':.')", Code.INVALID_SUBJECT)
-    return name
+def context_name(given: str) -> str:
+    """Of `staging`, `.staging` or `:.staging:`."""
+    name = given.removeprefix(":").removesuffix(":")
+    if ":" in name:
+        raise Refusal(Code.BAD_REQUEST, f"Context name '{name[:100]}' cannot contain a colon")
+    return name if name.startswith(".") else f".{name}"
 
 
-def subject_name(given: str) -> str:
-    """A valid name."""
-    name = unqualified(given)
-    if len(name) > SUBJECT_CHARACTERS_MAX:
+def check_subject(subject: str, *, may_be_scope: bool = False) -> None:
+    """`may_be_scope`: a context without a name is valid too."""
+    if len(subject) > SUBJECT_CHARACTERS_MAX:
         text = f"A subject has at most {SUBJECT_CHARACTERS_MAX} characters."
         raise Refusal(Code.INVALID_SUBJECT, text)
-    has_control = any(each < " " or "\x7f" <= each <= "\x9f" for each in name)
-    if has_control or name in ("", "__GLOBAL", "__EMPTY"):
-        raise Refusal(Code.INVALID_SUBJECT, f"The specified subject {name!r} is not valid.")
-    return name
+    context, name = names.split(subject)
+    has_control = any(each < " " or "\x7f" <= each <= "\x9f" for each in subject)
+    is_reserved = name in ("__GLOBAL", "__EMPTY") or subject != names.joined(context, name)
+    if has_control or is_reserved or (context == names.GLOBAL if name else not may_be_scope):
+        raise Refusal(Code.INVALID_SUBJECT, f"The specified subject {subject!r} is not valid.")
 
 
 def number(text: str) -> int | None:

@@ -1,7 +1,8 @@
 """Who may do what with a subject: whoever may do that with its topic, as the brokers say.
 
-`orders-key` and `orders-value` belong to the topic `orders`, which need not exist. All other
-subjects, and the settings for all, belong to the registry's own topic.
+`orders-key` and `orders-value` belong to the topic `orders`, which need not exist, in every
+context. All other subjects, and the settings for all or for a context, belong to the
+registry's own topic.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from cli.servers.web.logins import User
 from metadata.cluster.decisions.topics import name_fault
 from partitions import wire
 from partitions.client import ANY, ClientError
+from partitions.registry import names
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import SILENCE_S
 
@@ -53,7 +55,7 @@ class Rights:
 
     def topic_of(self, subject: str | None) -> str:
         """The topic whose rules decide."""
-        topic, _, part = (subject or "").rpartition("-")
+        topic, _, part = names.split(subject or "")[1].rpartition("-")
         return topic if part in ("key", "value") and not name_fault(topic) else self._own_topic
 
     async def require(self, user: User, need: Need, subject: str | None) -> None:

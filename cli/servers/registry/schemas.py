@@ -13,9 +13,8 @@ from cli.servers.registry.calls import (
     Verbatim,
     content,
     number,
-    unqualified,
 )
-from partitions.registry import formats
+from partitions.registry import formats, names
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.state import Schema, State, Version
 
@@ -37,7 +36,7 @@ async def _find(
         raise Refusal(Code.SCHEMA_NOT_FOUND, f"Schema {name} not found")
     if call.user.login is None:
         return found[0]
-    likely = unqualified(call.text("subject"))
+    likely = call.qualified(call.text("subject"))
     for schema in list(found):
         subjects = [subject for subject, _ in schema.uses]
         first = [likely] if likely in subjects else subjects[:1]
@@ -51,11 +50,17 @@ async def _by_id(call: Call, text: str, *, is_current: bool = False) -> Schema:
     wanted = number(text)
     if wanted is None:
         raise Refusal(Code.NOT_FOUND, f"'{text}' is not the id of a schema.")
-    unqualified(call.text("subject"))  # another context would have other ids
+    subject = call.qualified(call.text("subject"))
 
     def search(state: State) -> Sequence[Schema]:
-        return [state.schemas[wanted]] if wanted in state.schemas else ()
+        found = state.by_id(wanted, subject)
+        return () if found is None else [found]
 
+    if subject and not is_current and not subject.startswith(":"):
+        state = await call.recent()
+        name = state.aliased(subject)
+        if any(all(name != used for used, _ in each.uses) for each in search(state)):
+            await call.best()  # the subject may just have got this id in another context
     return await _find(call, text, search, is_current=is_current)
 
 
@@ -74,7 +79,7 @@ async def _content(call: Call, schema: Schema) -> Document:
 
 async def _uses(call: Call, text: str) -> list[Version]:
     schema = await _by_id(call, text, is_current=True)
-    uses = call.registry.reader.state.uses(schema.id, deleted=call.flag("deleted"))
+    uses = call.registry.reader.state.uses(schema, deleted=call.flag("deleted"))
     readable = set(await call.readable(each.subject for each in uses))
     return [each for each in uses if each.subject in readable]
 
@@ -82,10 +87,17 @@ async def _uses(call: Call, text: str) -> list[Version]:
 @routes.add("GET", "/schemas/ids/{}")
 async def by_id(call: Call, text: str) -> Document:
     """The request of every deserializer."""
+    schema = await _by_id(call, text, is_current=call.flag("fetchMaxId"))
+    state, document = call.registry.reader.state, await _content(call, schema)
     if call.flag("fetchMaxId"):
-        schema = await _by_id(call, text, is_current=True)
-        return await _content(call, schema) | {"maxId": call.registry.reader.state.max_id}
-    return await _content(call, await _by_id(call, text))
+        document["maxId"] = state.context(schema.context).max_id
+    if subject := call.qualified(call.text("subject")):
+        name = names.split(state.aliased(subject))[1]
+        uses = [use for use in schema.uses if names.split(use[0])[1] == name]
+        for used, version in [max(uses)] if uses else schema.uses[:1]:
+            if await call.readable([used]):
+                document = {"subject": used, "version": version} | document
+    return document
 
 
 @routes.add("GET", "/schemas/ids/{}/schema")
@@ -116,10 +128,11 @@ async def by_guid(call: Call, text: str) -> Document:
 
 @routes.add("GET", "/schemas/guids/{}/ids")
 async def ids_by_guid(call: Call, text: str) -> list[Document]:
-    """There are several only after an import."""
-    found = list((await call.current()).guids.get(_guid(text), ()))
+    """Each context has an id of its own for it."""
+    known = (await call.current()).guids.get(_guid(text), ())
+    found = sorted(known, key=lambda each: (each.context, each.id))
     return [
-        {"context": ".", "id": each.id}
+        {"context": each.context, "id": each.id}
         for each in found
         if await call.readable(subject for subject, _ in each.uses)
     ]
@@ -133,13 +146,20 @@ async def types(call: Call) -> Sequence[str]:
 
 @routes.add("GET", "/schemas")
 async def search(call: Call) -> list[Document]:
-    """The versions of all subjects with a prefix."""
-    state, prefix = await call.current(), unqualified(call.text("subjectPrefix"))
-    subjects = await call.readable(sorted(s for s in state.subjects if s.startswith(prefix)))
+    """The versions of all subjects with a prefix; with `aliases`, also if an alias has it."""
+    state, prefix = await call.current(), call.prefix()
+    aliases: dict[str, list[str]] = {}
+    if call.flag("aliases"):
+        named = sorted(each for each in state.configs if each and names.has_prefix(each, prefix))
+        for alias in await call.readable(each for each in named if state.aliased(each) != each):
+            aliases.setdefault(state.aliased(alias), []).append(alias)
+    wanted = (each for each in state.subjects if names.has_prefix(each, prefix) or each in aliases)
+    subjects = await call.readable(sorted(wanted))
     deleted, first = call.flag("deleted"), -1 if call.flag("latestOnly") else 0
     found = (each for name in subjects for each in state.versions(name, deleted=deleted)[first:])
     page = call.page(found, SCHEMAS_MAX)
     if sum(len(each.schema.value.schema) for each in page) > TEXT_MAX:
         text = f"These schemas have more than {TEXT_MAX} characters: ask for fewer, with limit."
         raise Refusal(Code.BAD_REQUEST, text)
-    return [await call.described(each) for each in page]
+    more = {subject: {"aliases": some} for subject, some in aliases.items()}
+    return [await call.described(each) | more.get(each.subject, {}) for each in page]

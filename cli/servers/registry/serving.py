@@ -18,6 +18,7 @@ from cli.servers.web.logins import Logins
 from cli.servers.web.running import Port
 from partitions.client import TRANSIENT, ClientError, Retry
 from partitions.errors import ErrorCode
+from partitions.registry import repairs
 from partitions.registry import topic as own_topic
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import Reader, explained
@@ -33,6 +34,8 @@ log = get_logger()
 
 FOLLOW_S: Final = 1.0
 """Without requests, the topic is read so often: then the state is recent when the brokers fail."""
+REPAIR_S: Final = 60.0
+"""Between attempts to repair a topic that takes no writes, as while it is being mirrored."""
 THREADS: Final = 2
 """For checks, and as many for look-ups."""
 WAIT_S: Final = 30.0
@@ -105,6 +108,8 @@ async def serve(
             follow, prepare = partial(_follow, registry.reader), partial(_prepare, registry.writer)
             nursery.start_soon(keep_running, port.boundary, "reading the topic", follow)
             nursery.start_soon(keep_running, port.boundary, "finding the coordinator", prepare)
+            repair = partial(_repair, registry)
+            nursery.start_soon(keep_running, port.boundary, "repairing the topic", repair)
             await server.serve(
                 app.Api(registry, logins),
                 port,
@@ -122,12 +127,25 @@ async def _prepare(writer: Writer) -> None:
             log.warning("changes are going to fail", reason=str(error))
 
 
+async def _repair(registry: Registry) -> None:
+    """Do not wait for the next change: compaction may come first."""
+    while True:
+        await trio.sleep(FOLLOW_S)
+        if repairs.due(registry.reader.state):
+            try:
+                await registry.writer.repair()
+            except Refusal as error:
+                log.warning("void records stay in the topic for now", reason=str(error))
+                await trio.sleep(REPAIR_S)
+
+
 async def _follow(reader: Reader) -> None:
     """Keep up with the topic, and log what an operator has to know about it."""
     topic, was_failing = reader.partition.topic, False
     while True:
         while reader.state.reasons:
-            reason, total = reader.state.reasons.popleft(), reader.state.skipped
+            skipped, total = reader.state.reasons.popleft(), reader.state.skipped
+            reason = f"offset {skipped.offset}: {skipped.reason}"
             log.warning("a record is skipped", topic=topic, reason=reason, total=total)
         await trio.sleep(FOLLOW_S)
         try:

@@ -6,9 +6,16 @@ from typing import Any, Final
 
 from msgspec import UNSET, Struct, UnsetType, to_builtins
 
-from cli.servers.registry.calls import Call, Document, Routes, unqualified, unsupported
+from cli.servers.registry.calls import (
+    Call,
+    Document,
+    Routes,
+    check_subject,
+    context_name,
+    unsupported,
+)
 from cli.servers.registry.rights import Need
-from partitions.registry import changes, formats
+from partitions.registry import changes, formats, names
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.records import Config
 from partitions.registry.registry import UNSUPPORTED_SETTINGS
@@ -25,6 +32,7 @@ class _Settings(Struct, rename="camel"):
     """None removes a setting."""
 
     compatibility: str | UnsetType | None = UNSET
+    alias: str | UnsetType | None = UNSET
     normalize: bool | UnsetType | None = UNSET
     validate_new_schemas: bool | UnsetType | None = UNSET
     compatibility_group: str | UnsetType | None = UNSET
@@ -36,12 +44,12 @@ class _Mode(Struct):
 
 
 async def _subject(call: Call, given: str, need: Need) -> str | None:
-    """None stands for all subjects. Every user may read their settings."""
-    if unqualified(given):
-        return await call.subject(given, need)
-    if need is not Need.READ:
-        await call.rights.require(call.user, need, None)
-    return None
+    """None stands for the default context. Every user may read the settings of a context."""
+    subject = call.qualified(given)
+    check_subject(subject, may_be_scope=True)
+    if need is not Need.READ or not names.is_scope(subject):
+        await call.rights.require(call.user, need, subject or None)
+    return subject or None
 
 
 def _given_settings(call: Call) -> Config:
@@ -56,6 +64,8 @@ def _given_settings(call: Call) -> Config:
         elif name not in (*settings, _LEVEL) and value is not None:
             if (name, value) != ("validateRules", False):
                 raise unsupported(f"the setting {name[:40]}")
+    if settings.get("alias"):
+        check_subject(names.within(names.DEFAULT, settings["alias"]))
     if settings.get("compatibilityPolicy") not in _POLICIES:
         raise unsupported(f"the compatibilityPolicy {settings['compatibilityPolicy'][:40]}")
     if "compatibility" in settings:
@@ -111,10 +121,11 @@ async def mode(call: Call, given: str = "") -> Document:
 
 @routes.add("PUT", "/mode", "/mode/{}")
 async def set_mode(call: Call, given: str = "") -> Document:
-    """An import chooses ids, which all subjects share: it also needs the right for all."""
+    """Null removes it. An import chooses ids, which subjects share: it needs the right for all."""
     subject = await _subject(call, given, Need.CONFIGURE)
-    name = (call.decoded(_Mode).mode or "").upper()
-    if name not in changes.MODES:
+    given_mode = call.decoded(_Mode).mode
+    name = None if given_mode is None else given_mode.upper()
+    if name not in (None, *changes.MODES):
         text = f"Invalid mode. Valid values are {', '.join(changes.MODES)}."
         raise Refusal(Code.INVALID_MODE, text)
     if name == "IMPORT":
@@ -129,16 +140,25 @@ async def set_mode(call: Call, given: str = "") -> Document:
 async def delete_mode(call: Call, given: str = "") -> Document:
     """Answers with the mode before."""
     subject = await _subject(call, given, Need.CONFIGURE)
-    if call.flag("recursive"):
-        raise unsupported("recursive=true")
-    before = await call.registry.writer.write(lambda state: changes.delete_mode(state, subject))
+    before = await call.registry.writer.write(
+        lambda state: changes.delete_mode(state, subject, call.flag("recursive"))
+    )
     return {"mode": before}
 
 
 @routes.add("GET", "/contexts")
 async def contexts(call: Call) -> list[str]:
-    """There is only the default one."""
-    return call.page(["."])
+    """Their names."""
+    found = (await call.current()).context_names()
+    return call.page(each for each in found if each.startswith(call.text("contextPrefix")))
+
+
+@routes.add("DELETE", "/contexts/{}")
+async def delete_context(call: Call, given: str) -> None:
+    """It must have no versions, not even soft-deleted ones."""
+    name = context_name(given)
+    await call.rights.require(call.user, Need.DELETE, None)
+    await call.registry.writer.write(lambda state: changes.delete_context(state, name))
 
 
 @routes.add("GET", "/v1/metadata/id")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Annotated, Any
 
 from msgspec import Meta, Struct
@@ -12,12 +13,11 @@ from cli.servers.registry.calls import (
     Routes,
     Verbatim,
     content,
-    unqualified,
     unsupported,
     version_number,
 )
 from cli.servers.registry.rights import Need
-from partitions.registry import changes, formats
+from partitions.registry import changes, formats, names
 from partitions.registry.checks import Draft, too_many_references
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.formats.limits import REFERENCES_MAX
@@ -42,51 +42,61 @@ class _Body(Struct, rename="camel"):
     propagate_schema_tags: bool | None = None
 
 
-async def _draft(call: Call) -> Draft:
+async def _draft(call: Call, subject: str, *, may_inherit: bool = False) -> Draft:
     """The schema in the body. The user must be allowed to read what it refers to."""
     body = call.decoded(_Body)
     if body.rule_set and any(body.rule_set.values()):
         raise unsupported("rules (ruleSet)", Code.INVALID_RULE_SET)
     if body.schema_tags_to_add or body.schema_tags_to_remove or body.propagate_schema_tags:
         raise unsupported("changing the tags in a schema")
-    if not body.schema or body.schema.isspace():
+    schema = body.schema if body.schema and not body.schema.isspace() else ""
+    if not schema and not may_inherit:
         raise Refusal(Code.INVALID_SCHEMA, "Empty schema")
     if (kind := body.schema_type or "AVRO") not in formats.TYPES:
         text = f"Invalid schema type {kind[:40]}: it is one of {', '.join(formats.TYPES)}"
         raise Refusal(Code.INVALID_SCHEMA, text)
     if len(body.references or ()) > REFERENCES_MAX:
         raise too_many_references()
-    references = [
-        Reference(each.name, await call.subject(each.subject, Need.READ), each.version)
-        for each in body.references or ()
-    ]
+    context, references = names.context_of(subject), []
+    for each in body.references or ():
+        target = await call.permitted(names.within(context, each.subject), Need.READ)
+        stored = target if context == names.DEFAULT else each.subject
+        references.append(Reference(each.name, stored, each.version))
     given_id, normalize = -1 if body.id is None else body.id, call.flag("normalize")
     return Draft(
-        body.schema, kind, tuple(references), body.metadata, given_id, body.version or 0, normalize
+        schema, kind, tuple(references), body.metadata, given_id, body.version or 0, normalize
     )
 
 
 async def _version(call: Call, given: str, text: str) -> Version:
     """Deserializers also need the versions that a schema refers to, even without brokers."""
-    subject, number = await call.subject(given, Need.READ), version_number(text)
+    subject, number = await call.permitted(call.qualified(given), Need.READ), version_number(text)
     if (subject, number) in call.registry.reader.state.referrers:
         state = await call.recent()
         found = state.version(subject, number)
         if found is not None and not found.is_deleted and state.is_referred_to(found):
-            return found
-    return changes.version_of(await call.current(), subject, number, deleted=call.flag("deleted"))
+            if state.aliased(subject) == subject:
+                return found
+    subject, state = await call.subject(given, Need.READ)
+    try:
+        return changes.version_of(state, subject, number, deleted=call.flag("deleted"))
+    except Refusal:
+        for other in state.elsewhere(subject):
+            with suppress(Refusal):
+                return changes.version_of(state, other, number, deleted=call.flag("deleted"))
+        raise
 
 
 @routes.add("GET", "/subjects")
 async def subjects(call: Call) -> list[str]:
     """Those that the user may read."""
-    state, prefix = await call.current(), unqualified(call.text("subjectPrefix"))
+    state, prefix = await call.current(), call.prefix(names.ANY)
     is_only_deleted = call.flag("deletedOnly")
     is_any = call.flag("deleted") and not is_only_deleted
     found = [
         name
         for name, versions in state.subjects.items()
-        if name.startswith(prefix)
+        if names.has_prefix(name, prefix)
         and (is_any or all(each.is_deleted for each in versions.values()) == is_only_deleted)
     ]
     return call.page(await call.readable(sorted(found)))
@@ -95,10 +105,10 @@ async def subjects(call: Call) -> list[str]:
 @routes.add("GET", "/subjects/{}/versions")
 async def versions(call: Call, given: str) -> list[int]:
     """Their numbers."""
-    subject = await call.subject(given, Need.READ)
+    subject, state = await call.subject(given, Need.READ)
     is_only_deleted, has_signs = call.flag("deletedOnly"), call.flag("deletedAsNegative")
     deleted = call.flag("deleted") or is_only_deleted or has_signs
-    found = changes.versions_of(await call.current(), subject, deleted=deleted)
+    found = changes.versions_of(state, subject, deleted=deleted)
     return call.page(
         -each.number if has_signs and each.is_deleted else each.number
         for each in found
@@ -121,8 +131,7 @@ async def version_text(call: Call, given: str, text: str) -> Verbatim:
 @routes.add("GET", "/subjects/{}/versions/{}/referencedby")
 async def referenced_by(call: Call, given: str, text: str) -> list[int]:
     """The ids of the schemas that refer to a version."""
-    subject, number = await call.subject(given, Need.READ), version_number(text)
-    state = await call.current()
+    (subject, state), number = await call.subject(given, Need.READ), version_number(text)
     found = changes.version_of(state, subject, number, deleted=True)
     users = list(state.referring(found, deleted=call.flag("deleted")))
     readable = set(await call.readable(each.subject for each in users))
@@ -132,9 +141,9 @@ async def referenced_by(call: Call, given: str, text: str) -> list[int]:
 @routes.add("GET", "/subjects/{}/metadata")
 async def latest_with_metadata(call: Call, given: str) -> Document:
     """The latest version with these properties."""
-    subject = await call.subject(given, Need.READ)
+    subject, state = await call.subject(given, Need.READ)
     wanted = set(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
-    found = changes.versions_of(await call.current(), subject, deleted=call.flag("deleted"))
+    found = changes.versions_of(state, subject, deleted=call.flag("deleted"))
     for each in reversed(found):
         metadata = each.schema.value.metadata
         if metadata and metadata.properties and wanted <= metadata.properties.items():
@@ -145,11 +154,11 @@ async def latest_with_metadata(call: Call, given: str) -> Document:
 @routes.add("POST", "/subjects/{}/versions")
 async def register(call: Call, given: str) -> Document:
     """The request of a serializer that registers its schema."""
-    subject = await call.subject(given, Need.REGISTER)
+    subject, state = await call.subject(given, Need.REGISTER)
     if call.flag("force"):
         raise unsupported("force=true when registering; set the compatibility level NONE instead")
-    draft = await _draft(call)
-    number, schema = await call.registry.register(subject, draft)
+    draft = await _draft(call, subject, may_inherit=True)
+    number, schema = await call.registry.register(subject, draft, state)
     document = {"id": schema.id, "version": number} | content(schema.value, schema.guid)
     if draft.is_descriptor and not call.text("format"):
         # Python's client keeps this text for the id, and its deserializer reads only descriptors.
@@ -160,18 +169,19 @@ async def register(call: Call, given: str) -> Document:
 @routes.add("POST", "/subjects/{}")
 async def look_up(call: Call, given: str) -> Document:
     """The request of a serializer that does not."""
-    subject, deleted = await call.subject(given, Need.READ), call.flag("deleted")
-    found = await call.registry.look_up(subject, await _draft(call), deleted=deleted)
+    subject, state = await call.subject(given, Need.READ)
+    draft, deleted = await _draft(call, subject), call.flag("deleted")
+    found = await call.registry.look_up(subject, draft, deleted=deleted, current=state)
     return await call.described(found)
 
 
 @routes.add("POST", "/compatibility/subjects/{}/versions", "/compatibility/subjects/{}/versions/{}")
 async def check(call: Call, given: str, text: str | None = None) -> Document:
     """With `verbose`, also an invalid schema is an answer, and not an error."""
-    subject = await call.subject(given, Need.READ)
+    subject, _ = await call.subject(given, Need.READ)
     number = None if text is None else version_number(text)
     try:
-        messages = await call.registry.check(subject, await _draft(call), number)
+        messages = await call.registry.check(subject, await _draft(call, subject), number)
     except Refusal as refusal:
         if refusal.code is not Code.INVALID_SCHEMA or not call.flag("verbose"):
             raise
@@ -183,7 +193,7 @@ async def check(call: Call, given: str, text: str | None = None) -> Document:
 @routes.add("DELETE", "/subjects/{}")
 async def delete_subject(call: Call, given: str) -> list[int]:
     """Answers with the numbers of its versions."""
-    subject, permanent = await call.subject(given, Need.DELETE), call.flag("permanent")
+    (subject, _), permanent = await call.subject(given, Need.DELETE), call.flag("permanent")
     return await call.registry.writer.write(
         lambda state: changes.delete_subject(state, subject, permanent)
     )
@@ -192,7 +202,7 @@ async def delete_subject(call: Call, given: str) -> list[int]:
 @routes.add("DELETE", "/subjects/{}/versions/{}")
 async def delete_version(call: Call, given: str, text: str) -> int:
     """Answers with its number."""
-    subject, number = await call.subject(given, Need.DELETE), version_number(text)
+    (subject, _), number = await call.subject(given, Need.DELETE), version_number(text)
     return await call.registry.writer.write(
         lambda state: changes.delete_version(state, subject, number, call.flag("permanent"))
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 from collections.abc import Mapping
 from decimal import Decimal
 from functools import cached_property
@@ -32,7 +33,7 @@ class AvroSchema(Schema):
                 raise type(error)(f"The reference {brief(name)}: {error}") from None
         reader = avro_types.Reader(known, not stored, budget)
         self._root = reader.read(_load(text))
-        named = known.keys() - reader.defined.keys()
+        self._named = named = known.keys() - reader.defined.keys()
         self.canonical = json_text.compact(avro_types.write(self._root, "canonical", budget, named))
         self.normalized = json_text.compact(
             avro_types.write(self._root, "normalized", budget, named)
@@ -59,6 +60,16 @@ class AvroSchema(Schema):
             return json_text.compact(avro_types.write(self._root, "canonical", budget))
         except RecursionError:
             raise limits.too_deep() from None
+
+    def former_texts(self, *, normalized: bool) -> list[str]:
+        style: avro_types.Style = "normalized" if normalized else "canonical"
+        budget = limits.Budget("Parsing the schema")
+        document = avro_types.write(self._root, style, budget, self._named, as_formerly=True)
+        text = json_text.compact(document)
+        return [] if text == (self.normalized if normalized else self.canonical) else [text]
+
+    def sorted_text(self) -> str:
+        return json_text.compact(json.loads(self.canonical), sort_keys=True)
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
         return compare(Rules(sides), self._root, writer._root, sides.budget)

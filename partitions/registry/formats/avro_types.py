@@ -20,6 +20,8 @@ _INNER: Final = {"array": "items", "map": "values"}
 _CONTENT: Final = {"record": "fields", "error": "fields", "enum": "symbols", "fixed": "size"}
 _OF_NAMED: Final = ("type", "name", "namespace", "doc", "aliases")
 _OF_FIELD: Final = ("name", "type", "doc", "default", "order", "aliases")
+_RESERVED: Final = (*_OF_NAMED, *_INNER.values(), *_CONTENT.values())
+"""Avro for Java drops these from a type on which they mean nothing."""
 _NAME: Final = re.compile(r"[^\W\d]\w*")
 _DIGITS_MAX: Final = 4000  # Python converts no longer integers to text.
 
@@ -200,10 +202,17 @@ def _check_distinct(names: Iterable[str], start: str) -> None:
 Style = Literal["canonical", "normalized", "bare"]
 
 
-def write(root: Type, style: Style, budget: Budget, referenced: Collection[str] = ()) -> Any:
+def write(
+    root: Type,
+    style: Style,
+    budget: Budget,
+    referenced: Collection[str] = (),
+    *,
+    as_formerly: bool = False,
+) -> Any:
     """The document, in which `referenced` types are only named. `bare` has only what decides the
-    bytes of a value."""
-    return _Writer(style, set(referenced), budget).type(root, "")
+    bytes of a value. Earlier releases kept the properties of a type as they were sent."""
+    return _Writer(style, set(referenced), budget, as_formerly).type(root, "")
 
 
 @dataclass
@@ -211,6 +220,7 @@ class _Writer:
     style: Style
     written: set[str]
     budget: Budget
+    as_formerly: bool
 
     def type(self, one: Type, namespace: str) -> Any:
         self.budget.step()
@@ -223,7 +233,7 @@ class _Writer:
         document = {"type": one.kind}
         if one.inner:
             document[_INNER[one.kind]] = self.type(one.inner[0], namespace)
-        document |= self._properties(one.source, document)
+        document |= self._properties(one.source, document if self.as_formerly else _RESERVED)
         return document if len(document) > 1 else one.kind
 
     def _definition(self, one: Type, outer: str) -> dict[str, Any]:
@@ -239,7 +249,7 @@ class _Writer:
             document["fields"] = [self._field(each, namespace) for each in one.fields]
         else:
             document[_CONTENT[one.kind]] = one.source[_CONTENT[one.kind]]
-        reserved = [*_OF_NAMED, _CONTENT[one.kind]]
+        reserved = [*_OF_NAMED, _CONTENT[one.kind]] if self.as_formerly else [*_RESERVED]
         if one.kind == "enum":
             reserved.append("default")
             if one.source.get("default") is not None and self.style != "bare":
@@ -272,7 +282,14 @@ class _Writer:
         first = ["logicalType"]
         if source.get("logicalType") == "decimal":
             first += ["precision", "scale"] if source.get("scale") else ["precision"]
-        return {key: source[key] for key in sorted(keys, key=lambda key: (key not in first, key))}
+        keys.sort(key=lambda key: (key not in first, key))
+        return {key: source[key] if self.as_formerly else _sorted(source[key]) for key in keys}
+
+
+def _sorted(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _sorted(value[key]) for key in sorted(value)}
+    return [_sorted(each) for each in value] if isinstance(value, list) else value
 
 
 def _relative(name: str, namespace: str, mark: str = "") -> str:

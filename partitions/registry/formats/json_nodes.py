@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 COMBINATIONS: Final = ("allOf", "anyOf", "oneOf")
 _TYPES: Final = ("null", "boolean", "string", "integer", "number", "array", "object")
-_KEYWORDS: Final = {
+KEYWORDS: Final = {
     "array": "items prefixItems additionalItems unevaluatedItems minItems maxItems uniqueItems "
     "contains",
     "object": "properties required minProperties maxProperties dependencies dependentRequired "
@@ -128,7 +128,7 @@ class Builder:
     def _typed_parts(
         self, source: dict[str, Any], place: str, resolver: Resolver[Any]
     ) -> list[Node]:
-        implied = [kind for kind, words in _KEYWORDS.items() if source.keys() & words.split()]
+        implied = [kind for kind, words in KEYWORDS.items() if source.keys() & words.split()]
         stated = source.get("type", [])
         kinds = stated if isinstance(stated, list) else [stated]
         if any(kind not in _TYPES for kind in kinds):

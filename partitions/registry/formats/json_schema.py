@@ -17,7 +17,7 @@ from referencing import Registry, Resource, Specification
 from referencing import jsonschema as drafts
 from referencing.exceptions import NoSuchResource, Unresolvable
 
-from partitions.registry.formats import json_text, limits
+from partitions.registry.formats import json_flaws, json_text, limits
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
 from partitions.registry.formats.json_nodes import Builder
@@ -52,11 +52,14 @@ class JsonSchema(Schema):
         document = json_text.load(text)
         if not isinstance(document, dict | bool):
             raise InvalidSchema("A JSON Schema is an object, true or false.")
-        self.canonical = json_text.compact(document)
-        self.normalized = json_text.compact(document, sort_keys=True)
+        self.canonical = json_text.exact(document)
+        self.normalized = json_text.exact(document, sort_keys=True)
+        self._rounded = [json_text.compact(document, sort_keys=each) for each in (False, True)]
+        if self._rounded[0] == self.canonical:
+            self._rounded = []
         draft = _draft_of(document)
         if not stored:
-            _check(document, draft, budget)
+            _check(json_flaws.without_harmless(document), draft, budget)
         try:
             root = _resource(document, draft)
             base = urldefrag(root.id() or "").url
@@ -66,6 +69,12 @@ class JsonSchema(Schema):
         except _MALFORMED as error:
             raise InvalidSchema(f"The schema has a malformed part: {brief(error)}.") from None
         self._validator = _for_values(draft.validator)(document, registry=registry)
+
+    def former_texts(self, *, normalized: bool) -> list[str]:
+        return self._rounded[normalized : normalized + 1]
+
+    def sorted_text(self) -> str:
+        return self.normalized
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
         return compare(Rules(sides), self._root, writer._root, sides.budget)
@@ -118,6 +127,7 @@ def _resource(document: Any, of_root: _Draft) -> Resource[Any]:
     if isinstance(document, bool):
         return Specification.OPAQUE.create_resource(document)
     draft = _draft_of(document, of_root)
+    json_flaws.mend_ids(document, is_modern=draft.is_modern)
     if draft is of_root:
         document.pop("$schema", None)  # The library would go back to its own validator there.
     if draft.is_modern and isinstance(document.get("definitions"), dict):

@@ -6,6 +6,7 @@ import json
 import math
 import re
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any, Final
 
 from partitions.registry.formats import limits
@@ -14,6 +15,7 @@ from partitions.registry.formats.errors import InvalidData, InvalidSchema
 # An end is optional in each alternative, so that nothing is scanned twice.
 STRING: Final = r""""(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?"""
 _STRING_OR_COMMENT: Final = re.compile(STRING + r"|(//[^\n]*|/\*[\s\S]*?(?:\*/|\Z))")
+_quoted: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def without_comments(text: str) -> str:
@@ -23,9 +25,27 @@ def without_comments(text: str) -> str:
     )
 
 
+class _Long(float):
+    """A number with more digits than a float has."""
+
+    text: str
+
+
+def _with_all_digits(text: str) -> float:
+    number = finite(text)
+    try:
+        if Decimal(text) == Decimal(repr(number)):
+            return number
+    except ArithmeticError:
+        raise ValueError(text) from None
+    long = _Long(number)
+    long.text = text
+    return long
+
+
 def load(text: str) -> Any:
     try:
-        document = json.loads(text, parse_float=finite, parse_constant=finite)
+        document = json.loads(text, parse_float=_with_all_digits, parse_constant=finite)
         compact(document).encode()
     except json.JSONDecodeError as error:
         raise InvalidSchema(f"The schema is not JSON: {_located(error)}.") from None
@@ -60,6 +80,17 @@ def load_value(text: bytes, parse_float: Callable[[str], object] = float) -> Any
 
 def compact(document: object, *, sort_keys: bool = False) -> str:
     return json.dumps(document, ensure_ascii=False, separators=(",", ":"), sort_keys=sort_keys)
+
+
+def exact(document: object, *, sort_keys: bool = False) -> str:
+    """As `compact`, but the numbers of a loaded document keep all their digits."""
+    if isinstance(document, dict):
+        keys = sorted(document) if sort_keys else document
+        pairs = (f"{_quoted(key)}:{exact(document[key], sort_keys=sort_keys)}" for key in keys)
+        return f"{{{','.join(pairs)}}}"
+    if isinstance(document, list):
+        return f"[{','.join(exact(each, sort_keys=sort_keys) for each in document)}]"
+    return document.text if isinstance(document, _Long) else _quoted(document)
 
 
 def _located(error: json.JSONDecodeError) -> str:

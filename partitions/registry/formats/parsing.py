@@ -104,7 +104,9 @@ def parse(
     except RecursionError:
         raise limits.too_deep() from None
     _cache.put(key, schema)
-    if schema.canonical != text or not stored:
+    # Under its canonical text, a schema with a former spelling would pass that on to other texts.
+    is_plain = not any(schema.former_texts(normalized=each) for each in (False, True))
+    if is_plain and (schema.canonical != text or not stored):
         _cache.put((schema_type, schema.canonical, key[2], True), schema)
     return schema
 

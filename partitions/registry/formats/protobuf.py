@@ -51,6 +51,7 @@ _CONFLUENT: Final = {
     ),
 }
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/\r\n]++=*+")
+_NO_FIELD: Final = [bytes([tag]) for tag in range(8)]
 _COMPILED_BYTES_MAX: Final = 8 << 20
 
 
@@ -106,9 +107,11 @@ class _Loader:
         while file.name in self.files:
             file.name += "_"
         try:
-            imports = [_DESCRIPTOR, *file.dependency, *file.option_dependency]
+            imports = [*file.dependency, *file.option_dependency]
+            if not _defines_options(file):
+                imports.insert(0, _DESCRIPTOR)
             for one in (*self._closure(imports).values(), file):
-                pool.AddSerializedFile(one.SerializeToString())
+                pool.AddSerializedFile(protoc.for_libraries(one).SerializeToString())
         except TypeError as error:
             cause = str(error).removeprefix("Couldn't build proto file into descriptor pool: ")
             raise InvalidSchema(f"The schema is not valid Protobuf: {brief(cause)}.") from None
@@ -160,6 +163,18 @@ class _Loader:
         return file
 
 
+def is_built_in(name: str) -> bool:
+    """Can this file be imported without a reference?"""
+    return name in _GOOGLE or name in _CONFLUENT
+
+
+def _defines_options(file: FileDescriptorProto) -> bool:
+    """Is it descriptor.proto itself? Serializers register it like any other import."""
+    return file.package == "google.protobuf" and any(
+        one.name == "FileOptions" for one in file.message_type
+    )
+
+
 class ProtobufSchema(Schema):
     schema_type = "PROTOBUF"
 
@@ -179,7 +194,7 @@ class ProtobufSchema(Schema):
     def formatted(self, name: str | None) -> str:
         if name != "serialized":
             return self.canonical
-        return base64.b64encode(self._file.SerializeToString()).decode()
+        return base64.b64encode(protoc.for_libraries(self._file).SerializeToString()).decode()
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
         return compare(protobuf_rules.Rules(sides), self._root, writer._root, sides.budget)
@@ -213,6 +228,18 @@ class ProtobufSchema(Schema):
         return message_factory.GetMessageClass(self._pool.FindMessageTypeByName(name))()
 
     def _decode(self, payload: bytes) -> Decoded:
+        """KafkaJS writes no indexes. Then the payload starts with a field, which read as indexes
+        names no message, and the schema has to have only one that it can be."""
+        try:
+            name, position = self._indexed(payload)
+        except InvalidData:
+            outermost = [name for name, path in self._indexes.items() if len(path) == 1]
+            if len(outermost) != 1 or payload[:1] in _NO_FIELD:
+                raise
+            name, position = outermost[0], 0
+        return self._read(name, payload[position:])
+
+    def _indexed(self, payload: bytes) -> tuple[str, int]:
         count, position = read_long(payload, 0)
         path = []
         for _ in range(min(count, limits.DEPTH_MAX)):
@@ -221,9 +248,12 @@ class ProtobufSchema(Schema):
         name = self._names.get(tuple(path) if count else (0,))
         if name is None:
             raise InvalidData(f"The schema has no message with the indexes {brief(path, 60)}.")
+        return name, position
+
+    def _read(self, name: str, data: bytes) -> Decoded:
         message = self._new(name)
         try:
-            message.ParseFromString(payload[position:])
+            message.ParseFromString(data)
             value = json_format.MessageToDict(
                 message,
                 always_print_fields_with_no_presence=True,

@@ -18,7 +18,13 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
-from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto, FileDescriptorSet
+from google.protobuf import text_encoding
+from google.protobuf.descriptor_pb2 import (
+    DescriptorProto,
+    FieldDescriptorProto,
+    FileDescriptorProto,
+    FileDescriptorSet,
+)
 
 from partitions.registry.formats import limits
 from partitions.registry.formats.errors import InvalidSchema, brief
@@ -34,6 +40,13 @@ _PLAIN_NAME: Final = re.compile(r"""(["'])([^"'\\\n]*)\1\s*""")
 # takes the option's place while protoc runs.
 _MAP_ENTRY: Final = re.compile(rf"{STRING}|(\boption\s++map_entry\s*+=\s*+true\s*+;)")
 _MAP_MARK: Final = "quorate_map_entry"
+# Kafka Connect's converter gives defaults to fields of proto3, which protoc forbids. An option that
+# means nothing there takes their place while it runs.
+_PROTO3: Final = re.compile(r"""\s*syntax\s*=\s*["']proto3["']""")
+_DEFAULT: Final = re.compile(
+    rf"{STRING}|(?P<start>[\[,]\s*+)default\s*+=\s*+(?:(?P<text>{STRING})|(?P<word>[-+\w.]++))"
+)
+_WORD: Final = re.compile(r"[-+\w.]+")
 _CONFLUENT_OPTION: Final = re.compile(r"\(\s*\.?confluent\.\w+_meta\s*\)")
 _BRACKET: Final = re.compile(rf"{STRING}|([{{<])|([}}>])")
 _MEMORY_BYTES_MAX: Final = 2 << 30
@@ -78,7 +91,8 @@ class Source:
         """`files` has all that it imports, directly or not."""
         aliases = {name: f"quorate-import-{index}.proto" for index, name in enumerate(files)}
         names = {alias: name for name, alias in aliases.items()}
-        dependencies = FileDescriptorSet(file=files.values())
+        dependencies = FileDescriptorSet(file=map(for_libraries, files.values()))
+        seen: set[str] = set()
         for name, file in zip(files, dependencies.file, strict=True):
             _rename(file, aliases[name], aliases)
 
@@ -86,19 +100,60 @@ class Source:
             if not found["name"]:
                 return found[0]
             lines = "\n" * found[0].count("\n")
+            if _name(found) in seen:  # Confluent's registry takes an import twice.
+                return lines
+            seen.add(_name(found))
             return f'import {(found["how"] or "").strip()} "{aliases[_name(found)]}"{lines}'
 
         text = _IMPORT.sub(aliased, self._text)
         text = _MAP_ENTRY.sub(lambda one: f'reserved "{_MAP_MARK}";' if one[1] else one[0], text)
+        if is_proto3 := bool(_PROTO3.match(text)):
+            text = _DEFAULT.sub(_hidden_default, text)
         file = _run(text, dependencies, names, budget)
         _rename(file, "", names)
         for message in _all_messages(file.message_type):
             # Confluent's clients count only the messages that the text shows.
             message.nested_type.sort(key=lambda one: one.options.map_entry)
+            for field in message.field if is_proto3 else ():
+                _restore_default(field)
             if _MAP_MARK in message.reserved_name:
                 message.reserved_name.remove(_MAP_MARK)
                 message.options.map_entry = True
         return file
+
+
+def for_libraries(file: FileDescriptorProto) -> FileDescriptorProto:
+    """Without the defaults of proto3, which change no value, and which Protobuf refuses."""
+    if file.syntax != "proto3":
+        return file
+    copy = FileDescriptorProto()
+    copy.CopyFrom(file)
+    for message in _all_messages(copy.message_type):
+        for field in message.field:
+            field.ClearField("default_value")
+    return copy
+
+
+def _hidden_default(found: re.Match[str]) -> str:
+    if not found["start"]:
+        return found[0]
+    value = found["text"] or f'"{found["word"]}"'
+    return f"{found['start']}edition_defaults = {{ value: {value} }}"
+
+
+def _restore_default(field: FieldDescriptorProto) -> None:
+    if not field.options.edition_defaults:
+        return
+    value: str | bytes = field.options.edition_defaults.pop().value
+    if not field.options.ByteSize():
+        field.ClearField("options")
+    if field.type == field.TYPE_BYTES:
+        data = value.encode() if isinstance(value, str) else value
+        value = text_encoding.CEscape(data, as_utf8=False)
+    is_quoted = field.type in (field.TYPE_STRING, field.TYPE_BYTES)
+    if not isinstance(value, str) or not (is_quoted or _WORD.fullmatch(value)):
+        raise InvalidSchema(f"The default of the field {brief(field.name)} does not fit its type.")
+    field.default_value = value
 
 
 def _all_messages(messages: Iterable[DescriptorProto]) -> Iterator[DescriptorProto]:

@@ -27,6 +27,14 @@ class Schema(ABC):
         """The text for the parameter `format`. As in Confluent's, unknown names are ignored."""
         return self.canonical
 
+    def former_texts(self, *, normalized: bool) -> list[str]:
+        """What earlier releases have stored for it, if that is another text."""
+        return []
+
+    def sorted_text(self) -> str:
+        """The canonical text with the keys of all JSON objects sorted."""
+        return self.canonical
+
     @abstractmethod
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
         """Why a reader with this schema cannot read all that `writer` permits."""

@@ -126,3 +126,32 @@ def test_a_check_tells_that_an_incompatible_schema_is_an_earlier_version(quorate
     result = quorate("schema", "check", "place", avsc)
     assert (result.code, result.out) == (1, "It breaks.\n")
     assert "is version 1 of place already" in result.err
+
+
+def test_a_tree_is_registered_in_the_order_of_its_imports(quorate, registry, tmp_path):
+    for name, text in {
+        "own/a/order.proto": 'import "z.proto"; import "google/type/date.proto"; '
+        "message O { Z z = 1; }",
+        "own/z.proto": 'import "far.proto"; message Z { Far f = 1; }',
+        "vendor/far.proto": "message Far {}",
+    }.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f'syntax = "proto3"; {text}')
+    command = [
+        "schema",
+        "register-tree",
+        str(tmp_path / "own"),
+        "--subject",
+        "a/order.proto=o-value",
+    ]
+    assert 'the import "far.proto" is not in' in quorate(*command).err
+    command += ["-I", str(tmp_path / "vendor")]
+    assert (quorate(*command, "--dry-run").code, registry.requests) == (0, [])
+    for number, subject in enumerate(["far.proto", "z.proto", "a%2Forder.proto", "o-value"], 1):
+        registry.responses[f"POST /subjects/{subject}/versions"] = {"id": number, "version": number}
+    assert [row["id"] for row in json.loads(quorate(*command, "-o", "json").out)] == [1, 2, 3, 4]
+    reference = {"name": "z.proto", "subject": "z.proto", "version": 2}
+    assert registry.requests[-1][2]["references"] == [reference]
+    (tmp_path / "own/broken.proto").write_text("message {")
+    registry.requests.clear()
+    assert ("broken.proto" in quorate(*command).err, registry.requests) == (True, [])

@@ -15,6 +15,7 @@ from partitions.records import Record
 from partitions.registry import reader, records, topic, writer
 from partitions.registry.checks import Basis
 from partitions.registry.codes import Code, Refusal
+from partitions.registry.foreign import Keys
 from partitions.registry.reader import Reader
 from partitions.registry.records import SchemaValue
 from partitions.registry.state import State
@@ -139,6 +140,16 @@ async def an_id_after_deletion_and_compaction(cluster, one, other) -> None:
     assert await Instance(cluster).register("new", 3) == 3
 
 
+async def a_deletion_of_what_others_have_spelled_otherwise(cluster, one, other) -> None:
+    ours = records.schema("gone", 1, SchemaValue(id=1, schema='"int"'))
+    await mirror(
+        cluster, Record(key=ours.key.replace(b'"magic":1', b'"magic":0'), value=ours.value)
+    )
+    await one.delete("gone")
+    await compacted(cluster, ours.key)
+    assert not (await Instance(cluster).reader.current()).subjects
+
+
 async def an_id_in_an_unreadable_record(cluster, one, other) -> None:
     key = records.schema("broken", 1, None).key
     await mirror(cluster, Record(key=key, value=b'{"id":7,"schema":'))
@@ -198,8 +209,17 @@ MUTANTS = {
     a_read_after_an_acknowledgement: (Reader, "current", _as_it_is),
     a_read_while_an_older_question_is_under_way: _wrapped(Reader, "catch_up", _with_any_answer),
     a_read_by_id_after_a_deletion: (writer, "RECENT_S", 0),
-    an_id_after_deletion_and_compaction: (writer, "_marks", lambda state, change: []),
-    an_id_in_an_unreadable_record: (State, "_reserve_id", lambda self, value: None),
+    an_id_after_deletion_and_compaction: (
+        records,
+        "id_mark",
+        lambda name, number: records.config(None, {}),
+    ),
+    a_deletion_of_what_others_have_spelled_otherwise: (
+        Keys,
+        "tombstones",
+        lambda self, entity: [records.tombstone(entity)],
+    ),
+    an_id_in_an_unreadable_record: (State, "_reserve_id", lambda self, subject, value: None),
     an_instance_that_was_away_longer_than_tombstones_stay: (
         Reader,
         "_may_have_missed_tombstones",

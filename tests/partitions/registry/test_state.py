@@ -88,14 +88,14 @@ def test_old_and_rare_records() -> None:
     assert state.config("a") == {"compatibilityLevel": "NONE", "normalize": True}
     assert (state.mode("a"), state.mode("b"), state.skipped) == ("READWRITE", "READONLY", 0)
     state.apply(record("CLEAR_SUBJECT", {}, subject=None))
-    assert (list(state.schemas), state.max_id) == ([2], 2)
+    assert (list(state.schemas), state.context().max_id) == ([2], 2)
 
 
 @pytest.mark.parametrize(
     ("broken", "max_id"),
     [
         (schema("b", 1, 1, schema='"other"'), 1),
-        (schema(":.elsewhere:a", 1, 9), 9),
+        (schema(":.:a", 1, 9), 9),
         (schema("b", 1, 9, references=7), 9),
         (schema("b", 1, 9, md5="a"), 9),
         (schema("b", 1, 9, ruleSet={"domainRules": 1}), 9),
@@ -104,13 +104,12 @@ def test_old_and_rare_records() -> None:
         (Record(key=None, value=b'{"id": 9}'), 9),
         (Record(key=b"[" * 5000, value=b"?"), 2),
         (record("CONFIG", b"[]", subject="a"), 1),
-        (record("CONTEXT", {"context": ".x"}, tenant="default", context=".x"), 1),
         (record("ASSOC", {}, subject="a"), 1),
     ],
 )
 def test_what_cannot_be_used_is_skipped_and_its_id_is_not_free(broken: Record, max_id: int) -> None:
     state = after(schema("a", 1, 1), broken)
-    assert (state.skipped, state.max_id, list(state.subjects)) == (1, max_id, ["a"])
+    assert (state.skipped, state.context().max_id, list(state.subjects)) == (1, max_id, ["a"])
     assert state.schemas[1].value.schema == '"1"'
 
 

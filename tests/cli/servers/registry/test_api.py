@@ -211,9 +211,10 @@ async def test_what_is_lacking_or_wrong_is_refused_by_name(rest: Rest) -> None:
         (register, b'{"x":' + b"[" * 100_000, 400, "JSON"),
         (register, {"schema": "x" * (2**20 + 1)}, 42209, "1048576"),
         (register, record(references=referring("s")["references"] * 201), 42201, "200"),
-        ("POST /subjects/:.dev:s/versions", record(), 42208, "contexts"),
+        ("POST /subjects/:.__GLOBAL:s/versions", record(), 42208, "not valid"),
+        ("GET /contexts/a:b/subjects", b"", 400, "colon"),
         ("POST /subjects/a%00/versions", record(), 42208, "not valid"),
-        ("PUT /config", {"alias": "x"}, 42205, "alias"),
+        ("PUT /config", {"aliasForDeks": "x"}, 42205, "aliasForDeks"),
         ("PUT /config", {"compatibilityLevel": "NONE"}, 42203, "`compatibility`"),
         ("GET /exporters", b"", 404, "exporters"),
         ("GET /associations/resources/-/orders?resourceType=topic", b"", 404, "associations"),
@@ -360,3 +361,96 @@ async def test_a_descriptor_is_answered_with_a_descriptor(rest: Rest) -> None:
 
 async def test_a_body_may_begin_with_a_byte_order_mark(rest: Rest) -> None:
     assert await rest.register("s", json.dumps(record("x")).encode("utf-8-sig")) == (1, 1)
+
+
+async def test_each_context_has_its_own_ids(rest: Rest) -> None:
+    assert await rest.register("s", record("x")) == (1, 1)
+    assert await rest.register(":.eu:t", record("y")) == (1, 1)
+    assert (await rest("POST /contexts/eu/subjects/s/versions", record("x")))["id"] == 2
+    assert await rest.register(":.eu:outer", referring("t")) == (3, 1)
+    assert await rest.register("outer", referring(":.eu:s")) == (2, 1)
+    assert await rest.register(":.us:outer", referring("s")) == 42201
+    guid = (await rest("GET /schemas/ids/1"))["guid"]
+    for line, expected in [
+        ("GET /contexts", [".", ".eu"]),
+        ("GET /contexts?contextPrefix=.e", [".eu"]),
+        ("GET /subjects", [":.eu:outer", ":.eu:s", ":.eu:t", "outer", "s"]),
+        ("GET /subjects?subjectPrefix=", ["outer", "s"]),
+        ("GET /subjects?subjectPrefix=:*:s", [":.eu:s", "s"]),
+        ("GET /contexts/:.eu:/subjects?subjectPrefix=t", [":.eu:t"]),
+        ("GET /contexts/./subjects", ["outer", "s"]),
+        ("GET /schemas/ids/1/subjects", ["s"]),
+        ("GET /schemas/ids/1/subjects?subject=t", [":.eu:t"]),
+        ("GET /contexts/.eu/schemas/ids/2/subjects", [":.eu:s"]),
+        ("GET /schemas/ids/3", 40403),
+        (
+            f"GET /schemas/guids/{guid}/ids",
+            [{"context": ".", "id": 1}, {"context": ".eu", "id": 2}],
+        ),
+        ("GET /subjects/:.eu:t/versions/1/referencedby", [3]),
+        ("DELETE /subjects/:.eu:t", 42206),
+        ("DELETE /contexts/.eu", 42211),
+    ]:
+        assert await rest(line) == expected, line
+    assert (await rest("GET /subjects/t/versions/1"))["subject"] == ":.eu:t"
+    assert (await rest("POST /subjects/t", record("y")))["subject"] == ":.eu:t"
+    await rest.register(":.gone:a", record())
+    for query in ("", "?permanent=true"):
+        await rest(f"DELETE /subjects/:.gone:a{query}")
+    assert (await rest.reply("DELETE /contexts/.gone")).status == 204
+    assert await rest("GET /contexts") == [".", ".eu"]
+    assert await rest.register(":.gone:a", record("z")) == (2, 1)
+
+
+async def test_a_context_has_its_own_settings_and_mode(rest: Rest) -> None:
+    await rest.register("s", record("x"))
+    await rest("PUT /config/:.__GLOBAL:", {"compatibility": "FULL"})
+    await rest("PUT /contexts/.eu/config", {"compatibility": "NONE"})
+    await rest("PUT /config", {"compatibility": "FORWARD"})
+    for subject, level in {"s": "FORWARD", ":.eu:s": "NONE", ":.us:s": "FULL"}.items():
+        found = await rest(f"GET /config/{subject}?defaultToGlobal=true")
+        assert found == {"compatibilityLevel": level}
+    assert await rest("PUT /mode/:.eu:", {"mode": "IMPORT"}) == {"mode": "IMPORT"}
+    assert await rest.register(":.eu:s", record("y", id=1, version=4)) == (1, 4)
+    await rest("PUT /mode/:.eu:s", {"mode": "READONLY"})
+    assert await rest("DELETE /mode/:.eu:?recursive=true") == {"mode": "IMPORT"}
+    assert await rest("GET /mode/:.eu:s") == 40409
+
+
+async def test_an_alias_stands_for_its_subject(rest: Rest) -> None:
+    await rest.register(":.eu:real", record("x"))
+    assert await rest("PUT /config/other", {"alias": ":.eu:real"}) == {"alias": ":.eu:real"}
+    await rest("PUT /config", {"alias": "ignored"})
+    assert await rest.register("other", record("x", "y")) == (2, 2)
+    assert await rest("GET /subjects/other/versions") == [1, 2]
+    assert (await rest("GET /schemas/ids/2?subject=other"))["subject"] == ":.eu:real"
+    found = await rest("GET /schemas?subjectPrefix=oth&aliases=true&latestOnly=true")
+    assert [(each["subject"], each["aliases"]) for each in found] == [(":.eu:real", ["other"])]
+    await rest("PUT /config/other", {"alias": None})
+    assert await rest("GET /subjects/other/versions") == 40401
+
+
+@pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
+async def test_an_alias_gives_no_rights(rest: Rest) -> None:
+    admin, alice = (Rest(rest.api, rest.cluster, name) for name in ("admin", "alice"))
+    await admin.register(":.eu:pay-value", record("x"))
+    await admin("PUT /config/orders-value", {"alias": ":.eu:pay-value"})
+    await allow(rest, "orders", 4)
+    assert await alice("GET /subjects/orders-value/versions/1") == 40301
+    assert await alice("GET /schemas/ids/1?subject=orders-value") == 40301
+    assert await alice.register("orders-value", record("x", "y")) == 40301
+    assert await alice.register(":.eu:orders-key", record()) == (2, 1)
+
+
+async def test_metadata_alone_a_null_mode_and_an_import_that_is_not_normalized(rest: Rest) -> None:
+    owner = {"metadata": {"properties": {"owner": "x"}}}
+    await rest.register("s", record("x"))
+    assert [await rest.register("s", owner) for _ in range(2)] == [(2, 2)] * 2
+    first, second = [await rest(f"GET /schemas/ids/{n}?subject=s") for n in (1, 2)]
+    assert (second["subject"], second["version"], second["schema"]) == ("s", 2, first["schema"])
+    await rest("PUT /mode/t", {"mode": "IMPORT"})
+    text = '{"type":"string","z":"1","a":"2"}'
+    await rest("POST /subjects/t/versions?normalize=true", {"schema": text, "id": 9, "version": 1})
+    assert (await rest("GET /schemas/ids/9"))["schema"] == text
+    assert await rest("PUT /mode/t", {"mode": None}) == {"mode": None}
+    assert await rest("GET /mode/t") == 40409

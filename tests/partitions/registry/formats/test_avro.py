@@ -246,3 +246,12 @@ def test_the_default_of_a_double_may_be_quoted_as_in_java() -> None:
     assert schema.decode(schema.encode(b"{}")).value == {"x": 1.5}
     with pytest.raises(formats.InvalidSchema, match="default"):
         parsed("AVRO", record(x=("double", "much")))
+
+
+def test_what_java_drops_or_sorts_makes_no_difference() -> None:
+    array = {"type": "array", "name": "tag", "items": {"type": "string", "doc": "Free text"}}
+    assert parsed("AVRO", array).canonical == '{"type":"array","items":"string"}'
+    one, other = (
+        parsed("AVRO", {"type": "int", "p": [dict.fromkeys(keys, 1)]}) for keys in ("ab", "ba")
+    )
+    assert (one.canonical == other.canonical, one.normalized == other.normalized) == (False, True)

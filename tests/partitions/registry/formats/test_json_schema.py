@@ -240,3 +240,33 @@ def test_values_have_decimal_multiples_and_unicode_patterns(
     assert schema.encode(f"[{good}, null]".encode())
     with pytest.raises(formats.InvalidData, match="does not fit"):
         schema.encode(f"[{bad}]".encode())
+
+
+@pytest.mark.parametrize("draft", ["draft-04", "draft-07", "draft/2019-09", "draft/2020-12"])
+@pytest.mark.parametrize(
+    "flaw",
+    [
+        {"examples": "x", "description": None, "deprecated": "yes"},
+        {"required": True, "minItems": "1"},
+        {"$id": "#/properties/a"},
+        {"$id": "#id1"},
+        {"allOf": [], "definitions": {"unused": {"type": "text"}}},
+    ],
+)
+def test_harmless_flaws_are_kept_and_change_nothing(draft: str, flaw: dict[str, object]) -> None:
+    document = {
+        "$schema": f"https://json-schema.org/{draft}/schema",
+        "required": [],
+        "properties": {"a": {"type": "string", "not": {"$ref": "#/definitions/x"}} | flaw},
+        "definitions": {"x": {"enum": ["x"]}},
+    }
+    schema = parsed("JSON", document)
+    assert json.loads(schema.canonical) == document
+    assert schema.encode(b'{"a": "y"}')
+    with pytest.raises(formats.InvalidData, match="does not fit"):
+        schema.encode(b'{"a": "x"}')
+
+
+def test_numbers_keep_all_their_digits() -> None:
+    text = '{"maximum":99999999999999999999.99,"minimum":1e-400,"multipleOf":0.01}'
+    assert formats.parse("JSON", text).canonical == formats.parse("JSON", text).normalized == text

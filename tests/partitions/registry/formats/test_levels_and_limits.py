@@ -122,7 +122,7 @@ def test_slow_work_ends_at_the_limit_of_time(monkeypatch: pytest.MonkeyPatch) ->
         formats.check("BACKWARD", new, [(1, old)])
     nested = {"properties": {str(n): {"title": ""} for n in range(1000)}}
     with pytest.raises(formats.OverLimit, match="Parsing the schema takes more than"):
-        parsed("JSON", {"definitions": {"unused": nested}})
+        parsed("JSON", {"definitions": {"unused": nested | {"$id": "a"}}})
 
 
 def test_a_pattern_that_would_fill_the_memory_is_refused() -> None:

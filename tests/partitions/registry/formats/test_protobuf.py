@@ -291,3 +291,34 @@ def test_values_are_protobufs_json_after_the_indexes() -> None:
         schema.decode(b"\x02\x06")
     with pytest.raises(formats.InvalidData, match=r"cannot be read as shop\.Order"):
         schema.decode(b"\x00\x0a\x7f")
+
+
+def test_descriptor_proto_is_a_schema_like_any_other() -> None:
+    text = base64.b64encode(descriptor_pb2.DESCRIPTOR.serialized_pb).decode()
+    canonical = proto(text).canonical
+    assert "message FileOptions" in canonical
+    assert proto(canonical + " ").canonical == canonical
+
+
+def test_defaults_that_kafka_connect_writes_in_proto3_stay_in_the_text() -> None:
+    any_twice = 'import "google/protobuf/any.proto"; ' * 2
+    fields = (
+        'int32 n = 1 [default = -5, (confluent.field_meta) = { params: [{ key: "k" }] }]; '
+        'string s = 2 [default = "a\\"[default = 1]"]; bool b = 3 [default = true]; '
+        'bytes y = 4 [default = "[B@1"];'
+    )
+    schema = proto(P3 + any_twice + f"message M {{ {fields} }}")
+    for kept in ("default = -5", 'default = "a\\"[default = 1]"', "default = true", '"[B@1"'):
+        assert kept in schema.canonical
+    assert proto(schema.canonical + " ").canonical == schema.canonical
+    assert not any(each.default_value for each in descriptor(schema).message_type[0].field)
+    assert schema.decode(b"\0").value["n"] == 0
+
+
+def test_a_record_without_indexes_is_the_only_message() -> None:
+    only = P3 + "message M { string s = 1; double d = 2; message Inner {} }"
+    for payload, text in [(b"\x0a\x03tea", "tea"), (b"\x11" + bytes(8), ""), (b"", "")]:
+        assert proto(only).decode(payload) == ({"s": text, "d": 0.0}, "M")
+    for text, payload in [(only + "message N {}", b"\x0a\x03tea"), (only, b"\x02\x02")]:
+        with pytest.raises(formats.InvalidData):
+            proto(text).decode(payload)

@@ -1,0 +1,68 @@
+"""The records that a change needs besides its own, so that compaction cannot alter the state."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from partitions.records import Record
+from partitions.registry import records
+from partitions.registry.records import Entity
+from partitions.registry.state import State
+
+BYTES: Final = 256 * 1024
+"""Repairs are written in transactions of about this size."""
+
+
+def due(state: State) -> list[Record]:
+    """The next of the records that remove void ones from the log. They change no answer."""
+    found: list[Record] = []
+    size = 0
+    for some in _repairs(state):
+        size += sum(len(each.key or b"") + len(each.value or b"") for each in some)
+        if found and size > BYTES:
+            break
+        found += some
+    return found
+
+
+def _repairs(state: State) -> Iterator[list[Record]]:
+    for key in sorted(state.races.lost_deletions):
+        yield [Record(key=key, value=None)]
+    for entity in state.keys.unsettled:
+        # The tombstone of a void record deletes the entity, so what is valid follows it.
+        yield [records.tombstone(entity), *_present(state, entity)]
+
+
+def _present(state: State, entity: Entity) -> list[Record]:
+    kind, subject, number = entity
+    if not state.has(entity):
+        return []
+    if kind == "CONFIG":
+        return [records.config(subject, state.configs[subject])]
+    if kind == "MODE":
+        return [records.mode(subject, state.modes[subject])]
+    if kind == "CONTEXT":
+        return [records.context(subject or "", exists=True)]
+    found = state.subjects[subject or ""][number or 0]
+    value = replace(found.schema.value, deleted=found.is_deleted)
+    return [records.schema(found.subject, found.number, value)]
+
+
+def completed(state: State, written: Sequence[Record], *, deletes: bool) -> list[Record]:
+    """With the marks of the highest ids, and each tombstone in all spellings of its key."""
+    found = [
+        records.id_mark(context.name, context.max_id)
+        for context in state.contexts.values()
+        if context.max_id > context.marked_id and (deletes or context.max_id not in context.schemas)
+    ]
+    for record in written:
+        entity = records.decode_key(record.key or b"").entity()
+        if entity is not None:
+            for rival in state.rivals_of(entity):
+                found += state.keys.tombstones(rival)
+        is_tombstone = entity is not None and record.value is None
+        found += state.keys.tombstones(entity) if entity and is_tombstone else [record]
+    return found
