@@ -143,14 +143,14 @@ class Redundancy:
     def _serve(self, sender: ReplicaId, nodes: Collection[int], on_answer: OnAnswer) -> None:
         image = self._image()
         safe: list[int] = []
-        waiting: list[tuple[int, list[int]]] = []
+        waiting: list[list[object]] = []
         too_few: list[int] = []
         for group in self._led():
             behind = self._missed(image, group, nodes)
             if behind is None:
                 too_few.append(group.id)
             elif behind:
-                waiting.append((group.id, behind))
+                waiting.append([group.id, behind])
             else:
                 safe.append(group.id)
         on_answer(Answer([safe, waiting, too_few]))
