@@ -89,14 +89,9 @@ def is_dispensable(cluster: SimCluster, replica: ReplicaId) -> bool:
     if not all(broker.running for broker in others):
         return False
     sets: list[tuple[ReplicaId, ...]] = []
-    nodes = list(_nodes_of_others(cluster, replica.node))
-    with_log = {(group, node.me) for group, node in nodes if node.last_index}
-    for group, node in nodes:
+    for _, node in _nodes_of_others(cluster, replica.node):
         for configuration in (node.configuration, node.configuration_at(node.commit)):
-            for voters in (configuration.voters, configuration.outgoing):
-                able = {each for each in voters if (group, each) in with_log}
-                if replica in voters and not has_majority(voters, able):
-                    return False  # a voter that has no log yet may refuse to vote
+            sets += [configuration.voters, configuration.outgoing]
     for broker in others:
         image = broker.broker.metadata.image
         if any(each.replica == replica for each in image.unfenced()):

@@ -67,7 +67,8 @@ class Creation(NamedTuple):
     topic: str
     partition: int
     voters: tuple[ReplicaId, ...]
-    """The founders of the group; empty if this replica is not one of them."""
+    """The founders of the group; empty if this replica is not one of them, or comes after the
+    group's first reassignment."""
     joined_after: int | None = None
     """See `raftlog.core.Node.joined`; None for a founder."""
     restored: tuple[int, int] | None = None

@@ -380,8 +380,10 @@ class ReplicaManager:
         if group in self.replicas or group in self.offline or group in self.postponed:
             self._reassigned(group, partition)
             return
-        founds = self._me in partition.founders
-        if not self._was_current or not (founds or self._me in partition.replicas):
+        # A replica that a leader has added exists before the reassignment is complete, and is kept.
+        # So one that a complete assignment has, and this disk lacks, has never promised anything.
+        is_founder = self._me in (partition.former or partition.replicas)
+        if not self._was_current or not (is_founder or self._me in partition.replicas):
             return  # an outdated image may have a replica that was deleted before the restart
         if group in self._removing or not self._turns.admits(group):
             return
@@ -389,13 +391,14 @@ class ReplicaManager:
         creation = Creation(topic.topic_id, topic.name, number, partition.founders)
         for offsets in restored_offsets(config.remote_log_restore_offsets)[number : number + 1]:
             creation = creation._replace(restored=offsets)
-        if not founds:
+        if not is_founder:
             creation = creation._replace(voters=(), joined_after=partition.settled_term)
-        hard_state = NO_HARD_STATE if founds else HardState(partition.settled_term + 1, self._me)
+        first_vote = HardState(partition.settled_term + 1, self._me)
+        hard_state = NO_HARD_STATE if is_founder else first_vote
         wanted = PostponedReplica(creation, config, hard_state)
         wal = self._engine.wal
         wal.stage_create(group, creation.encode())
-        if not founds:
+        if not is_founder:
             wal.stage_hard_state(group, hard_state)
         if not wal.last_round:
             # The first entry of an observer's log: existing partition directories show whether the

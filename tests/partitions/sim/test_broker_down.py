@@ -128,7 +128,11 @@ def test_a_founder_that_returns_late_does_not_lead_with_its_empty_log(seed: int)
 
 
 @pytest.mark.parametrize("seed", first(1, range(20)))
-def test_a_founder_returns_after_a_reassignment_that_has_kept_it(seed: int) -> None:
+@pytest.mark.parametrize("is_filled", [True, False])
+def test_a_founder_returns_after_a_reassignment_that_has_kept_it(
+    seed: int, is_filled: bool
+) -> None:
+    """It votes, also if another replica is lost before a leader has given it the log."""
     cluster = SimCluster(seed, 4, voters=(1,))
     for node in (1, 2, 3):
         cluster.brokers[node].start()
@@ -144,9 +148,13 @@ def test_a_founder_returns_after_a_reassignment_that_has_kept_it(seed: int) -> N
         await until(cluster, lambda: len(metadata.image.unfenced()) == 3)
         await client.reassign("t", 0, [1, 4, 3])
         await until(cluster, lambda: metadata.image.topic("t").partitions[0].settled_term)
-        cluster.brokers[3].start()
-        await settle(cluster, "t", 1)
+        if is_filled:
+            cluster.brokers[3].start()
+            await settle(cluster, "t", 1)
         cluster.brokers[4].kill()
+        if not is_filled:
+            await until(cluster, lambda: cluster.leader("t", 0) is None)
+            cluster.brokers[3].start()
         assert await client.produce("t", 0, batch_of(b"next")) == 1
 
     cluster.run(story())
