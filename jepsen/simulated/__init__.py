@@ -8,7 +8,8 @@ could differ between two runs depends on the seed, so runs are reproducible to t
 Start reading at `runner`. `schedule` says when faults happen, `faults` has those that need a
 simulation, and `system` applies them to the brokers. `client` and `member` replace client
 libraries; the other clients are those of live runs, over `network`. `tiering` adds an object store.
-`operator` administers the cluster, and `mistakes` has what an operator can do wrong.
+`operator` administers the cluster, and `mistakes` has what an operator can do wrong. `health`
+compares what leaders say about their replicas with the truth.
 """
 
 from __future__ import annotations

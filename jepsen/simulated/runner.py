@@ -22,6 +22,7 @@ from jepsen.simulated import tiering
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
 from jepsen.simulated.faults import FAULTS
+from jepsen.simulated.health import HealthCheck
 from jepsen.simulated.mistakes import MISTAKES
 from jepsen.simulated.plan import Plan
 from jepsen.simulated.schedule import Step
@@ -175,6 +176,7 @@ class Run:
     async def _story(self) -> None:
         cluster, context, spawn = self.cluster, self.context, self.cluster.spawn
         await self._begin()
+        health = HealthCheck(cluster)
         tasks = [spawn(self._work(number)) for number in range(context.pool.size)]
         if self._scenario.background_task is not None:
             background_task = self._scenario.background_task(
@@ -199,6 +201,7 @@ class Run:
         for topic in cluster.brokers[1].broker.metadata.image.topics.values():
             await settle(cluster, topic.name, len(topic.partitions))
             check_copies(cluster, topic.name, len(topic.partitions))
+        await health.check()
         if self.tiers is not None:
             await self.tiers.check_deletion()
         context.record(INFO, NEMESIS, (RUN, "done"))

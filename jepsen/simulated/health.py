@@ -1,0 +1,89 @@
+"""Compares what leaders say about their replicas with what these have, during a whole run.
+
+`quorate cluster status` is healthy only if no leader reports a replica as behind. So a replica that
+its leader does not report must have all that was committed longer ago than the stated bound.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Iterator
+from typing import Final
+
+from partitions.replicas import redundancy
+from partitions.testing.cluster import SimCluster
+from partitions.testing.copies import SETTLE_US, Violation
+from raftlog.engine import Engine, Group
+from raftlog.types import ReplicaId, Role
+
+LOOK_US: Final = 200_000
+
+
+class HealthCheck:
+    """Looks at all brokers from its creation on. It only reads."""
+
+    def __init__(self, cluster: SimCluster) -> None:
+        self._cluster = cluster
+        self._terms = defaultdict[int, int](int)
+        """By group, the highest term so far."""
+        self._due = defaultdict[int, int](int)
+        """By group, the index that was committed longer ago than the bound."""
+        self._recent = deque[tuple[int, int, int]]()
+        """The time, the group and the commit index of later looks."""
+        self._first_error = ""
+        self._look()
+
+    def _look(self) -> None:
+        reactor = self._cluster.reactor
+        now_us = reactor.now_us()
+        while self._recent and self._recent[0][0] < now_us - redundancy.LAG_MAX_US:
+            _, number, commit = self._recent.popleft()
+            self._due[number] = max(self._due[number], commit)
+        engines = self._engines()
+        for engine in engines.values():
+            for number, group in engine.groups.items():
+                self._terms[number] = max(self._terms[number], group.node.term)
+        for engine, group in self._led(engines):
+            self._recent.append((now_us, group.id, group.node.commit))
+            for replica in group.node.progress:
+                own = engines[replica].groups.get(group.id) if replica in engines else None
+                is_behind = own is not None and own.node.stable < self._due[group.id]
+                if is_behind and redundancy.is_in_sync(engine, group, replica):
+                    self._first_error = self._first_error or (
+                        f"at {now_us / 1e6:.1f} s, broker {replica.node} counts as in sync in "
+                        f"group {group.id}, and has long lacked entry {self._due[group.id]}"
+                    )
+        reactor.post_at(now_us + LOOK_US, self._look)
+
+    def _engines(self) -> dict[ReplicaId, Engine]:
+        return {each.replica: each.broker.engine for each in self._cluster.running()}
+
+    def _led(self, engines: dict[ReplicaId, Engine]) -> Iterator[tuple[Engine, Group]]:
+        """A deposed leader may say anything: its successor reports it, or is missed."""
+        for engine in engines.values():
+            for group in engine.groups.values():
+                node = group.node
+                is_last = node.term >= self._terms[group.id]
+                if is_last and node.role is Role.LEADER and node.confirmed:
+                    yield engine, group
+
+    def _false_alarms(self) -> list[str]:
+        engines = self._engines()
+        return [
+            f"broker {replica.node} in group {group.id}"
+            for engine, group in self._led(engines)
+            for replica in group.node.configuration.voters
+            if replica in engines and group.id in engines[replica].groups
+            if not redundancy.is_in_sync(engine, group, replica)
+        ]
+
+    async def check(self) -> None:
+        """For the end of a run, when the replicas are equal. Raises Violation if one has counted
+        too early, or does not count now."""
+        if self._first_error:
+            raise Violation(f"health is wrong: {self._first_error}")
+        give_up_us = self._cluster.reactor.now_us() + SETTLE_US
+        while alarms := self._false_alarms():
+            if self._cluster.reactor.now_us() > give_up_us:
+                raise Violation(f"health is wrong: {alarms[0]} never counts as in sync again")
+            await self._cluster.sleep(LOOK_US)
