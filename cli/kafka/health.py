@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,6 +9,7 @@ from cli.kafka.connecting import told
 from cli.kafka.quorum import store
 from cli.kafka.survey import TELLS_LAG, Found, View
 from metadata.cluster.feature_levels import STORE_MEMBERS
+from metadata.cluster.racks import has_majority_in_one_rack
 from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
@@ -82,7 +82,11 @@ def summarize(found: Found) -> dict[str, Any]:
         "controller": main.controller,
         "healthy": not reasons,
         "reasons": reasons,
-        "warnings": [*(each["text"] for each in unchecked), *_crowded_racks(main, partitions)],
+        "warnings": [
+            *(each["text"] for each in unchecked),
+            *dict.fromkeys(text for view in views.values() for text in view.warnings),
+            *_crowded_racks(main, voters or (), partitions),
+        ],
         "unchecked": unchecked,
         "voters": None if voters is None else list(voters),
         "feature_level": None if main.levels is None else main.levels._asdict(),
@@ -146,17 +150,19 @@ def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
     return [{"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"}] if older else []
 
 
-def _crowded_racks(main: View, partitions: Partitions) -> list[str]:
-    """Partitions that lose their majority with one rack, in a cluster that has several."""
-    racks, crowded = main.racks, []
-    if len(set(racks.values())) < 2:
-        return []
-    for topic, p in partitions:
-        counts = Counter(racks[node] for node in p.replica_nodes if node in racks)
-        if len(p.replica_nodes) > 2 and 2 * max(counts.values(), default=0) > len(p.replica_nodes):
-            crowded.append(f"{topic}-{p.partition_index}")
+def _crowded_racks(main: View, voters: tuple[int, ...], partitions: Partitions) -> list[str]:
+    """Groups that lose their majority with one rack."""
+    crowded = [
+        f"{topic}-{p.partition_index}"
+        for topic, p in partitions
+        if main.racks and has_majority_in_one_rack(p.replica_nodes, main.racks)
+    ]
     cure = "`quorate cluster balance` spreads them where there are enough racks"
-    return [f"{each}; {cure}" for each in _count(crowded, "with a majority in one rack")]
+    found = [f"{each}; {cure}" for each in _count(crowded, "with a majority in one rack")]
+    if has_majority_in_one_rack(voters, main.racks):
+        cure = "`quorate cluster voters` gives the votes to other brokers"
+        found.append(f"the metadata quorum has a majority in one rack; {cure}")
+    return found
 
 
 def store_views(found: Found) -> dict[int, store.StoreView]:

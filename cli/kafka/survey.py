@@ -18,7 +18,7 @@ from cli.kafka.quorum.store import StoreView
 from cli.kafka.redundancy import Lag
 from cli.target import step_s
 from metadata.cluster.feature_levels import STORE_MEMBERS
-from metadata.settings.table import CONTAINED_EXCEPTIONS
+from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions import wire
 from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs
@@ -31,7 +31,7 @@ ROUNDS_MAX = 3
 TELLS_LAG = 8
 """Releases that support this feature level say which replicas are behind, at any level."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
-ASKED = (VOTERS, DRAINING, REMOTE_STATE, CONTAINED_EXCEPTIONS)
+ASKED = (VOTERS, DRAINING, REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +58,8 @@ class View:
     """The groups that it leads and that have replicas which are not in sync; None if unknown."""
     racks: Mapping[int, str] = field(default_factory=dict)
     """The racks of the listed brokers that have one."""
+    warnings: tuple[str, ...] = ()
+    """A sentence for each thing that the broker finds wrong while it still works."""
     is_denied: bool = False
     """The user may not describe the cluster, so the controller is unknown, and not missing."""
 
@@ -136,6 +138,7 @@ async def view_of(client: Client, address: Address) -> View:
         tuple(own.get(CONTAINED_EXCEPTIONS, "").splitlines()),
         lagging=lagging,
         racks=racks,
+        warnings=tuple(own.get(HEALTH_WARNINGS, "").splitlines()),
         is_denied=is_denied,
     )
 

@@ -24,6 +24,8 @@ from metadata.settings.topics import TOPICS
 
 CONTAINED_EXCEPTIONS = "contained.exceptions"
 """No setting: asked for by this name, a broker describes its recent faults, one in each line."""
+HEALTH_WARNINGS = "health.warnings"
+"""The same for its warnings."""
 
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(

@@ -46,6 +46,7 @@ from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
+from partitions.ops.warnings import HealthWarning, of_addresses, of_certificates, of_refusals
 from partitions.replicas.compaction import Compactor
 from partitions.replicas.draining import Draining
 from partitions.replicas.manager import ReplicaManager
@@ -250,7 +251,12 @@ class Broker:
             controller=control.access,
             partitions=self.partitions,
             configs=ConfigAccess(
-                live, image, self.upkeep.tiering, self.objects, self.upkeep.compactions
+                live,
+                image,
+                self.upkeep.tiering,
+                self.objects,
+                self.upkeep.compactions,
+                warnings=self.warnings,
             ),
             coordinators=coordinators,
             quotas=control.quotas,
@@ -351,6 +357,15 @@ class Broker:
     def connected_controller(self) -> int | None:
         """The controller's node, if it is known and connected."""
         return self.control.client.controller() if self.control.client.reachable() else None
+
+    def warnings(self) -> list[HealthWarning]:
+        """What only this broker can know to be wrong. Racks are in everybody's metadata."""
+        node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
+        return [
+            *of_refusals(self.identities.refusals()),
+            *of_certificates(node, self.certificates(), now_s),
+            *of_addresses(node, self.peers.outdated()),
+        ]
 
     def _drain_if_wanted(self) -> None:
         """Drain if an operator wants it, if the disk is nearly full or slow, or if clients cannot

@@ -45,6 +45,7 @@ def sources_of(
         broker.properties,
         lambda: broker.store,
         pauses,
+        warnings=broker.warnings,
         scrub=broker.upkeep.scrub.statistics,
     )
 

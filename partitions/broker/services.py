@@ -59,6 +59,7 @@ from partitions.coordinators.transactions.coordinators import TransactionCoordin
 from partitions.coordinators.transactions.markers import MarkerSender, MarkerWriter
 from partitions.errors import ErrorCode
 from partitions.loggers import LOGGERS
+from partitions.ops.warnings import HealthWarning
 from partitions.replicas.compaction import CompactedPartition, Compactions
 from partitions.replicas.interface import Replica
 from partitions.replicas.leadership_transfers import LeadershipTransfers
@@ -148,7 +149,10 @@ class ConfigAccess:
         tiering: Tiering,
         objects: ClusterObjects,
         compactions: Compactions,
+        *,
+        warnings: Callable[[], list[HealthWarning]],
     ) -> None:
+        self._warnings = warnings
         self._live = settings
         self._image = image
         self._topic_entries: TopicEntries | None = None
@@ -182,6 +186,10 @@ class ConfigAccess:
         """The object store at the cluster's URL, which need not have this cluster's mark yet."""
         url = self._objects.url
         return None if url is None else self._objects.at(url)
+
+    def warnings(self) -> list[str]:
+        """See `Broker.warnings`."""
+        return [each.text for each in self._warnings()]
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         """See `Tiering.resume`."""

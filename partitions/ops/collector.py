@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
 from heapq import nlargest
 
+from metadata.cluster.racks import has_majority_in_one_rack
 from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS
 from partitions.errors import ErrorCode
 from partitions.ops import (
@@ -20,6 +22,7 @@ from partitions.ops import (
 from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
 from partitions.ops.sources import ReplicaStatistics, Sources, Survey, survey
+from partitions.ops.warnings import Cause
 from partitions.replicas.traffic import Traffic
 from partitions.security.quotas import Throttle
 from raftlog.metrics import process
@@ -55,6 +58,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _front(sources)
     yield from _refusals(sources)
     yield from _certificates(sources)
+    yield from _warnings(sources)
     yield from _traffic(seen)
     yield from _counts(sources, seen)
     left_out = {**seen.left_out, **seen_groups.left_out, "share_groups": shares.left_out}
@@ -302,6 +306,21 @@ def _wal(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_wal_spares", wal.spares)
     yield one("quorate_wal_rolls_total", wal.rolls)
     yield one("quorate_wal_rolls_without_spare_total", wal.rolls_without_spare)
+
+
+def _warnings(sources: Sources) -> Iterator[Rows]:
+    counts = Counter([each.cause for each in sources.warnings()])
+    image = sources.metadata.image
+    racks = {node: rack for node, b in image.brokers.items() if (rack := b.registration.rack)}
+    if racks and sources.controller_active():
+        partitions = [each for topic in image.topics.values() for each in topic.partitions]
+        layouts = Counter([each.replicas for each in partitions])
+        counts[Cause.RACK] = has_majority_in_one_rack(image.voters, racks) + sum(
+            count
+            for replicas, count in layouts.items()
+            if has_majority_in_one_rack([each.node for each in replicas], racks)
+        )
+    yield Rows("quorate_health_warnings", lambda: [((c.value,), counts[c]) for c in Cause])
 
 
 def _cluster(sources: Sources) -> Iterator[Rows]:

@@ -558,6 +558,14 @@ CLUSTER = Section(
         Metric("quorate_metadata_last_index", _G, (), "Last entry of this broker's metadata log."),
         Metric("quorate_metadata_term", _G, (), "The metadata quorum's term."),
         Metric("quorate_metadata_controller", _G, (), "The controller's node id; -1 if unknown."),
+        Metric(
+            "quorate_health_warnings",
+            _G,
+            ("cause",),
+            "The warnings of `quorate cluster status` that this broker finds: certificate_expires, "
+            "former_address, old_copy and duplicate_node_id. majority_in_one_rack counts "
+            "partitions and the metadata quorum, on the controller.",
+        ),
         Metric("quorate_ready", _G, (), "1 while /readyz returns 200."),
         Metric(
             "quorate_disk_nearly_full",

@@ -16,6 +16,7 @@ from partitions.ops.health import CertificateExpiry, ReadinessFacts
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.requests import RequestCounters
 from partitions.ops.stored_data import ScrubStatistics
+from partitions.ops.warnings import HealthWarning
 from partitions.replicas.compaction import Compactions
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import Redundancy, is_in_sync
@@ -94,6 +95,7 @@ class Sources:
     pauses: Callable[[], PauseStatistics] = PauseStatistics
     """Those of its event loop."""
     scrub: Callable[[], ScrubStatistics] = ScrubStatistics
+    warnings: Callable[[], Iterable[HealthWarning]] = list
 
 
 class ReplicaStatistics(NamedTuple):

@@ -19,7 +19,7 @@ from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_entries
 from metadata.settings.definition import Scope
-from metadata.settings.table import CONTAINED_EXCEPTIONS
+from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions.api.admin import tiers_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
@@ -63,6 +63,8 @@ def handle(
                 result.configs += _as_settings(_remote_state(services, resource))
             if CONTAINED_EXCEPTIONS in (resource.configuration_keys or ()):
                 result.configs += _as_settings(_faults(services, resource))
+            if HEALTH_WARNINGS in (resource.configuration_keys or ()):
+                result.configs += _as_settings(_warnings(services, resource))
         except KafkaError as error:
             result.error_code = error.code.value
             result.error_message = error.message
@@ -116,6 +118,15 @@ def _faults(services: AdminServices, resource: schema.DescribeConfigsResource) -
     faults = boundary_of(services.reactor).faults()
     recent = [fault.sentence() for fault in faults if fault.is_recent]
     return {CONTAINED_EXCEPTIONS: "\n".join(recent)} if recent else {}
+
+
+def _warnings(
+    services: AdminServices, resource: schema.DescribeConfigsResource
+) -> Mapping[str, str]:
+    if not resource.resource_name or resource.resource_type != ResourceKind.BROKER:
+        return {}
+    found = services.configs.warnings()
+    return {HEALTH_WARNINGS: "\n".join(found)} if found else {}
 
 
 def _as_settings(state: Mapping[str, str]) -> list[schema.DescribeConfigsResourceResult]:

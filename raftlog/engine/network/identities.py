@@ -122,6 +122,8 @@ class Identities:
         node = theirs.replica.node
         before, self._accepted[node] = self._accepted.get(node), theirs
         self._old_copies.discard(node)
+        if node in self._twins and self._twins[node][0] == theirs.incarnation:
+            del self._twins[node]  # It was a restart, before the end of the first one was noticed.
         if self._engine is not None:
             links = self._engine.links
             if before is None or before.replica != theirs.replica:

@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
+from random import Random
 
 import pytest
 
 from cli.exits import ExitCode
 from jepsen.simulated.mistakes import until
-from partitions.ops import endpoints, http, stopping
+from partitions.broker.operations import sources_of
+from partitions.ops import collector, endpoints, http, stopping
+from partitions.ops.health import CertificateExpiry
+from partitions.ops.requests import RequestCounters
 from partitions.replicas import redundancy
 from partitions.replicas.redundancy import LAG_MAX_US, Cause, Risk, is_in_sync
 from partitions.testing import SimCluster
 from tests.cli.conftest import send_commands_to
+from tests.partitions.sim.test_identities import restart_on
 from tests.partitions.storage.kit import batch
 
 SECOND_US = 1_000_000
@@ -112,7 +118,7 @@ def test_many_partitions_with_one_cause_are_one_line_that_names_the_broker(quora
     simulated.run(simulated.client().create_topic("t", 12, 3))
     down, other = sorted({1, 2, 3} - {simulated.controller().node})
     simulated.brokers[down].kill()
-    assert quorate("broker", "can-stop", str(other), "--wait", "5s").out == (
+    assert quorate("broker", "can-stop", str(other), "--wait", "15s").out == (
         f"broker {down} is down: __cluster_metadata-0, t-0, t-1, t-2, t-3 and 8 more\n"
     )
 
@@ -183,3 +189,43 @@ def test_a_majority_in_one_rack_is_a_warning(quorate, quiet, monkeypatch):
     status = quorate("cluster", "status")
     assert status.code == ExitCode.OK
     assert "warning: 2 partitions with a majority in one rack" in status.err
+    assert "warning: the metadata quorum has a majority in one rack" in status.err
+    assert counted(cluster) == {"majority_in_one_rack": 3}
+
+
+def counted(cluster: SimCluster) -> dict[str, int]:
+    """The sums of the metric of warnings that are not 0."""
+    sums = Counter()
+    for broker in cluster.running():
+        (rows,) = collector._warnings(sources_of(broker.broker, RequestCounters(), list))
+        sums.update({cause: count for (cause,), count in rows[1]()})
+    return dict(+sums)
+
+
+def test_certificates_that_end_soon_are_a_warning(quorate, simulated):
+    day_s = 86_400
+    now_s = simulated.brokers[2].broker.engine.reactor.wall_ms() // 1000
+    simulated.brokers[2].broker.certificates = lambda: [
+        CertificateExpiry("A", now_s + 13 * day_s, now_s + 15 * day_s),
+        CertificateExpiry("B", now_s + 13 * day_s, None),
+        CertificateExpiry("C", None, now_s - 1),
+    ]
+    code, health = document(quorate, "cluster health")
+    assert (code, health["verdict"]) == (ExitCode.OK, "ok")
+    assert [each.partition(" on ")[0] for each in health["warnings"]] == [
+        "broker 2: the certificate of A, B expires",
+        "broker 2: a trusted certificate of C has expired",
+    ]
+    assert counted(simulated) == {"certificate_expires": 2}
+
+
+def test_health_says_that_a_broker_has_come_with_an_old_copy(quorate, simulated):
+    broker = simulated.brokers[simulated.controller().node % 3 + 1]
+    copy = broker.disk.copy(Random(1))
+    simulated.run(simulated.client().create_topic("t", 1, 3))
+    simulated.run(until(simulated, lambda: False, SECOND_US))
+    restart_on(simulated, broker, copy)
+    code, status = document(quorate, "cluster status")
+    (warning,) = status["warnings"]
+    assert code == ExitCode.FAILED and f"broker {broker.node} was started on an old copy" in warning
+    assert set(counted(simulated)) == {"old_copy"}

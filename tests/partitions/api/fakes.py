@@ -530,6 +530,9 @@ class FakeServices(BrokerServices):
     def compactions(self, topic_id: bytes) -> list:
         return []
 
+    def warnings(self) -> list[str]:
+        return []
+
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
         return stop_id == "shown"
 

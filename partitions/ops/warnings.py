@@ -1,0 +1,72 @@
+"""What a broker finds wrong while everything still works: for `cluster status` and the metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import UTC, datetime
+from enum import Enum
+from typing import NamedTuple
+
+from partitions.ops.health import CertificateExpiry
+from raftlog.engine.network.certificates import EXPIRES_SOON
+from raftlog.engine.network.identities import Refusal
+
+
+class Cause(Enum):
+    """The values are labels of a metric."""
+
+    RACK = "majority_in_one_rack"
+    CERTIFICATE = "certificate_expires"
+    FORMER_ADDRESS = "former_address"
+    OLD_COPY = "old_copy"
+    TWIN = "duplicate_node_id"
+
+
+class HealthWarning(NamedTuple):
+    """Brokers that find the same thing have the same text, so that it is shown once."""
+
+    cause: Cause
+    text: str
+
+
+def of_certificates(
+    node: int, ports: Iterable[CertificateExpiry], now_s: float
+) -> Iterator[HealthWarning]:
+    """One for each day on which certificates end soon: ports usually share them."""
+    listeners: dict[tuple[str, str], list[str]] = {}
+    for port in ports:
+        for what, end_s in (("the certificate", port.own), ("a trusted certificate", port.trusted)):
+            if end_s is not None and end_s <= now_s + EXPIRES_SOON.total_seconds():
+                verb = "has expired" if end_s <= now_s else "expires"
+                when = f"{verb} on {datetime.fromtimestamp(end_s, UTC):%Y-%m-%d}"
+                listeners.setdefault((what, when), []).append(port.listener)
+    for (what, when), names in listeners.items():
+        text = f"broker {node}: {what} of {', '.join(names)} {when}; replace its file"
+        yield HealthWarning(Cause.CERTIFICATE, text)
+
+
+def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning]:
+    """`former` has the addresses in the settings of `node` that brokers have left."""
+    for moved, address in sorted(former.items()):
+        yield HealthWarning(
+            Cause.FORMER_ADDRESS,
+            f"broker {node}: its settings have broker {moved} at the former address {address}; "
+            "correct controller.quorum.voters or controller.quorum.bootstrap.servers",
+        )
+
+
+def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:
+    """For the processes that this broker keeps out."""
+    for node, refusal in refusals:
+        if refusal is Refusal.OLD_COPY:
+            yield HealthWarning(
+                Cause.OLD_COPY,
+                f"broker {node} was started on an old copy of its directory, which counts as a "
+                f"lost disk; format a new one, and run `quorate broker refill {node}`",
+            )
+        else:
+            yield HealthWarning(
+                Cause.TWIN,
+                f"a second process with node.id {node} was refused in the last minute; the log "
+                f"of broker {node} says where it runs",
+            )
