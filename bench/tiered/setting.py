@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from bench.large import brokers
 from bench.large.brokers import Brokers
 from cli.bench.producing import Deliveries
-from cli.kafka.tiers.states import rows_with_tiers
+from cli.kafka.tiering.states import rows_with_tiers
 from partitions.client import Client
 from partitions.client.sockets import Sockets, run
 from tests import s3_server

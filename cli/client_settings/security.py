@@ -18,7 +18,7 @@ from uuid import uuid4
 
 from cli.client_settings import openssl
 from cli.client_settings.client_files import GUARDED, is_known
-from cli.client_settings.stores import with_contents
+from cli.client_settings.key_stores import with_contents
 from cli.errors import Failed, Invalid
 from metadata.input import files
 from partitions.client.security import Login, Security

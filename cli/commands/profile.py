@@ -205,7 +205,7 @@ def _shown(value: str) -> str:
 
 def _changed(former: Profile, given: dict[str, Any]) -> Profile:
     """The profile with the values of `content_options`."""
-    from cli.client_settings.stores import with_contents
+    from cli.client_settings.key_stores import with_contents
 
     file: Path | None = given["client_config"]
     layers = [file and read_client_file(file), typed_settings(click.get_current_context())]

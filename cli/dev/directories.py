@@ -12,7 +12,7 @@ from cli.errors import Failed
 from cli.offline.formatting import format_directory
 from metadata.cluster.records import FirstUser
 from metadata.input.text import shell_word
-from metadata.settings.tiering.url import StoreUrl
+from metadata.settings.tiering.url import ObjectStoreUrl
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, Voter, read_properties
 from raftlog.errors import Misconfigured
@@ -59,7 +59,7 @@ def _store_settings(folder: Path, *, wanted: bool) -> dict[str, str | int | bool
     if not folder.is_dir():
         return {}
     return {
-        "remote.log.storage.url": str(StoreUrl("file", "", str(folder))),
+        "remote.log.storage.url": str(ObjectStoreUrl("file", "", str(folder))),
         "remote.log.manager.task.interval.ms": TIERING_INTERVAL_MS,
     }
 

@@ -150,7 +150,7 @@ def other_cluster(
 def _cluster(
     named: list[_Named], layers: list[ClientSettings], profile: profiles.Profile | None, option: str
 ) -> Destination:
-    from cli.client_settings.stores import with_contents
+    from cli.client_settings.key_stores import with_contents
 
     settings = merged([each.settings for each in layers])
     settings.pop(_ADDRESSES, None)

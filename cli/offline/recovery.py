@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from cli.errors import Invalid, PreconditionFailed
 from cli.offline import recovery_text as text
-from cli.offline.recovery_bucket import object_reader
+from cli.offline.recovery_object_store import object_reader
 from cli.terminal.output import emit_json
 from metadata.input import files
 from metadata.quorum.groups import STORE_GROUP

@@ -7,10 +7,10 @@ from typing import Any
 from crc32c import crc32c
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.broker.remote.objects import ClusterObjects
+from partitions.broker.object_store import ClusterObjectStore
+from partitions.storage.remote.object_store import ObjectStoreError
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.segments import parse_key
-from partitions.storage.remote.store import StoreError
 from partitions.storage.remote.tier import Tier
 from partitions.tiering import deleted_topics, local_copies
 from partitions.tiering.claim import Claim
@@ -26,7 +26,7 @@ def delete_before_the_commit(patch: Patch) -> None:
     async def hasty(self: TierLeader, plan: Any, former: Any) -> Any:
         try:
             segment = await send(self, plan, former)
-        except StoreError:
+        except ObjectStoreError:
             self.replica.trim_local_here(plan.end)
             raise
         self.replica.trim_local_here(plan.end)
@@ -188,4 +188,4 @@ def never_upload_again(patch: Patch) -> None:
 @mutant()
 def take_not_found_for_lost(patch: Patch) -> None:
     """An object counts as lost, although the cluster's mark is missing too."""
-    patch.setattr(ClusterObjects, "_sure", lambda self, done: done)
+    patch.setattr(ClusterObjectStore, "_sure", lambda self, done: done)

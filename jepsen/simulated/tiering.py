@@ -1,7 +1,7 @@
 """Runs with tiered storage: tiny segments that leave the disks at once, and a store that fails.
 
 Beside the workload, consumers replay partitions from their start, records are deleted, replicas
-move, and another topic comes and goes. `partitions.testing.tiers` has the checks.
+move, and another topic comes and goes. `partitions.testing.tiering` has the checks.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from jepsen.workloads.copy import Copy
 from jepsen.workloads.queue import Queue
 from partitions.client import ClientError
 from partitions.records import Record, build_batch
-from partitions.storage.remote.store import StoreDenied, StoreUnavailable
-from partitions.testing.bucket import Fate
+from partitions.storage.remote.object_store import ObjectStoreDenied, ObjectStoreUnavailable
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US
-from partitions.testing.tiers import BucketWatch, check_deleted, check_objects
+from partitions.testing.object_store import Fate
+from partitions.testing.tiering import BucketWatch, check_deleted, check_objects
 
 SETTINGS: Final = {
     "remote.log.storage.url": "s3://simulated",
@@ -47,8 +47,8 @@ LATE_US_MAX: Final = 2 * US
 """Below the time for which the controller watches the folder of a deleted topic."""
 SLOW_US_MAX: Final = 400_000
 PAGE_OBJECTS: Final = (5, 20, 1000)
-FAILED: Final = StoreUnavailable("the simulated store has failed")
-DENIED: Final = StoreDenied("the simulated store denies this kind of request")
+FAILED: Final = ObjectStoreUnavailable("the simulated store has failed")
+DENIED: Final = ObjectStoreDenied("the simulated store denies this kind of request")
 OPERATIONS: Final = ("put", "get", "list", "delete")
 FOREIGN: Final = ("", "/.keep", "/0.log", "/manifest-old", "/copy/manifest", "/notes.txt")
 """After a partition's folder. The first is how a folder marker is listed."""

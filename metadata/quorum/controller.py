@@ -46,9 +46,9 @@ from metadata.quorum.controller_operations import (
 )
 from metadata.quorum.feature_updates import FeatureUpdate
 from metadata.quorum.members import QuorumMembers
+from metadata.quorum.object_store_proofs import ObjectStoreProofs
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
-from metadata.quorum.store_proofs import StoreProofs
 from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
@@ -105,7 +105,7 @@ class Controller:
         self._hears = hears
         self._deciding = Proposals(reactor, app)
         self._members = QuorumMembers(reactor, app, self._deciding)
-        self._proofs = StoreProofs(reactor, rpc, lambda: app.image, hears)
+        self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = Sessions(settings.session_timeout_us)
         self._active = False
         self._items: deque[Callable[[], None]] = deque()

@@ -26,7 +26,7 @@ from partitions.api.admin import (
     list_config_resources,
     members,
     reassignments,
-    tiers,
+    tiering,
     topics,
     update_features,
 )
@@ -273,10 +273,10 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.UNREGISTER_BROKER, 0, 0, members.unregister),
     _api(ApiKey.UNREGISTER_CONTROLLER, 0, 0, members.unregister_controller),
     _api(ApiKey.LIST_CONFIG_RESOURCES, 0, 1, list_config_resources.handle),
-    _api(ApiKey.LIST_STORED_FOLDERS, 0, 0, tiers.list_folders),
-    _api(ApiKey.DESCRIBE_STORED_TOPIC, 0, 0, tiers.describe_stored),
-    _api(ApiKey.DESCRIBE_TIERS, 0, 0, tiers.describe),
-    _api(ApiKey.RESUME_TIERING, 0, 0, tiers.resume),
+    _api(ApiKey.LIST_STORED_FOLDERS, 0, 0, tiering.list_folders),
+    _api(ApiKey.DESCRIBE_STORED_TOPIC, 0, 0, tiering.describe_stored),
+    _api(ApiKey.DESCRIBE_TIERS, 0, 0, tiering.describe),
+    _api(ApiKey.RESUME_TIERING, 0, 0, tiering.resume),
     _api(ApiKey.COMPACT_TOPIC, 0, 0, compaction.compact),
     _api(ApiKey.DESCRIBE_COMPACTION, 0, 0, compaction.describe),
 ]

@@ -33,9 +33,9 @@ from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.level_mark import LevelMark
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
+from partitions.broker.object_store import ClusterObjectStore, OpenObjectStore
+from partitions.broker.object_store_proofs import serve_proofs
 from partitions.broker.protected import protect_state
-from partitions.broker.remote.objects import ClusterObjects, OpenStore
-from partitions.broker.remote.proofs import serve_proofs
 from partitions.broker.services import (
     BrokerCoordinators,
     BrokerServices,
@@ -102,7 +102,7 @@ class Host:
     peers_changed: OnPeers
     addresses: Addresses
     compactor: Compactor
-    open_store: OpenStore
+    open_object_store: OpenObjectStore
     fail: Fail
     file_limits: FileLimits
     capacity: Capacity | None = None
@@ -155,7 +155,9 @@ class Broker:
         self._mark = LevelMark(fs, properties, engine, rpc)
         metadata.before_level(self._mark.use)
         live = self.live = LiveSettings(live_static(settings, properties), me.node, image)
-        self.objects = ClusterObjects(reactor, live, properties.cluster_id, host.open_store)
+        self.objects = ClusterObjectStore(
+            reactor, live, properties.cluster_id, host.open_object_store
+        )
         notices = self.leader_notices = LeaderNotices(reactor, rpc, me, image)
         self.slow_disk = SlowDisk(reactor, rpc, engine, self._sync_limit_us, self._drain_if_wanted)
         self.draining = Draining(reactor, rpc, engine, me)

@@ -18,14 +18,14 @@ from metadata.settings.tiering import SCRUB_RATE, UPLOAD_AGE, UPLOADS_MAX
 from partitions.broker.component_settings import compaction_settings
 from partitions.broker.control_plane import ControlPlane
 from partitions.broker.log_scrubbing import Scrub
-from partitions.broker.remote.objects import ClusterObjects
+from partitions.broker.object_store import ClusterObjectStore
 from partitions.broker.table_upkeep import TableUpkeep
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.times import Times
+from partitions.tiering.scheduler import Limits, Queues
 from partitions.tiering.service import ClusterAccess, Tiering
 from partitions.tiering.surroundings import Surroundings
-from partitions.tiering.turns import Limits, Queues
 from raftlog.boundary import PAUSE_US, Duty
 from raftlog.seams import FileSystem, Reactor
 
@@ -105,7 +105,7 @@ class LogUpkeep:
         fs: FileSystem,
         compactor: Compactor,
         manager: ReplicaManager,
-        objects: ClusterObjects,
+        objects: ClusterObjectStore,
         control: ControlPlane,
         image: Callable[[], MetadataImage],
     ) -> None:

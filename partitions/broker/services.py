@@ -42,7 +42,7 @@ from partitions.api.streams_groups.services import StreamsServices
 from partitions.api.transactions.services import TransactionServices
 from partitions.broker.component_settings import VOTERS
 from partitions.broker.group_settings import OwnSettings, share_rules
-from partitions.broker.remote.objects import ClusterObjects
+from partitions.broker.object_store import ClusterObjectStore
 from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
@@ -71,7 +71,7 @@ from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.security.sasl.logins import Logins
-from partitions.storage.remote.store import ObjectStore
+from partitions.storage.remote.object_store import ObjectStore
 from partitions.tiering.service import Tiering
 from raftlog.boundary import boundary_of
 from raftlog.disk.properties import Voter
@@ -147,7 +147,7 @@ class ConfigAccess:
         settings: LiveSettings,
         image: Callable[[], MetadataImage],
         tiering: Tiering,
-        objects: ClusterObjects,
+        objects: ClusterObjectStore,
         compactions: Compactions,
         *,
         warnings: Callable[[], list[HealthWarning]],

@@ -17,7 +17,7 @@ from partitions.ops import (
     groups,
     share_groups,
     stored_data,
-    tiers,
+    tiering,
 )
 from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
@@ -72,7 +72,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from disk_reads.rows(sources.manager.readers)
     yield from disk_writes.rows(sources.engine.write_back)
     yield from stored_data.rows(sources.scrub(), sources.manager.files.tables)
-    yield from tiers.rows(
+    yield from tiering.rows(
         sources.tiering, sources.manager.remote, sources.metadata.image.remote_topics
     )
     yield from groups.rows(seen_groups)

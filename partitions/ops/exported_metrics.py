@@ -13,7 +13,7 @@ from partitions.ops.disk_reads import DISK_READS
 from partitions.ops.disk_writes import DISK_WRITES
 from partitions.ops.group_metrics import GROUPS, SHARE_GROUPS
 from partitions.ops.stored_data import STORED_DATA
-from partitions.ops.tiers import TIERS
+from partitions.ops.tiering import TIERS
 from raftlog.metrics.metric import PARTITION as _PARTITION
 from raftlog.metrics.metric import Kind, Metric, Section
 from raftlog.metrics.metric import alias as _alias

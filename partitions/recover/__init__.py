@@ -18,7 +18,7 @@ Rules:
   afterwards to let the other survivors follow (`following`).
 
 Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`. A salvage
-reads `batches`, `remains` and the `bucket`, and decides on transactions in `markers`. `store`
+reads `batches`, `remains` and the `object_store`, and decides on transactions in `markers`. `store`
 has what differs for the embedded store, which `quorate meta recover` also finds in the directory of
 a member.
 """
@@ -26,11 +26,11 @@ a member.
 from __future__ import annotations
 
 from partitions.recover.audit import LOG_NAME, keep_report
-from partitions.recover.bucket import Bucket
 from partitions.recover.comparing import Comparison, compare
 from partitions.recover.copies import Copy, Directory, examine, opened
 from partitions.recover.following import Following, follow, plan_follow
 from partitions.recover.forcing import Forced, force, plan, plan_salvages
+from partitions.recover.object_store import Bucket
 from partitions.recover.report import Report, decode_report, encode_report
 from partitions.recover.salvage import Salvage
 

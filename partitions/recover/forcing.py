@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from metadata.quorum.groups import STORE_GROUP
 from partitions.recover import audit
-from partitions.recover.bucket import NO_BUCKET, Bucket
 from partitions.recover.copies import Copy, Opened, opened
+from partitions.recover.object_store import NO_BUCKET, Bucket
 from partitions.recover.salvage import Rebuild, Salvage, remains_of, set_aside, survey
 from partitions.recover.store import NO_COPY, recovered_state, replace_log
 from partitions.replicas.creation import Creation

@@ -19,9 +19,9 @@ from typing import Any, NamedTuple
 from partitions.records import ControlType, EndTxnMarker, build_batch, build_end_txn_marker
 from partitions.records.header import NO_TIMESTAMP
 from partitions.recover.batches import Batch, stamped
-from partitions.recover.bucket import Bucket, Fetched, filled
 from partitions.recover.copies import AHEAD_OF_ITS_LOG, Copy
 from partitions.recover.markers import Abort, LostMarkers
+from partitions.recover.object_store import Bucket, Fetched, filled
 from partitions.recover.remains import Gap, Remains
 from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from partitions.storage import LogConfig, PartitionLog

@@ -43,8 +43,8 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.traffic import Traffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
+from partitions.storage.remote.object_store import ObjectStore
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
-from partitions.storage.remote.store import ObjectStore
 from partitions.storage.tables.cache import CACHE_BYTES, TableCache
 from raftlog.boundary import boundary_of
 from raftlog.core import members_of
@@ -106,7 +106,7 @@ class ReplicaManager:
         self._file_limits = file_limits
         self._segment_bytes_max = file_limits.segment_bytes
         self.readers = ReadPool(fs, reactor, file_limits.bound(settings.reads))
-        self.remote = RemoteReader(reactor, self.readers.turns, objects, settings.remote)
+        self.remote = RemoteReader(reactor, self.readers.budget, objects, settings.remote)
         tables = TableCache(
             limit_bytes=settings.table_cache_bytes,
             has_catalogs=lambda: image().feature_level >= LARGE_DATA,

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 
 from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.file_system import PartitionFile, PartitionFileSystem
+from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.readers.pool import ReadLimits, ReadPool
-from partitions.storage.readers.turns import TURN_BYTES
 from partitions.storage.remote.reader import RemoteReader
 from partitions.storage.removal import Remover
 from partitions.storage.tables.cache import TableCache
@@ -198,9 +198,9 @@ class FileCache:
         """Under `nowait`, let other work come first: for operations that continue where they
         were."""
         if self._nowait.depth and self.pool is not None:
-            turns = self.pool.turns
-            turns.spend(TURN_BYTES)
-            raise WouldBlock(lambda callback, urgent: turns.later(lambda: callback(None)))
+            budget = self.pool.budget
+            budget.spend(TURN_BYTES)
+            raise WouldBlock(lambda callback, urgent: budget.later(lambda: callback(None)))
 
     def _get_nowait(self, path: str) -> File | None:
         """The open file; None if the system may have to read its name or its inode first."""

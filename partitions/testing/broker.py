@@ -18,8 +18,8 @@ from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from partitions.storage.compaction.compact import attempt
 from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
-from partitions.testing.bucket import MemoryBucket, MemoryStore
 from partitions.testing.mesh import SimMesh
+from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.serving import ServerConnection
 from partitions.testing.tasks import Promise
 from partitions.testing.world import KAFKA_PORT, LISTENER, PEER_PORT, World, host_of, node_of
@@ -220,7 +220,7 @@ class SimBroker:
             peers_changed=lambda addresses: mesh.set_peers(_nodes(addresses)),
             addresses=_addresses(self.node),
             compactor=SimCompactor(self.disk, process),
-            open_store=lambda url, live, reactor: MemoryStore(
+            open_object_store=lambda url, live, reactor: MemoryObjectStore(
                 reactor, self.bucket or world.bucket, self._in_job
             ),
             fail=self._failed,

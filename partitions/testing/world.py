@@ -6,7 +6,7 @@ from random import Random
 
 from crc32c import crc32c
 
-from partitions.testing.bucket import MemoryBucket
+from partitions.testing.object_store import MemoryBucket
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.testing.simulation.trace import Trace

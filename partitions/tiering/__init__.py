@@ -1,7 +1,7 @@
 """What leaders do for tiered topics: upload, describe and remove objects. It is sans-I/O.
 
 `service` looks at the broker's tiered replicas periodically. A partition that it leads has a
-`leader` for the term, whose jobs `turns` shares out with those of `local_copies` and
+`leader` for the term, whose jobs `scheduler` shares out with those of `local_copies` and
 `deleted_topics`. `claim` says whether the partition's folder is this log's, and `garbage` which
 objects may be removed. A restored partition's leader first copies those of its source (`restore`).
 `scrub` finds bad objects.
@@ -12,5 +12,5 @@ Rules:
   was seen with its size.
 - Nothing is uploaded or removed in a folder that has what the log lacks.
 - An object goes only after a manifest without it is stored.
-- Nothing here holds up the log: a store that fails only makes the local part longer.
+- Nothing here holds up the log: an object store that fails only makes the local part longer.
 """

@@ -31,8 +31,8 @@ from partitions.storage.remote.manifest import (
     parse_head,
     read_head,
 )
+from partitions.storage.remote.object_store import BytesContent
 from partitions.storage.remote.segments import RemoteSegment, parse_key
-from partitions.storage.remote.store import BytesContent
 from partitions.tiering.restore import TERM, waiting_restore
 from partitions.tiering.surroundings import Surroundings
 from raftlog.logs import get_logger
@@ -74,7 +74,7 @@ def new_serial(replica: PartitionReplica, around: Surroundings) -> int:
 
 
 class Claim:
-    """Of one leader, in one term. Its requests raise StoreError."""
+    """Of one leader, in one term. Its requests raise ObjectStoreError."""
 
     def __init__(
         self,

@@ -21,8 +21,8 @@ from partitions.storage.remote.folders import KEEP
 from partitions.storage.remote.manifest import parse_head
 from partitions.storage.remote.segments import parse_key
 from partitions.tiering.restore import waiting_restore
+from partitions.tiering.scheduler import Job, grace_us
 from partitions.tiering.surroundings import Surroundings
-from partitions.tiering.turns import Job, grace_us
 from raftlog.logs import get_logger
 
 log = get_logger()

@@ -15,16 +15,21 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.calls import Call, page_of
 from partitions.storage.remote.folders import keep_key
 from partitions.storage.remote.manifest import Head, ManifestWriter, TopicFacts, head_key
+from partitions.storage.remote.object_store import (
+    BytesContent,
+    ContentFailed,
+    Done,
+    ObjectStoreError,
+)
+from partitions.storage.remote.object_store import Upload as Transfer
 from partitions.storage.remote.objects import Packer, Upload
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
-from partitions.storage.remote.store import BytesContent, ContentFailed, Done, StoreError
-from partitions.storage.remote.store import Upload as Transfer
 from partitions.tiering.claim import Claim, new_serial
 from partitions.tiering.garbage import Garbage
 from partitions.tiering.restore import Restore
+from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import Scrub
 from partitions.tiering.surroundings import OnDone, Surroundings
-from partitions.tiering.turns import Job
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.logs import get_logger
 
@@ -164,7 +169,7 @@ class TierLeader:
     async def _turn(self, work: Callable[[], Coroutine[Any, Any, bool]]) -> bool:
         try:
             return self.leads and await work()
-        except StoreError:
+        except ObjectStoreError:
             if not self.leads:
                 return False
             self._sweep_intervals = SWEEP_INTERVALS_MIN
@@ -306,7 +311,7 @@ class TierLeader:
         queues.counters.copy_requests += 1
         try:
             segment = await self._send(plan, former)
-        except StoreError as error:
+        except ObjectStoreError as error:
             if not self._copies or self.replica.log.files_start > plan.base:
                 return None
             queues.counters.copy_errors += 1

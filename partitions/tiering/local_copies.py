@@ -9,9 +9,9 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.leader import TierLeader
+from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import fault_of
 from partitions.tiering.surroundings import Surroundings
-from partitions.tiering.turns import Job
 from raftlog.errors import CorruptLog
 
 SEGMENTS_PER_TURN: Final = 256

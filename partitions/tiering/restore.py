@@ -17,8 +17,13 @@ from metadata.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS, restored_of
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.calls import Call, page_of, run
 from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
+from partitions.storage.remote.object_store import (
+    ObjectMissing,
+    ObjectStore,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
+)
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError, StoreUnavailable
 from partitions.tiering.surroundings import Surroundings
 
 AT_ONCE: Final = 3
@@ -29,9 +34,10 @@ TERM: Final = 0
 
 async def waiting_restore(around: Surroundings, folder: str) -> str:
     """The name of a topic whose restore still needs this folder of a topic or a partition, or "".
-    A restored partition gets its first manifest when it names all copies. Raises StoreError."""
+    A restored partition gets its first manifest when it names all copies. Raises
+    ObjectStoreError."""
     if not await Call[bool](around.catch_up):
-        raise StoreUnavailable(
+        raise ObjectStoreUnavailable(
             "without a controller, it is unknown whether a restore needs objects"
         )
     image, (cluster, topic_id, *partition) = around.image(), folder.split("/")
@@ -61,7 +67,7 @@ class Restore:
         self._segments: tuple[RemoteSegment, ...] | None = None
 
     async def copy_next(self) -> list[RemoteSegment]:
-        """The copies that continue the log's list. Raises StoreError."""
+        """The copies that continue the log's list. Raises ObjectStoreError."""
         try:
             sources = await self._next()
             copies = [each._replace(prefix=self._prefix, term=TERM) for each in sources]
@@ -91,13 +97,13 @@ class Restore:
         self,
         sources: list[RemoteSegment],
         copies: list[RemoteSegment],
-        done: Callable[[int | StoreError], None],
+        done: Callable[[int | ObjectStoreError], None],
     ) -> None:
         """The result is the number of copies before the first failure, or that failure if there are
         none: the records before a missing object can be read."""
-        results: dict[int, StoreError | None] = {}
+        results: dict[int, ObjectStoreError | None] = {}
 
-        def copied(at: int, result: StoreError | None) -> None:
+        def copied(at: int, result: ObjectStoreError | None) -> None:
             results[at] = result
             if len(results) == len(sources):
                 failed = [number for number, error in results.items() if error is not None]

@@ -14,10 +14,10 @@ from typing import Final
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.calls import Call
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
+from partitions.storage.remote.object_store import Listing, ObjectMissing, ObjectStore
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import Listing, ObjectMissing, ObjectStore
+from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
-from partitions.tiering.turns import Job
 
 FIRST_INTERVALS: Final = 20
 """From the beginning of a term to the first audit and the first scrub."""
@@ -31,7 +31,7 @@ REQUEST_BYTES: Final = 64 * 1024
 
 
 async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
-    """A sentence if one of its objects is missing, or has another size. Raises StoreError."""
+    """A sentence if one of its objects is missing, or has another size. Raises ObjectStoreError."""
     for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
         try:
             last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))

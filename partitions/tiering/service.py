@@ -18,8 +18,8 @@ from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.deleted_topics import DeletedTopic
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.local_copies import LocalCopies
+from partitions.tiering.scheduler import Job
 from partitions.tiering.surroundings import Surroundings
-from partitions.tiering.turns import Job
 from raftlog.boundary import boundary_of
 from raftlog.errors import CorruptLog
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
-from partitions.storage.remote.store import ObjectStore
-from partitions.tiering.turns import Queues
+from partitions.storage.remote.object_store import ObjectStore
+from partitions.tiering.scheduler import Queues
 from raftlog.seams import FileSystem, Reactor
 
 OnDone = Callable[[bool], None]

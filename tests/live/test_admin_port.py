@@ -15,7 +15,7 @@ import pytest
 from cli.shared_options import Address
 from partitions.ops.exported_metrics import METRICS
 from partitions.ops.group_metrics import KAFKA_COUNTS, SHARE_GROUPS
-from partitions.ops.tiers import TIERS
+from partitions.ops.tiering import TIERS
 from raftlog.metrics.exposition import OPENMETRICS, TEXT
 from tests.live.cluster import Cluster
 from tests.live.conftest import Command

@@ -17,7 +17,7 @@ HANDED_ON = {
     "raftlog/engine/wal_sync.py": "to the engine, like the error of a thread",
     "partitions/api/framework/context.py": "to the session, as Failed",
     "partitions/server/host/login_threads.py": "from a thread to Logins.not_checked",
-    "partitions/server/host/objects/threads.py": "the error of an object store, in its thread",
+    "partitions/server/host/object_stores/threads.py": "an object store's error, in its thread",
 }
 
 

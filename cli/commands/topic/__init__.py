@@ -151,7 +151,7 @@ def describe(
     Exits with 1 when a leader does not respond with its offsets, which are `-` then.
     """
     from cli.kafka.connecting import run
-    from cli.kafka.tiers.states import rows_with_tiers
+    from cli.kafka.tiering.states import rows_with_tiers
     from cli.kafka.topics import add_offsets
 
     failures: list[str] = []

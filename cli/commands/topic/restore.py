@@ -14,7 +14,7 @@ from cli.shared_options import Setting, Target, output_option, target_options, w
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from cli.kafka.tiers.states import State
+    from cli.kafka.tiering.states import State
     from partitions.client import Client
 
 LIST_COLUMNS = {
@@ -101,7 +101,7 @@ def restore(
 
 async def show_list(client: Client, name: str | None, output: str) -> None:
     """Print the topics in the store."""
-    from cli.kafka.tiers.stored import listed
+    from cli.kafka.tiering.stored import listed
     from partitions.storage.remote.folders import cluster_prefix
 
     own = cluster_prefix((await client.metadata([])).cluster_id or "")
@@ -132,7 +132,7 @@ async def bring_back(
     output: str,
 ) -> None:
     """Restore, or go on waiting for that. Without `wait_s`, nothing is changed."""
-    from cli.kafka.tiers import restoring, stored
+    from cli.kafka.tiering import restoring, stored
 
     # Once it has begun, the store has a second topic of this name.
     begun = None if "/" in source and not name else await restoring.begun(client, name or source)

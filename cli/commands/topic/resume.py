@@ -63,7 +63,7 @@ async def end_stops(
     client: Client, name: str, partitions: tuple[int, ...], wait_s: float | None, output: str
 ) -> None:
     """Without `wait_s`, nothing is changed."""
-    from cli.kafka.tiers import stops
+    from cli.kafka.tiering import stops
     from metadata.input.text import hint
 
     found, unknown = await stops.stopped(client, name, partitions)

@@ -25,7 +25,7 @@ _CREDENTIALS = (
 )
 
 
-class StoreUrl(NamedTuple):
+class ObjectStoreUrl(NamedTuple):
     """Where a cluster keeps its objects."""
 
     scheme: str
@@ -40,7 +40,7 @@ class StoreUrl(NamedTuple):
         return f"{self.scheme}://{self.bucket}/{self.path}".rstrip("/")
 
 
-def parse_url(text: str) -> StoreUrl:
+def parse_url(text: str) -> ObjectStoreUrl:
     """Raises ValueError with the reason."""
     scheme, found, rest = text.strip().partition("://")
     scheme = scheme.lower()
@@ -59,7 +59,7 @@ def parse_url(text: str) -> StoreUrl:
     if scheme == "file":
         if bucket or not parts or not path.isprintable():
             raise ValueError("a folder is given by its absolute path, as in file:///mnt/tiered")
-        return StoreUrl(scheme, "", "/" + "/".join(parts))
+        return ObjectStoreUrl(scheme, "", "/" + "/".join(parts))
     if not _BUCKET.fullmatch(bucket):
         raise ValueError(
             "it must begin with the name of a bucket; a server and its port belong into "
@@ -69,7 +69,7 @@ def parse_url(text: str) -> StoreUrl:
         raise ValueError(
             f"its path may only have a-z A-Z 0-9 . _ = + - /, and {PATH_CHARACTERS_MAX} of them"
         )
-    return StoreUrl(scheme, bucket, "/".join(parts))
+    return ObjectStoreUrl(scheme, bucket, "/".join(parts))
 
 
 def plain_url(text: str) -> str | None:

@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from metadata.cluster.decisions import ConfigOperation
 from metadata.quorum.controller_operations import ALTER_CONFIGS
-from partitions.api.admin import tiers_as_settings
+from partitions.api.admin import tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import Config, alter_loggers, check_this_broker
 from partitions.api.admin.services import AdminServices
@@ -81,9 +81,9 @@ def _items(
                     ErrorCode.INVALID_REQUEST,
                     f"resources: {name!r} is listed {times[kind, name]} times",
                 )
-            if kind == tiers_as_settings.STORED and not replace:
+            if kind == tiering_as_settings.STORED and not replace:
                 stops = [(c.name, c.value or "") for c in resource.configs]
-                tiers_as_settings.resume(services, context, name, stops, request.validate_only)
+                tiering_as_settings.resume(services, context, name, stops, request.validate_only)
                 items.answers.append(answer)
                 continue
             _check(services, context, kind, name, replace=replace)

@@ -12,7 +12,7 @@ from metadata.cluster.decisions import ConfigOperation
 from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.services import AdminServices
-from partitions.api.admin.tiers import known_topic
+from partitions.api.admin.tiering import known_topic
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import Items
 from partitions.api.framework.gather import TIMEOUT_MS_MAX

@@ -21,7 +21,7 @@ from metadata.settings import ConfigEntry, ConfigSource, ConfigType, cluster_ent
 from metadata.settings.definition import Scope
 from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
-from partitions.api.admin import tiers_as_settings
+from partitions.api.admin import tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import check_this_broker, logger_entries
 from partitions.api.admin.services import AdminServices
@@ -41,8 +41,8 @@ def handle(
 ) -> Answer[schema.DescribeConfigsResponse]:
     """One result per resource, with all its settings or the requested ones that exist (an empty
     list means all, as in Kafka)."""
-    if [resource.resource_type for resource in request.resources] == [tiers_as_settings.STORED]:
-        return tiers_as_settings.describe(services, context, request.resources[0])
+    if [resource.resource_type for resource in request.resources] == [tiering_as_settings.STORED]:
+        return tiering_as_settings.describe(services, context, request.resources[0])
     results = []
     seen: set[tuple[int, str]] = set()
     shown = _Shown(request.include_synonyms, request.include_documentation)
@@ -108,7 +108,7 @@ def _remote_state(
     if not name or kind not in (ResourceKind.TOPIC, ResourceKind.BROKER):
         return {}
     if kind == ResourceKind.TOPIC:
-        return tiers_as_settings.states(services, name)
+        return tiering_as_settings.states(services, name)
     return {REMOTE_STATE: problem} if (problem := services.configs.tiering_problem()) else {}
 
 

@@ -347,7 +347,7 @@ class FetchPlan:
         beyond = end <= target.offset <= replica.end_offset
         if beyond or target.elsewhere is not None or not (limit > 0 or first):
             return self._found(target, replica, _NO_BYTES)
-        hurries = until is None and self._services.readers.turns.is_over
+        hurries = until is None and self._services.readers.budget.is_over
         if hurries:
             if end - target.offset > FEW_RECORDS:
                 raise _NoTurn
@@ -563,7 +563,7 @@ class Reading:
 
     def _take_turn(self) -> None:
         self._has_turn = False
-        while self._left and not self._services.readers.turns.is_over:
+        while self._left and not self._services.readers.budget.is_over:
             at = self._left.popleft()
             try:
                 self._put(at, self._plan.read_again(at, self._total, self._held))
@@ -587,7 +587,7 @@ class Reading:
         if self._left:
             if not self._has_turn:
                 self._has_turn = True
-                services.readers.turns.later(partial(self._step, self._take_turn))
+                services.readers.budget.later(partial(self._step, self._take_turn))
         elif not self._waiting and ((has_enough and not lingers) or not self._remote):
             self._end()
             return

@@ -147,7 +147,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
     def check_in_turn(self) -> None:
         """The same, after those who read much and came earlier."""
         self._scheduled = True
-        self._services.readers.turns.later(self._read_again)
+        self._services.readers.budget.later(self._read_again)
 
     def _read_again(self) -> None:
         self._scheduled = False

@@ -28,7 +28,7 @@ from partitions.replicas.interface import (
 )
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
-from partitions.storage.readers.turns import TURN_BYTES
+from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.reading import TimeSearch
 from partitions.storage.remote.reader import RemoteWouldBlock
 from raftlog.errors import ReadFailed, WouldBlock
@@ -155,14 +155,14 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
 
     def go_on(self) -> None:
         """Look up as many as the turn allows; those that read nothing need none."""
-        turns, now_us = self._services.readers.turns, self._services.reactor.now_us
+        budget, now_us = self._services.readers.budget, self._services.reactor.now_us
         until_us = now_us() + TURN_US
         while self._left and self._waiting < WAITING_MAX:
             timestamp = self._left[0].wanted.timestamp
             reads = timestamp >= 0 or timestamp == MAX_TIMESTAMP
-            if reads and (turns.is_over or now_us() > until_us):
-                turns.spend(TURN_BYTES)
-                turns.later(partial(self._later, None, None))
+            if reads and (budget.is_over or now_us() > until_us):
+                budget.spend(TURN_BYTES)
+                budget.later(partial(self._later, None, None))
                 return
             self._look_up(self._left.popleft())
 

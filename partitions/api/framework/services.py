@@ -22,7 +22,7 @@ from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.tier_state import PartitionTiers
 from partitions.replicas.watchers import Watchers
 from partitions.storage.readers.pool import ReadPool
-from partitions.storage.remote.store import ObjectStore
+from partitions.storage.remote.object_store import ObjectStore
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts

@@ -344,7 +344,7 @@ def _fetch(
     is_short = services.poll_budget.is_short(address) or _acknowledged(request)
     wait_ms = 0 if is_short or not request.max_records else _wait_ms(request)
     until_us = context.received_us + 1000 * wait_ms
-    if services.readers.turns.is_over:
+    if services.readers.budget.is_over:
         wait = FetchWait(services, context, plan, 1, until_us, address)
         wait.check_in_turn()
         return wait

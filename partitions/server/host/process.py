@@ -45,7 +45,7 @@ from partitions.server.host.machine_limits import (
     segment_bytes_max,
     unsynced_bytes_max,
 )
-from partitions.server.host.objects.threads import StoreThreads
+from partitions.server.host.object_stores.threads import ObjectStoreThreads
 from partitions.server.host.shutdown import end, end_at_next, unless_stopped
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import once_open, serve_store
@@ -220,7 +220,7 @@ class _Process:
     def _make_broker(
         self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
     ) -> Broker:
-        stores = StoreThreads(sync=not self._settings.switch("unsafe.no.fsync"))
+        stores = ObjectStoreThreads(sync=not self._settings.switch("unsafe.no.fsync"))
         host = Host(
             fs=self._fs,
             reactor=reactor,
@@ -228,7 +228,7 @@ class _Process:
             peers_changed=partial(_set_peers, mesh),
             addresses=addresses,
             compactor=compactor,
-            open_store=stores.open,
+            open_object_store=stores.open,
             fail=self.die,
             file_limits=self._files,
             capacity=Capacity(self._memory.replicas, self._memory.name),

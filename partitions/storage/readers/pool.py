@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
+from partitions.storage.readers.budget import ReadBudget
 from partitions.storage.readers.buffer import Block, ReadBuffer, Wait
-from partitions.storage.readers.turns import Turns
 from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
 from raftlog.logs import get_logger
@@ -89,7 +89,7 @@ class ReadPool:
         self.limits = limits or ReadLimits()
         self.counters = ReadCounters()
         self.buffer = ReadBuffer()
-        self.turns = Turns(reactor)
+        self.budget = ReadBudget(reactor)
         self.running = 0
         self.used: list[Block] = []
         """The blocks that the current operation has read from; `FileCache.nowait` clears it."""
@@ -155,7 +155,7 @@ class ReadPool:
         to_end = end > block.position + block.size - self._chunk_bytes
         self.buffer.use(block, self._reactor.now_us(), to_end=to_end)
         piece = memoryview(data)[at - block.position : end - block.position]
-        self.turns.spend(len(piece))
+        self.budget.spend(len(piece))
         return piece
 
     def _next_finished(self, chunks: dict[int, Block], at: int, end: int) -> int:
@@ -171,7 +171,7 @@ class ReadPool:
         data = None if file is None else file.pread_nowait(end - at, at)
         if data is None:
             raise self.missing(path, at, end)
-        self.turns.spend(len(data))
+        self.budget.spend(len(data))
         return data
 
     def missing(self, path: str, at: int, end: int) -> WouldBlock:
@@ -235,7 +235,7 @@ class ReadPool:
             self._fail_later(wait.callback, failure)
         else:
             self._woken += 1
-            self.turns.later(partial(self._call, wait), from_disk=True)
+            self.budget.later(partial(self._call, wait), from_disk=True)
 
     def _call(self, wait: Wait) -> None:
         """The operation is done again in the callback, or in a call that this defers."""
@@ -257,7 +257,7 @@ class ReadPool:
         if now_us >= self._quiet_until_us:
             self._quiet_until_us = now_us + WARNING_US
             log.warning("reads are slow or fail, and are repeated", reason=text, queued=self.queued)
-        later = partial(self.turns.later, partial(callback, ReadFailed(text)))
+        later = partial(self.budget.later, partial(callback, ReadFailed(text)))
         self._reactor.call_at(now_us + FAILURE_US, later)
 
     def _sweep_later(self) -> None:

@@ -9,26 +9,26 @@ from collections.abc import Callable, Coroutine, Generator
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from partitions.storage.remote.store import Listing, ObjectStore, StoreError
+from partitions.storage.remote.object_store import Listing, ObjectStore, ObjectStoreError
 
 T = TypeVar("T")
 
 
 class Call(Generic[T]):
-    """`await Call(partial(store.delete, keys))` is the result, or raises the StoreError."""
+    """`await Call(partial(store.delete, keys))` is the result, or raises the ObjectStoreError."""
 
-    def __init__(self, begin: Callable[[Callable[[T | StoreError], None]], object]) -> None:
+    def __init__(self, begin: Callable[[Callable[[T | ObjectStoreError], None]], object]) -> None:
         """`begin(done)` makes the request."""
         self.begin = begin
 
-    def __await__(self) -> Generator[Call[T], T | StoreError, T]:
+    def __await__(self) -> Generator[Call[T], T | ObjectStoreError, T]:
         result = yield self
-        if isinstance(result, StoreError):
+        if isinstance(result, ObjectStoreError):
             raise result
         return result
 
 
-def run(work: Coroutine[Any, Any, T], done: Callable[[T | StoreError], None]) -> None:
+def run(work: Coroutine[Any, Any, T], done: Callable[[T | ObjectStoreError], None]) -> None:
     """Begin `work`, which awaits only calls. If it awaits none, `done` is called at once. An
     exception of a call's `begin` is raised in `work`, where it awaits the call."""
     steps = 0
@@ -40,7 +40,7 @@ def run(work: Coroutine[Any, Any, T], done: Callable[[T | StoreError], None]) ->
             call = resume(value)
         except StopIteration as end:
             outcome = end.value
-        except StoreError as error:
+        except ObjectStoreError as error:
             outcome = error
         else:
             begin(call)

@@ -25,6 +25,12 @@ import cbor2
 from crc32c import crc32c
 
 from partitions.storage.remote.calls import Call, page_of, run
+from partitions.storage.remote.object_store import (
+    BytesContent,
+    ObjectMissing,
+    ObjectStore,
+    ObjectStoreError,
+)
 from partitions.storage.remote.segments import (
     PAGE_BYTES_MAX,
     RemoteList,
@@ -32,7 +38,6 @@ from partitions.storage.remote.segments import (
     decode_page,
     encode_page,
 )
-from partitions.storage.remote.store import BytesContent, ObjectMissing, ObjectStore, StoreError
 from raftlog.cbor_schema import BOOL, Bytes, Id, Int, Map, Table, Text
 from raftlog.untrusted_cbor import decode_stored
 
@@ -61,7 +66,7 @@ _SUMMARY = Table(
 )
 
 
-class BadManifest(StoreError):
+class BadManifest(ObjectStoreError):
     """The manifest is damaged or incomplete, or of a later release."""
 
 
@@ -152,7 +157,7 @@ class ManifestWriter:
             self._paged, self._has_looked = None, True  # the pages may be another history's
 
     async def write(self, facts: TopicFacts, log_start: int, segments: RemoteList) -> None:
-        """Store the pages that are missing, then a head. Raises StoreError."""
+        """Store the pages that are missing, then a head. Raises ObjectStoreError."""
         if not self._has_looked and len(segments) >= self._page_segments:
             self._paged = await self._paged_before()
         self._has_looked = True
@@ -189,7 +194,7 @@ class ManifestWriter:
 
 
 def read_manifest(
-    store: ObjectStore, prefix: str, done: Callable[[Manifest | StoreError], None]
+    store: ObjectStore, prefix: str, done: Callable[[Manifest | ObjectStoreError], None]
 ) -> None:
     """Read the manifest in a partition's folder. The error is ObjectMissing if it has none."""
     run(_whole(store, prefix), done)
@@ -214,7 +219,7 @@ async def _whole(store: ObjectStore, prefix: str) -> Manifest:
 
 
 async def newest_head(store: ObjectStore, prefix: str) -> tuple[Manifest, Page]:
-    """The head that counts. Raises StoreError."""
+    """The head that counts. Raises ObjectStoreError."""
     for _ in range(ATTEMPTS_MAX):
         newest, keys, more = "", [f"{prefix}/{HEADS}"], True
         while more:
@@ -230,7 +235,7 @@ async def newest_head(store: ObjectStore, prefix: str) -> tuple[Manifest, Page]:
 
 
 async def read_head(store: ObjectStore, prefix: str, head: Head) -> tuple[Manifest, Page]:
-    """One that was listed. Raises StoreError."""
+    """One that was listed. Raises ObjectStoreError."""
     key = head_key(prefix, *head)
     return decode_head(prefix, key, await _get(store, key))
 

@@ -15,11 +15,11 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from partitions.storage.readers.turns import Turns
+from partitions.storage.readers.budget import ReadBudget
 from partitions.storage.remote.cache import INDEX, Piece, PieceCache, Wait
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
+from partitions.storage.remote.object_store import ObjectMissing, ObjectStore, ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError
 from partitions.storage.remote.streams import IDLE_US, UNUSED_US, Streams
 from raftlog.errors import ReadDone, ReadFailed, WouldBlock
 from raftlog.logs import get_logger
@@ -121,7 +121,11 @@ class RemoteReader:
     """One per broker."""
 
     def __init__(
-        self, reactor: Reactor, turns: Turns, store: ObjectStore, limits: RemoteLimits | None = None
+        self,
+        reactor: Reactor,
+        budget: ReadBudget,
+        store: ObjectStore,
+        limits: RemoteLimits | None = None,
     ) -> None:
         self.store = store
         self.limits = limits or RemoteLimits()
@@ -131,7 +135,7 @@ class RemoteReader:
         what the logs no longer name."""
         self.running = 0
         self._reactor = reactor
-        self._turns = turns
+        self._budget = budget
         self._cache = PieceCache()
         self.streams = Streams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
         self._queue: OrderedDict[Piece, None] = OrderedDict()
@@ -181,7 +185,7 @@ class RemoteReader:
             views.append(memoryview(data)[max(0, position - piece.position) : end - piece.position])
         if missing:
             raise RemoteWouldBlock(self, missing, used)
-        self._turns.spend(end - position)
+        self._budget.spend(end - position)
         return b"".join(views)
 
     def _checked(self, piece: Piece, index: RemoteIndex) -> bytes | None:
@@ -296,7 +300,7 @@ class RemoteReader:
         else:
             del self._waits[wait], wait.piece.waits[wait]
             self._woken += 1
-            self._turns.later(partial(self._call, wait))
+            self._budget.later(partial(self._call, wait))
 
     def _call(self, wait: Wait) -> None:
         """The operation is done again in the callback, or in a call that this defers."""
@@ -370,12 +374,12 @@ class RemoteReader:
         self._sweep_later()
         self.store.get(piece.key, piece.position, piece.length, partial(self._finished, piece))
 
-    def _finished(self, piece: Piece, result: bytes | StoreError) -> None:
+    def _finished(self, piece: Piece, result: bytes | ObjectStoreError) -> None:
         self.running -= 1
         self._error = ""
         if isinstance(result, ObjectMissing):
             self._lost(piece, str(result))
-        elif isinstance(result, StoreError):
+        elif isinstance(result, ObjectStoreError):
             self._error, self._error_us = str(result), self._reactor.now_us()
             self._fail(piece, str(result))
         else:

@@ -9,7 +9,7 @@ import pytest
 from cli.exits import ExitCode
 from partitions import wire
 from partitions.api import VERSIONS
-from partitions.client import ANY, ClientError, TopicPartition, compaction, tiers
+from partitions.client import ANY, ClientError, TopicPartition, compaction, tiering
 from partitions.records import Record, build_batch
 from raftlog.testing.reactor import EPOCH_MS
 from tests.cli.kafka.test_tiers import SETTINGS, TIERED, batch, until
@@ -40,12 +40,12 @@ def test_both_ways_tell_the_same_about_tiers(simulated, monkeypatch):
     until(simulated, lambda: simulated.reactor.now_us() > later_us)
 
     async def told(client):
-        (cluster,) = await tiers.folders(client)
-        (topic,) = await tiers.folders(client, cluster)
-        stored = await tiers.stored_partitions(client, f"{cluster}/{topic}", [0, 1])
-        state = (await tiers.states(client, (await client.brokers())[node], ["t"]))[place]
+        (cluster,) = await tiering.folders(client)
+        (topic,) = await tiering.folders(client, cluster)
+        stored = await tiering.stored_partitions(client, f"{cluster}/{topic}", [0, 1])
+        state = (await tiering.states(client, (await client.brokers())[node], ["t"]))[place]
         with pytest.raises(ClientError, match="look again"):
-            await tiers.resume(client, ANY, place, "id")
+            await tiering.resume(client, ANY, place, "id")
         return stored, state | {"pending_seconds": 0}
 
     place = TopicPartition("t", 0)

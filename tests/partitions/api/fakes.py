@@ -57,7 +57,7 @@ from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
-from partitions.storage.remote.store import Listing
+from partitions.storage.remote.object_store import Listing
 from raftlog.boundary import Boundary
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.types import Buffer, ReplicaId

@@ -8,8 +8,8 @@ from random import Random
 
 from partitions import recover
 from partitions.records import Record, build_batch, iter_records, split_batches, with_visibility
-from partitions.recover.bucket import NO_BUCKET
-from partitions.storage.remote.store import ObjectMissing
+from partitions.recover.object_store import NO_BUCKET
+from partitions.storage.remote.object_store import ObjectMissing
 from partitions.storage.scrub import verify
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs

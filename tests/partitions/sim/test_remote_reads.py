@@ -11,9 +11,9 @@ from partitions.client.configs import ResourceType
 from partitions.errors import ErrorCode
 from partitions.records import split_batches
 from partitions.storage.remote.folders import partition_prefix
+from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.reader import RETRY_US
-from partitions.storage.remote.store import StoreUnavailable
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.copies import check_copies, settle
@@ -72,7 +72,7 @@ def test_consumers_read_both_tiers_from_any_replica_also_after_a_snapshot():
         away.start()
         await settle(cluster, TOPIC, 1)
         assert cluster.replicas(TOPIC, 0)[away.node].local_start_offset == 36
-        cluster.world.bucket.fail(StoreUnavailable("the store is away"))
+        cluster.world.bucket.fail(ObjectStoreUnavailable("the store is away"))
         assert await first_on(away.node, 30) == ErrorCode.KAFKA_STORAGE_ERROR
         assert await first_on(away.node, 37) == 37
         cluster.world.bucket.fail(None)

@@ -10,17 +10,17 @@ from partitions.client import configs
 from partitions.client.configs import ResourceType
 from partitions.records import Record, build_batch
 from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.store import StoreUnavailable
+from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing.cluster import LIMIT_US, SimCluster
 from partitions.testing.consumer import Consumer
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US
-from partitions.testing.tiers import folder_of
+from partitions.testing.tiering import folder_of
 
 TOPIC = "t"
 ON = {"remote.storage.enable": "true", "segment.bytes": "1024", "local.retention.bytes": "1"}
 OFF = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
-GONE = StoreUnavailable("the store does not respond")
+GONE = ObjectStoreUnavailable("the store does not respond")
 
 
 class Rig:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.ops import tiers
+from partitions.ops import tiering
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
-from partitions.storage.remote.store import StoreUnavailable
-from partitions.testing.bucket import Fate
+from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing.network import US
-from partitions.testing.tiers import check_deleted, check_objects
-from partitions.tiering.turns import AT_ONCE, Job, Limits, Queues
+from partitions.testing.object_store import Fate
+from partitions.testing.tiering import check_deleted, check_objects
+from partitions.tiering.scheduler import AT_ONCE, Job, Limits, Queues
 from raftlog.metrics.exposition import pieces
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.ops.strict import parse
@@ -26,7 +26,7 @@ def state(rig: Rig):
 
 def metrics(rig: Rig):
     broker = rig.cluster.brokers[1].broker
-    rows = tiers.rows(broker.upkeep.tiering, broker.manager.remote, [rig.leader.topic_id])
+    rows = tiering.rows(broker.upkeep.tiering, broker.manager.remote, [rig.leader.topic_id])
     return parse(b"".join(pieces(TABLE, rows, openmetrics=False)).decode())
 
 
@@ -37,7 +37,7 @@ def test_jobs_that_fail_hold_up_no_other_and_are_repeated_ever_more_slowly() -> 
 
     async def fails() -> bool:
         failures.append(reactor.now_us())
-        raise StoreUnavailable("no")
+        raise ObjectStoreUnavailable("no")
 
     async def works() -> bool:
         sound.append(reactor.now_us())

@@ -14,10 +14,10 @@ from partitions.client.configs import ResourceType
 from partitions.storage.remote.folders import mark_key
 from partitions.storage.remote.manifest import Manifest
 from partitions.testing.broker import CLUSTER_ID
-from partitions.testing.bucket import Fate
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
-from partitions.testing.tiers import check_deleted, check_objects, stored_manifest
+from partitions.testing.object_store import Fate
+from partitions.testing.tiering import check_deleted, check_objects, stored_manifest
 from partitions.tiering import leader
 from raftlog.boundary import watching
 from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig

@@ -16,17 +16,17 @@ from structlog.testing import capture_logs
 from jepsen.mutants import MUTANTS
 from partitions.client import configs
 from partitions.client.configs import ResourceType
-from partitions.ops import tiers
+from partitions.ops import tiering
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
 from partitions.storage.remote.manifest import Manifest
-from partitions.storage.remote.store import StoreDenied
-from partitions.testing.bucket import Fate
+from partitions.storage.remote.object_store import ObjectStoreDenied
 from partitions.testing.consumer import visible
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
-from partitions.testing.tiers import BucketWatch, check_deleted, check_objects, stored_manifest
-from partitions.tiering.turns import AT_ONCE
+from partitions.testing.object_store import Fate
+from partitions.testing.tiering import BucketWatch, check_deleted, check_objects, stored_manifest
+from partitions.tiering.scheduler import AT_ONCE
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import parse
 from tests.partitions.tiering.rig import GONE, OFF, ON, TOPIC, Rig
@@ -53,7 +53,7 @@ def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> No
         state = json.loads(entry.value or "")
         assert (state["local_start"], state["remote_segments"], state["lag_bytes"]) == (5, 5, 0)
         sources = broker.broker.upkeep.tiering, broker.broker.manager.remote, [rig.leader.topic_id]
-        page = parse(b"".join(pieces(TABLE, tiers.rows(*sources), openmetrics=False)).decode())
+        page = parse(b"".join(pieces(TABLE, tiering.rows(*sources), openmetrics=False)).decode())
         for name in ("copybytes_total", "logsizebytes"):
             value = page[f"kafka_server_brokertopicmetrics_remote{name}"].value()
             assert value == state["remote_bytes"] > 5000
@@ -115,7 +115,7 @@ def test_partitions_take_turns_within_the_rate_also_if_removals_are_denied() -> 
     def fate(operation: str, key: str, random: Random) -> Fate:
         if operation == "put" and key.endswith(".log"):
             uploads.append((rig.cluster.reactor.now_us(), key.split("/")[2]))
-        return Fate(1000, None, StoreDenied("no right")) if operation == "delete" else Fate()
+        return Fate(1000, None, ObjectStoreDenied("no right")) if operation == "delete" else Fate()
 
     async def story() -> None:
         await rig.create(

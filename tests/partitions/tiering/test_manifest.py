@@ -14,9 +14,9 @@ from partitions.storage.remote.manifest import (
     page_key,
     read_manifest,
 )
+from partitions.storage.remote.object_store import ObjectMissing, ObjectStoreError
 from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSegment
-from partitions.storage.remote.store import ObjectMissing, StoreError
-from partitions.testing.bucket import MemoryStore
+from partitions.testing.object_store import MemoryObjectStore
 from partitions.tiering.garbage import Garbage
 from raftlog.testing.reactor import VirtualReactor
 
@@ -36,7 +36,7 @@ def segments(first: int, stop: int) -> RemoteList:
 class Rig:
     def __init__(self) -> None:
         self.reactor = VirtualReactor("manifest")
-        self.store = MemoryStore(self.reactor)
+        self.store = MemoryObjectStore(self.reactor)
         self.objects = self.store.bucket.objects
         self.store.bucket.page_objects = 3
 
@@ -44,13 +44,13 @@ class Rig:
         return ManifestWriter(self.store, PREFIX, term, PAGE)
 
     def write(self, writer: ManifestWriter, log_start: int, rows: RemoteList) -> None:
-        ended: list[StoreError | None] = []
+        ended: list[ObjectStoreError | None] = []
         run(writer.write(FACTS, log_start, rows), ended.append)
         assert self.reactor.run_until(lambda: bool(ended), limit_us=1 << 40)
         assert ended == [None]
 
-    def read(self) -> Manifest | StoreError:
-        found: list[Manifest | StoreError] = []
+    def read(self) -> Manifest | ObjectStoreError:
+        found: list[Manifest | ObjectStoreError] = []
         read_manifest(self.store, PREFIX, found.append)
         assert self.reactor.run_until(lambda: bool(found), limit_us=1 << 40)
         return found[0]

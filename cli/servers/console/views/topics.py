@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from cli.kafka import configs, log_dirs
 from cli.kafka.configs import TOPIC, Change, Owner, plain_value
 from cli.kafka.connecting import told
-from cli.kafka.tiers.states import State, states, tiered
+from cli.kafka.tiering.states import State, states, tiered
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
 from cli.servers.console.views.overview import brokers

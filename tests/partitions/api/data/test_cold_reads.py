@@ -8,8 +8,8 @@ from partitions import wire
 from partitions.api.data.fetch_plan import PATIENCE_US
 from partitions.api.data.list_offsets import SEARCH_US, WAITING_MAX
 from partitions.errors import ErrorCode
+from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.readers.pool import ReadLimits
-from partitions.storage.readers.turns import TURN_BYTES
 from raftlog.errors import ReadFailed, WouldBlock
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -150,7 +150,7 @@ def test_a_large_response_is_made_in_turns_and_a_small_one_at_once():
     reactor = rig.services.reactor
 
     def read(*arguments, **named):
-        rig.services.readers.turns.spend(TURN_BYTES)
+        rig.services.readers.budget.spend(TURN_BYTES)
         reads.append("read")
         reactor.call_at(reactor.now_us(), lambda: reads.append("other work"))
         return bytes(TURN_BYTES)

@@ -7,14 +7,14 @@ import pytest
 from partitions import wire
 from partitions.api.data.list_offsets import WAITING_MAX
 from partitions.storage.remote.reader import FAILURE_US, TIMEOUT_US, RemoteReader
-from partitions.testing.bucket import Fate, MemoryStore
+from partitions.testing.object_store import Fate, MemoryObjectStore
 from tests.partitions.api.data.test_cold_reads import STORAGE_ERROR, Rig
 from tests.partitions.storage.remote.tiered import rows
 
 
 def hanging(rig, numbers, method="read"):
     reactor = rig.services.reactor
-    reader = RemoteReader(reactor, rig.services.readers.turns, MemoryStore(reactor))
+    reader = RemoteReader(reactor, rig.services.readers.budget, MemoryObjectStore(reactor))
     reader.store.bucket.fate = lambda *_: Fate(60_000_000)
     for number in numbers:
         (segment,) = rows(1, number)

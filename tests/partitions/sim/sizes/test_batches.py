@@ -21,10 +21,10 @@ from partitions.storage import closed_writes, reading, segment, syncing, time_ch
 from partitions.storage.compaction import index as compacted_index
 from partitions.storage.compaction import reading as compaction_reading
 from partitions.storage.compaction import writing as compaction_writing
-from partitions.storage.readers import turns
+from partitions.storage.readers import budget
 from partitions.storage.readers.pool import ReadLimits
 from partitions.storage.remote import index as remote_index
-from partitions.storage.remote import objects, store
+from partitions.storage.remote import object_store, objects
 from partitions.testing import SimCluster
 from partitions.testing import broker as simulated
 from partitions.testing.copies import check_copies, check_loops, settle
@@ -68,7 +68,7 @@ THRESHOLDS = sorted(
         closed_writes.READ_BYTES,
         time_check.STEP_BYTES,
         ReadLimits().chunk_bytes,
-        turns.TURN_BYTES,
+        budget.TURN_BYTES,
         reading._SKIP_BYTES,
         reading._SEARCH_BYTES,
         reading._EXACT_BYTES,
@@ -80,7 +80,7 @@ THRESHOLDS = sorted(
         compaction_writing.BUFFER_BYTES,
         objects.POINT_INTERVAL_BYTES,
         remote_index.CHUNK_BYTES,
-        store.PART_BYTES,
+        object_store.PART_BYTES,
     }
 )
 ROUND_BYTES = wal_format.ROUND_HEADER_BYTES + wal_format.ROW_BYTES

@@ -7,9 +7,9 @@ import pytest
 from partitions.records import end_of
 from partitions.storage.remote import reader
 from partitions.storage.remote.index import CHUNK_BYTES
+from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.storage.remote.reader import RemoteLimits, RemoteWouldBlock
-from partitions.storage.remote.store import StoreUnavailable
-from partitions.testing.bucket import Fate
+from partitions.testing.object_store import Fate
 from raftlog.errors import ReadFailed
 from tests.partitions.storage.remote.tiered import LARGE, Tiered
 
@@ -95,7 +95,7 @@ def test_a_bad_object_is_an_error_for_its_range_until_it_is_put_back(suffix, cha
 
 def test_a_store_that_fails_is_asked_ever_more_seldom():
     model = remote_log(1, 1, 10)
-    model.bucket.fail(StoreUnavailable("the store throttles"))
+    model.bucket.fail(ObjectStoreUnavailable("the store throttles"))
     for _ in range(100):
         assert str(model.read(0)) == model.reader.last_error == "the store throttles"
     assert model.bucket.requests["get"] == 4  # after 0, 1, 3 and 7 of 10 s

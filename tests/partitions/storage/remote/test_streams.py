@@ -11,7 +11,7 @@ from partitions.storage.remote.reader import RemoteLimits, RemoteWouldBlock
 from partitions.storage.remote.reading import RemotePart
 from partitions.storage.remote.segments import NO_SEGMENTS
 from partitions.storage.remote.streams import TURN_BYTES, WAIT_US_MAX
-from partitions.testing.bucket import Fate
+from partitions.testing.object_store import Fate
 from tests.partitions.storage.remote.test_reader import MIB, remote_log
 
 US = 1_000_000

@@ -7,13 +7,13 @@ from random import Random
 from partitions.records import end_of, split_batches
 from partitions.storage import LogConfig, reading
 from partitions.storage.log.uploads import UploadPlanner
-from partitions.storage.readers.turns import Turns
+from partitions.storage.readers.budget import ReadBudget
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.reader import RemoteReader
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import LocalTrim, Uploaded
 from partitions.storage.states.controls import encode_tiering
-from partitions.testing.bucket import MemoryBucket, MemoryStore
+from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from raftlog.errors import WouldBlock
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
@@ -42,7 +42,7 @@ class Tiered(Modelled):
     def _files(self):
         files, process = super()._files(), self.reactor.process("broker")
         self.reader = files.remote = RemoteReader(
-            process, Turns(process), MemoryStore(process, self.bucket)
+            process, ReadBudget(process), MemoryObjectStore(process, self.bucket)
         )
         return files
 

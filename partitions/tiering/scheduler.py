@@ -14,7 +14,11 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from partitions.storage.remote.calls import Call, run
-from partitions.storage.remote.store import ObjectStore, StoreError, StoreUnavailable
+from partitions.storage.remote.object_store import (
+    ObjectStore,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
+)
 from raftlog.boundary import boundary_of
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor, Timer
@@ -60,10 +64,10 @@ class Job:
     """One kind of work for one partition, or for one deleted topic. Its turns never overlap."""
 
     def __init__(
-        self, turns: Turns, name: str, turn: Callable[[], Coroutine[Any, Any, bool]]
+        self, scheduler: Scheduler, name: str, turn: Callable[[], Coroutine[Any, Any, bool]]
     ) -> None:
         """`turn` does a bounded part, and returns whether there is more to do at once. It raises
-        StoreError."""
+        ObjectStoreError."""
         self.name = name
         self.turn = turn
         self.problem = ""
@@ -71,20 +75,20 @@ class Job:
         self.failures = 0
         """In a row."""
         self.is_wanted = False
-        self._turns = turns
+        self._scheduler = scheduler
 
     def want(self) -> None:
         """Have a turn that begins after this call. A pause is not cut short."""
         self.is_wanted = True
-        self._turns.add(self)
+        self._scheduler.add(self)
 
     def cancel(self) -> None:
         """Have no further turn, until the next `want`."""
         self.is_wanted = False
-        self._turns.discard(self)
+        self._scheduler.discard(self)
 
 
-class Turns:
+class Scheduler:
     """The queue of one kind of work."""
 
     def __init__(
@@ -191,17 +195,17 @@ class Turns:
     async def _contained(self, job: Job) -> bool:
         try:
             return await job.turn()
-        except StoreError:
+        except ObjectStoreError:
             raise
         except Exception as error:
             if not boundary_of(self._reactor).contain(f"duty {self._kind}", error):
                 return False
             text = f"an unexpected {type(error).__name__}, which the broker's log has"
-        raise StoreUnavailable(text)
+        raise ObjectStoreUnavailable(text)
 
-    def _ended(self, job: Job, result: bool | StoreError) -> None:
+    def _ended(self, job: Job, result: bool | ObjectStoreError) -> None:
         goes_on = self._running.pop(job)
-        if isinstance(result, StoreError):
+        if isinstance(result, ObjectStoreError):
             job.problem = str(result)
             job.failures = min(job.failures + 1, DOUBLINGS_MAX)
             self._failures = min(self._failures + 1, DOUBLINGS_MAX)
@@ -232,15 +236,15 @@ class Queues:
         self.counters = Counters()
         self.requests = requests
         self.limits = limits
-        self.uploads = Turns(
+        self.uploads = Scheduler(
             reactor, "uploads", self, lambda: limits().uploads, lambda: limits().bytes_per_second
         )
-        self.manifests = Turns(reactor, "manifests", self)
-        self.local_retention = Turns(reactor, "local retention", self)
-        self.removals = Turns(reactor, "removals", self)
-        self.restores = Turns(reactor, "restores", self)
-        self.audits = Turns(reactor, "audits", self)
-        self.scrubs = Turns(
+        self.manifests = Scheduler(reactor, "manifests", self)
+        self.local_retention = Scheduler(reactor, "local retention", self)
+        self.removals = Scheduler(reactor, "removals", self)
+        self.restores = Scheduler(reactor, "restores", self)
+        self.audits = Scheduler(reactor, "audits", self)
+        self.scrubs = Scheduler(
             reactor, "remote scrub", self, lambda: 1, lambda: limits().scrub_bytes_per_second
         )
         self._reactor = reactor
@@ -248,13 +252,13 @@ class Queues:
         self._has_warned = False
 
     async def remove(self, store: ObjectStore, keys: Sequence[str]) -> None:
-        """Remove the objects of one page of a listing, and count that. Raises StoreError."""
+        """Remove the objects of one page of a listing, and count that. Raises ObjectStoreError."""
         if not keys:
             return
         self.counters.delete_requests += 1
         try:
             await Call[None](partial(store.delete, keys))
-        except StoreError:
+        except ObjectStoreError:
             self.counters.delete_errors += 1
             raise
         self.counters.objects_removed += len(keys)

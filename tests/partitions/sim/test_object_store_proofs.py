@@ -8,10 +8,10 @@ from metadata.settings.tiering import ENABLE, MOVED_FROM, URL
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
 from partitions.storage.remote.folders import mark_key
-from partitions.storage.remote.store import BytesContent, StoreDenied, StoreError
+from partitions.storage.remote.object_store import BytesContent, ObjectStoreDenied, ObjectStoreError
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
-from partitions.testing.bucket import Fate, MemoryBucket
+from partitions.testing.object_store import Fate, MemoryBucket
 from tests.partitions.tiering.rig import Rig
 
 
@@ -35,7 +35,7 @@ def test_tiering_is_only_turned_on_with_a_store_that_all_brokers_share() -> None
     cluster.brokers[3].bucket = None
     cluster.run(client.create_topic("t", 1, 3))
     assert not bucket.objects and not own.objects
-    bucket.fail(StoreDenied("the key is wrong"))
+    bucket.fail(ObjectStoreDenied("the key is wrong"))
     assert "cannot write: the key is wrong" in alter(ResourceType.BROKER, "", {URL: "s3://b"})
     bucket.fate = lambda operation, key, random: Fate(answer_us=60_000_000, effect_us=None)
     assert "no response from the store" in alter(ResourceType.BROKER, "", {URL: "s3://b"})
@@ -43,13 +43,13 @@ def test_tiering_is_only_turned_on_with_a_store_that_all_brokers_share() -> None
     assert not alter(ResourceType.BROKER, "", {URL: "s3://b"})
     assert list(bucket.objects) == [mark_key(CLUSTER_ID)]
 
-    bucket.fail(StoreDenied("the key has expired"))
+    bucket.fail(ObjectStoreDenied("the key has expired"))
     assert "has expired" in alter(ResourceType.TOPIC, "t", {ENABLE: "true"})
     with pytest.raises(ClientError, match="has expired"):
         cluster.run(client.create_topic("new", 1, 3, {ENABLE: "true"}))
     bucket.fail(None)
     assert not alter(ResourceType.TOPIC, "t", {ENABLE: "true"})
-    bucket.fail(StoreDenied("the store is away"))
+    bucket.fail(ObjectStoreDenied("the store is away"))
     assert not alter(ResourceType.TOPIC, "t", {ENABLE: "true", "local.retention.ms": "5"})
 
 
@@ -57,7 +57,7 @@ def test_a_broker_whose_folder_is_no_longer_the_shared_one_writes_nothing() -> N
     cluster = SimCluster(1, nodes=1, settings={URL: "file:///shared"})
     cluster.start()
     cluster.run(cluster.client().create_topic("t", 1, 1, {ENABLE: "true"}))
-    objects, results = cluster.world.bucket.objects, list[StoreError | None]()
+    objects, results = cluster.world.bucket.objects, list[ObjectStoreError | None]()
     for key in ("before", "after"):
         cluster.brokers[1].broker.objects.put(key, BytesContent(b"x"), results.append)
         cluster.run(_moment(cluster))

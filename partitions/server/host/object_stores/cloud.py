@@ -24,16 +24,16 @@ from obstore.exceptions import BaseError
 from obstore.store import AzureStore, GCSStore, S3Store
 
 from metadata.input import files
-from metadata.settings.tiering.url import StoreUrl, plain_endpoint
-from partitions.server.host.objects.cloud_errors import explained, is_past_the_end
-from partitions.storage.remote.store import (
+from metadata.settings.tiering.url import ObjectStoreUrl, plain_endpoint
+from partitions.server.host.object_stores.cloud_errors import explained, is_past_the_end
+from partitions.storage.remote.object_store import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
     Listing,
     ObjectInfo,
     ObjectMissing,
-    StoreDenied,
-    StoreUnavailable,
+    ObjectStoreDenied,
+    ObjectStoreUnavailable,
     is_key,
 )
 
@@ -65,7 +65,7 @@ Store = S3Store | GCSStore | AzureStore
 class Cloud:
     """A `Backend`."""
 
-    def __init__(self, url: StoreUrl, given: Mapping[str, str], timeout_ms: int) -> None:
+    def __init__(self, url: ObjectStoreUrl, given: Mapping[str, str], timeout_ms: int) -> None:
         """`given`: the settings `remote.log.storage.*`, by the rest of their names."""
         endpoint = given["endpoint"] or _endpoint_of_environment(url.scheme)
         self._server = endpoint or _NAMES[url.scheme]
@@ -103,11 +103,13 @@ class Cloud:
             try:
                 data = self.get(key, number * PART_BYTES, length + (number == len(sent) - 1))
             except ObjectMissing:
-                raise StoreUnavailable(
+                raise ObjectStoreUnavailable(
                     f"{self._server} does not have {key} after its upload"
                 ) from None
             if (len(data), crc32c(data)) != (length, checksum):
-                raise StoreUnavailable(f"{self._server} has other bytes of {key} than were sent")
+                raise ObjectStoreUnavailable(
+                    f"{self._server} has other bytes of {key} than were sent"
+                )
 
     def get(self, key: str, position: int, length: int) -> bytes:
         """A range. Stores refuse one that begins at the end, and so any of an empty object."""
@@ -141,7 +143,9 @@ class Cloud:
                 if self._store.head(self._start + key)["size"] == size:
                     return
             if time.monotonic() >= give_up_s:
-                raise StoreUnavailable(f"{self._server} has not finished the copy of {source}")
+                raise ObjectStoreUnavailable(
+                    f"{self._server} has not finished the copy of {source}"
+                )
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, longest_s)
 
@@ -196,7 +200,9 @@ def _variable(name: str) -> str:
     """Without the line end that a file has left, which the library would send, or panic at."""
     value = os.environ.get(name, "").strip()
     if not value.isprintable():
-        raise StoreDenied(f"{name} has a line break, or another character that is not printable")
+        raise ObjectStoreDenied(
+            f"{name} has a line break, or another character that is not printable"
+        )
     return value
 
 
@@ -206,12 +212,18 @@ def _endpoint_of_environment(scheme: str) -> str:
             if endpoint := plain_endpoint(os.environ.get(variable, "").strip()):
                 return endpoint
         except ValueError:
-            raise StoreDenied(f"{variable} is not an address like https://HOST:PORT") from None
+            raise ObjectStoreDenied(
+                f"{variable} is not an address like https://HOST:PORT"
+            ) from None
     return ""
 
 
 def _connect(
-    url: StoreUrl, given: Mapping[str, str], endpoint: str, timeout: timedelta, silence: timedelta
+    url: ObjectStoreUrl,
+    given: Mapping[str, str],
+    endpoint: str,
+    timeout: timedelta,
+    silence: timedelta,
 ) -> Store:
     """The library's client. This sends nothing. An attempt without a response for the time
     `silence` is repeated."""
@@ -246,7 +258,9 @@ def _connect(
         azure = _azure(given, endpoint)
         return AzureStore(url.bucket, config=azure, client_options=client, retry_config=retry)
     except (BaseError, OSError, ValueError):
-        raise StoreDenied(_UNUSABLE[url.scheme]) from None  # the library's text may quote a key
+        raise ObjectStoreDenied(
+            _UNUSABLE[url.scheme]
+        ) from None  # the library's text may quote a key
 
 
 _UNUSABLE = {
@@ -263,9 +277,9 @@ def _authorities(path: str) -> str:
     try:
         text = files.read_text(Path(path), files.CERTIFICATES)
     except files.InvalidFile as error:
-        raise StoreDenied(f"the authorities for the store: {error}") from None
+        raise ObjectStoreDenied(f"the authorities for the store: {error}") from None
     if "-----BEGIN CERTIFICATE-----" not in text:
-        raise StoreDenied(f"the authorities for the store: {path} has no PEM certificate")
+        raise ObjectStoreDenied(f"the authorities for the store: {path} has no PEM certificate")
     return text
 
 
@@ -295,7 +309,7 @@ def _s3_credentials(given: Mapping[str, str]) -> Callable[[], S3Credential] | No
     """Those of the settings. As plain options, the library would add the variables' token."""
     key, secret = given["access.key"], given["secret.key"]
     if bool(key) != bool(secret):
-        raise StoreDenied(_UNUSABLE["s3"])
+        raise ObjectStoreDenied(_UNUSABLE["s3"])
     own: S3Credential = {
         "access_key_id": key,
         "secret_access_key": secret,
@@ -325,7 +339,7 @@ def _azure(given: Mapping[str, str], endpoint: str) -> AzureConfig:
     if key := given["secret.key"] or _variable("AZURE_STORAGE_ACCOUNT_KEY"):
         config["account_key"] = key
     if given["secret.key"] and _variable("AZURE_STORAGE_TOKEN"):
-        raise StoreDenied(
+        raise ObjectStoreDenied(
             "AZURE_STORAGE_TOKEN would be used in place of remote.log.storage.secret.key: unset it"
         )
     if not given["secret.key"] and (token := _variable("AZURE_STORAGE_SAS_TOKEN")):

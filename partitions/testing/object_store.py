@@ -1,6 +1,7 @@
 """An object store in memory, on virtual time, that is as slow and as unreliable as a test wants.
 
-A `MemoryBucket` outlives the brokers; each of their processes has its own `MemoryStore` of it.
+A `MemoryBucket` outlives the brokers; each of their processes has its own `MemoryObjectStore` of
+it.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from functools import partial
 from random import Random
 from typing import NamedTuple, TypeVar
 
-from partitions.storage.remote.store import (
+from partitions.storage.remote.object_store import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
     Content,
@@ -20,11 +21,11 @@ from partitions.storage.remote.store import (
     Listing,
     ObjectInfo,
     ObjectMissing,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
     OnBytes,
     OnFolders,
     OnListing,
-    StoreError,
-    StoreUnavailable,
     is_key,
     read_part,
 )
@@ -41,7 +42,7 @@ class Fate(NamedTuple):
     """The time until `done` is called."""
     effect_us: int | None = 500
     """The time until the store acts; None: never. With an error it may be after the answer."""
-    error: StoreError | None = None
+    error: ObjectStoreError | None = None
     """Reported instead of the result."""
 
 
@@ -64,7 +65,7 @@ class MemoryBucket:
         """Keys whose objects were lost once, right after their upload."""
         self.clock = clock
 
-    def fail(self, error: StoreError | None) -> None:
+    def fail(self, error: ObjectStoreError | None) -> None:
         """Let every request fail from now on; None: none."""
         fate = Fate() if error is None else Fate(effect_us=None, error=error)
         self.fate = lambda operation, key, random: fate
@@ -78,7 +79,7 @@ class _Upload:
         self.is_cancelled = True
 
 
-class MemoryStore:
+class MemoryObjectStore:
     """An `ObjectStore` of one process."""
 
     def __init__(
@@ -99,14 +100,14 @@ class MemoryStore:
         def send() -> None:
             try:
                 if upload.is_cancelled:
-                    raise StoreUnavailable("the upload was cancelled")
+                    raise ObjectStoreUnavailable("the upload was cancelled")
                 starts = range(0, content.size or 1, PART_BYTES)
                 with self._thread():
                     parts = [
                         read_part(content, at, min(PART_BYTES, content.size - at)) for at in starts
                     ]
                 data = b"".join(parts)
-            except StoreError as error:
+            except ObjectStoreError as error:
                 done(error)
             else:
                 self._request("put", key, partial(self._write, key, data), done)
@@ -142,21 +143,21 @@ class MemoryStore:
         operation: str,
         key: str,
         act: Callable[[], Result],
-        done: Callable[[Result | StoreError], None],
+        done: Callable[[Result | ObjectStoreError], None],
     ) -> None:
         assert not key or is_key(key), key
         self.bucket.requests[operation] += 1
         fate = self.bucket.fate(operation, key, self._reactor.random)
-        results: list[Result | StoreError] = []
+        results: list[Result | ObjectStoreError] = []
 
         def take_effect() -> None:
             try:
                 results.append(act())
-            except StoreError as error:
+            except ObjectStoreError as error:
                 results.append(error)
 
         def answer() -> None:
-            late = StoreUnavailable("the store did not respond in time")
+            late = ObjectStoreUnavailable("the store did not respond in time")
             done(fate.error or (results[0] if results else late))
 
         if fate.effect_us is not None:

@@ -1,4 +1,4 @@
-"""The requests of `tiers` as the commands of earlier releases send them: disguised as settings.
+"""The requests of `tiering` as the commands of earlier releases send them: disguised as settings.
 
 DescribeConfigs with one resource of the type STORED names a folder of the object store. The entries
 of "" are the folders of clusters, and those of a cluster its topics. Of a topic, the request's keys
@@ -16,7 +16,7 @@ from typing import Final
 
 from metadata.settings import ConfigSource
 from metadata.settings.tiering import REMOTE_STATE
-from partitions.api.admin import tiers
+from partitions.api.admin import tiering
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.gather import Gather
@@ -63,12 +63,12 @@ def describe(
         request = describe_stored_topic.DescribeStoredTopicRequest(
             folder=folder, partitions=numbers
         )
-        gather.typed = tiers.read_manifests(services, context, request, gather)
+        gather.typed = tiering.read_manifests(services, context, request, gather)
     else:
-        gather.typed = tiers.read_folders(services, context, folder, gather)
+        gather.typed = tiering.read_folders(services, context, folder, gather)
     result = schema.DescribeConfigsResult(resource_type=STORED, resource_name=folder)
     body = schema.DescribeConfigsResponse(results=[result])
-    return gather.start(body, services.timeouts, context.received_us + tiers.TIMEOUT_US)
+    return gather.start(body, services.timeouts, context.received_us + tiering.TIMEOUT_US)
 
 
 def resume(
@@ -86,12 +86,12 @@ def resume(
         request = resume_tiering.ResumeTieringRequest(
             topic=topic, partition=int(number), stop_id=stop_id
         )
-        tiers.resume(services, context, request)
+        tiering.resume(services, context, request)
 
 
 def states(services: AdminServices, topic: str) -> Mapping[str, str]:
     """DescribeTiers, as JSON for each partition."""
-    led = services.configs.tiers(tiers.known_topic(services, topic))
+    led = services.configs.tiers(tiering.known_topic(services, topic))
     return {f"{REMOTE_STATE}.{number}": json.dumps(led[number]._asdict()) for number in led}
 
 

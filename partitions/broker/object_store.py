@@ -9,20 +9,20 @@ from typing import Final, TypeVar
 
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import URL
-from metadata.settings.tiering.url import StoreUrl, parse_url
+from metadata.settings.tiering.url import ObjectStoreUrl, parse_url
 from partitions.storage.remote.folders import mark_key
-from partitions.storage.remote.store import (
+from partitions.storage.remote.object_store import (
     Content,
     Done,
     Listing,
     ObjectMissing,
     ObjectStore,
+    ObjectStoreDenied,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
     OnBytes,
     OnFolders,
     OnListing,
-    StoreDenied,
-    StoreError,
-    StoreUnavailable,
     Upload,
 )
 from raftlog.seams import Reactor
@@ -30,7 +30,7 @@ from raftlog.seams import Reactor
 T = TypeVar("T")
 MARK_US: Final = 60_000_000
 """A bucket's mark is not looked for again within this time, unless something is missing."""
-OpenStore = Callable[[StoreUrl, LiveSettings, Reactor], ObjectStore]
+OpenObjectStore = Callable[[ObjectStoreUrl, LiveSettings, Reactor], ObjectStore]
 """The host's stores. It neither blocks nor fails: requests do. Callbacks use the reactor."""
 
 
@@ -81,7 +81,7 @@ class _Counted:
         self._store.delete(keys, done)
 
 
-class ClusterObjects:
+class ClusterObjectStore:
     """An `ObjectStore` for the life of a broker.
 
     It writes only where it sees the cluster's mark. Otherwise a broker whose share is not mounted,
@@ -91,13 +91,17 @@ class ClusterObjects:
     """
 
     def __init__(
-        self, reactor: Reactor, live: LiveSettings, cluster_id: str, open_store: OpenStore
+        self,
+        reactor: Reactor,
+        live: LiveSettings,
+        cluster_id: str,
+        open_object_store: OpenObjectStore,
     ) -> None:
         self.requests = Counter(dict.fromkeys(("copy", "delete", "get", "list", "put"), 0))
         """Since the start, by kind."""
         self._reactor = reactor
         self._live = live
-        self._open_store = open_store
+        self._open_store = open_object_store
         self._mark = mark_key(cluster_id)
         self._url = ""
         self._store: ObjectStore | None = None
@@ -124,7 +128,7 @@ class ClusterObjects:
 
         def begin(store: ObjectStore) -> None:
             if upload.is_cancelled:
-                done(StoreUnavailable("the upload was cancelled"))
+                done(ObjectStoreUnavailable("the upload was cancelled"))
             else:
                 upload.begun = store.put(key, content, done)
 
@@ -155,8 +159,10 @@ class ClusterObjects:
         if (store := self._present(done)) is not None:
             store.folders(folder, done)
 
-    def _sure(self, done: Callable[[T | StoreError], None]) -> Callable[[T | StoreError], None]:
-        def answered(result: T | StoreError) -> None:
+    def _sure(
+        self, done: Callable[[T | ObjectStoreError], None]
+    ) -> Callable[[T | ObjectStoreError], None]:
+        def answered(result: T | ObjectStoreError) -> None:
             if isinstance(result, ObjectMissing) or result == Listing((), False):
                 self._when_marked(lambda store: done(result), done, anew=True)
             else:
@@ -164,10 +170,10 @@ class ClusterObjects:
 
         return answered
 
-    def _present(self, failed: Callable[[StoreError], None]) -> ObjectStore | None:
+    def _present(self, failed: Callable[[ObjectStoreError], None]) -> ObjectStore | None:
         url = self.url
         if url is None:
-            error = StoreDenied(f"the cluster has no object store: {URL} is not set")
+            error = ObjectStoreDenied(f"the cluster has no object store: {URL} is not set")
             self._reactor.call_soon(partial(failed, error))
             return None
         return self.at(url)
@@ -175,7 +181,7 @@ class ClusterObjects:
     def _when_marked(
         self,
         then: Callable[[ObjectStore], None],
-        failed: Callable[[StoreError], None],
+        failed: Callable[[ObjectStoreError], None],
         *,
         anew: bool = False,
     ) -> None:
@@ -183,11 +189,11 @@ class ClusterObjects:
         if store is None:
             return
 
-        def found(result: bytes | StoreError) -> None:
+        def found(result: bytes | ObjectStoreError) -> None:
             if isinstance(result, ObjectMissing):
                 self._marked = None
                 failed(_unmarked(url, self._mark))
-            elif isinstance(result, StoreError):
+            elif isinstance(result, ObjectStoreError):
                 failed(result)
             else:
                 self._marked = None if url.startswith("file:") else store  # it can be unmounted
@@ -204,8 +210,8 @@ class ClusterObjects:
             store.get(self._mark, 0, 1, found, background=True)
 
 
-def _unmarked(url: str, mark: str) -> StoreDenied:
-    return StoreDenied(
+def _unmarked(url: str, mark: str) -> ObjectStoreDenied:
+    return ObjectStoreDenied(
         f"this broker does not see {url}/{mark}, so it may not have the cluster's store: check its "
         f"mount or its endpoint. If the object was deleted, set {URL} again to the same value"
     )

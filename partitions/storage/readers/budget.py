@@ -16,7 +16,7 @@ CALL_BYTES = 8 * 1024
 """What a callback counts, apart from its reads."""
 
 
-class Turns:
+class ReadBudget:
     """One per broker. A turn begins with a timer: deferred calls would run before the sockets."""
 
     __slots__ = ("_is_due", "_queues", "_reactor", "spent")

@@ -16,14 +16,14 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from partitions.storage.remote.store import (
+from partitions.storage.remote.object_store import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
     Listing,
     ObjectInfo,
     ObjectMissing,
-    StoreDenied,
-    StoreUnavailable,
+    ObjectStoreDenied,
+    ObjectStoreUnavailable,
     is_key,
 )
 from raftlog.disk.fs import OsFileSystem
@@ -154,7 +154,7 @@ class Folder:
 
     def _check_root(self) -> None:
         if not self._root.is_dir():
-            raise StoreDenied(f"there is no folder {self._root}: create it, or mount it")
+            raise ObjectStoreDenied(f"there is no folder {self._root}: create it, or mount it")
 
     @contextmanager
     def _errors(self, read: str = "") -> Iterator[None]:
@@ -165,5 +165,5 @@ class Folder:
                 self._check_root()
                 if read:
                     raise ObjectMissing(f"the object {read} does not exist") from error
-            kind = StoreDenied if error.errno in _DENIED else StoreUnavailable
+            kind = ObjectStoreDenied if error.errno in _DENIED else ObjectStoreUnavailable
             raise kind(f"the folder {self._root}: {error.strerror}") from error

@@ -20,20 +20,20 @@ import trio
 
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import READS_MAX, UPLOADS_MAX
-from metadata.settings.tiering.url import StoreUrl
-from partitions.server.host.objects.backend import Backend
-from partitions.server.host.objects.folder import Folder
-from partitions.storage.remote.store import (
+from metadata.settings.tiering.url import ObjectStoreUrl
+from partitions.server.host.object_stores.backend import Backend
+from partitions.server.host.object_stores.folder import Folder
+from partitions.storage.remote.object_store import (
     PART_BYTES,
     Content,
     Done,
     ObjectStore,
+    ObjectStoreDenied,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
     OnBytes,
     OnFolders,
     OnListing,
-    StoreDenied,
-    StoreError,
-    StoreUnavailable,
     Upload,
     is_key,
     read_part,
@@ -102,12 +102,12 @@ class _Request(Generic[Result]):
         reactor: Reactor,
         lane: _Lane,
         limit_us: int,
-        done: Callable[[Result | StoreError], None],
+        done: Callable[[Result | ObjectStoreError], None],
     ) -> None:
         self._reactor = reactor
         self._lane = lane
         self._limit_us = limit_us
-        self._done: Callable[[Result | StoreError], None] | None = done
+        self._done: Callable[[Result | ObjectStoreError], None] | None = done
         self._job: Job = lambda: None
         self._is_cancelled = False
         self._due_us = reactor.now_us() + limit_us
@@ -115,7 +115,7 @@ class _Request(Generic[Result]):
 
     def start(self, work: Callable[[], Result]) -> None:
         if len(self._lane.waiting) >= QUEUED_MAX:
-            self._end_soon(StoreUnavailable(f"{QUEUED_MAX} requests wait for the store"))
+            self._end_soon(ObjectStoreUnavailable(f"{QUEUED_MAX} requests wait for the store"))
         else:
             self._job = partial(self._run, work)
             self._lane.add(self._job)
@@ -134,20 +134,20 @@ class _Request(Generic[Result]):
     def renew(self) -> None:
         """On the thread: the upload makes progress."""
         if self._is_cancelled:
-            raise StoreUnavailable("the upload was cancelled")
+            raise ObjectStoreUnavailable("the upload was cancelled")
         self._due_us = self._reactor.now_us() + self._limit_us
 
     def _run(self, work: Callable[[], Result]) -> None:
-        result: Result | StoreError
+        result: Result | ObjectStoreError
         try:
             result = work()
-        except StoreError as error:
+        except ObjectStoreError as error:
             result = error
         except BaseException as error:  # also a panic of the library; its text may hold anything
-            result = StoreUnavailable(f"the request has failed with {type(error).__name__}")
+            result = ObjectStoreUnavailable(f"the request has failed with {type(error).__name__}")
         self._lane.on_loop(partial(self._end_soon, result))
 
-    def _end_soon(self, result: Result | StoreError) -> None:
+    def _end_soon(self, result: Result | ObjectStoreError) -> None:
         self._reactor.call_soon(partial(self._end, result))
 
     def _expire(self) -> None:
@@ -156,9 +156,11 @@ class _Request(Generic[Result]):
             return
         self._is_cancelled = True
         self._lane.waiting.pop(self._job, None)
-        self._end(StoreUnavailable(f"the store did not respond within {self._limit_us / 1e6:g} s"))
+        self._end(
+            ObjectStoreUnavailable(f"the store did not respond within {self._limit_us / 1e6:g} s")
+        )
 
-    def _end(self, result: Result | StoreError) -> None:
+    def _end(self, result: Result | ObjectStoreError) -> None:
         done, self._done = self._done, None
         self._job = lambda: None
         self._timer.cancel()
@@ -166,7 +168,7 @@ class _Request(Generic[Result]):
             done(result)
 
 
-class StoreThreads:
+class ObjectStoreThreads:
     """The lanes of a process. Make it on the event loop; threads start when they are needed."""
 
     def __init__(self, *, sync: bool = True) -> None:
@@ -179,16 +181,18 @@ class StoreThreads:
         self.others = _Lane("objects", OTHERS)
         self._sync = sync
 
-    def open(self, url: StoreUrl, live: LiveSettings, reactor: Reactor) -> ObjectStore:
+    def open(self, url: ObjectStoreUrl, live: LiveSettings, reactor: Reactor) -> ObjectStore:
         """The store at `url`, reached as the broker's settings say."""
         timeout_ms = live.integer("remote.log.storage.request.timeout.ms")
         connect = connector(url, live, sync=self._sync)
         readers = partial(live.integer, "remote.log.reader.threads")
-        return ThreadedStore(reactor, self, connect, timeout_ms * 1000, readers)
+        return ThreadedObjectStore(reactor, self, connect, timeout_ms * 1000, readers)
 
 
-def connector(url: StoreUrl, live: LiveSettings, *, sync: bool = True) -> Callable[[], Backend]:
-    """A function that makes the backend for `url`. It blocks, and raises StoreError."""
+def connector(
+    url: ObjectStoreUrl, live: LiveSettings, *, sync: bool = True
+) -> Callable[[], Backend]:
+    """A function that makes the backend for `url`. It blocks, and raises ObjectStoreError."""
     if url.scheme == "file":
         return partial(_folder, url.path, live.optional_text("log.dirs"), sync)
     given = {
@@ -200,27 +204,27 @@ def connector(url: StoreUrl, live: LiveSettings, *, sync: bool = True) -> Callab
 
 def _folder(path: str, data: str | None, sync: bool) -> Backend:
     if data and Path(os.path.realpath(path)).is_relative_to(os.path.realpath(data)):
-        raise StoreDenied(f"the folder {path} is inside log.dirs, and would be lost with it")
+        raise ObjectStoreDenied(f"the folder {path} is inside log.dirs, and would be lost with it")
     return Folder(path, sync=sync)
 
 
-def _cloud(url: StoreUrl, given: dict[str, str], timeout_ms: int) -> Backend:
+def _cloud(url: ObjectStoreUrl, given: dict[str, str], timeout_ms: int) -> Backend:
     try:
-        from partitions.server.host.objects.cloud import Cloud
+        from partitions.server.host.object_stores.cloud import Cloud
     except ImportError as error:
-        raise StoreDenied(
+        raise ObjectStoreDenied(
             f"{url.scheme}:// needs the extra `tiered` on every broker: pip install obstore"
         ) from error
     return Cloud(url, given, timeout_ms)
 
 
-class ThreadedStore:
+class ThreadedObjectStore:
     """An `ObjectStore` on a `Backend`, which the first request makes, on its thread."""
 
     def __init__(
         self,
         reactor: Reactor,
-        threads: StoreThreads,
+        threads: ObjectStoreThreads,
         connect: Callable[[], Backend],
         limit_us: int,
         readers: Callable[[], int],
@@ -273,7 +277,7 @@ class ThreadedStore:
         request.start(lambda: self._for(*kept).delete(kept))
 
     def _other(
-        self, work: Callable[[], Result], done: Callable[[Result | StoreError], None]
+        self, work: Callable[[], Result], done: Callable[[Result | ObjectStoreError], None]
     ) -> None:
         _Request[Result](self._reactor, self._threads.others, self._limit_us, done).start(work)
 
@@ -281,7 +285,7 @@ class ThreadedStore:
         """On a thread. No key leads out of the cluster's URL."""
         for key in keys:
             if not is_key(key):
-                raise StoreDenied(f"{key[:80]!r} is not the key of an object")
+                raise ObjectStoreDenied(f"{key[:80]!r} is not the key of an object")
         with self._connecting:
             if self._connected is None:
                 self._connected = self._connect()

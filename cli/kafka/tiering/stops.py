@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 
 from cli.errors import Invalid
 from cli.kafka.connecting import doing
-from cli.kafka.tiers.states import states, tiered
+from cli.kafka.tiering.states import states, tiered
 from cli.kafka.topics import partition_rows
-from partitions.client import Client, TopicPartition, tiers
+from partitions.client import Client, TopicPartition, tiering
 
 POLL_S: Final = 0.25
 
@@ -58,7 +58,7 @@ async def end(
                 told.add((number, each.leader))
                 with doing(f"resuming partition {number} of {name!r}"):
                     leader = client.routes.brokers[each.leader]
-                    await tiers.resume(client, leader, TopicPartition(name, number), each.id)
+                    await tiering.resume(client, leader, TopicPartition(name, number), each.id)
         await client.network.sleep(POLL_S)
         found, unknown = await stopped(client, name, [*left])
         left = found | {number: left[number] for number in unknown}

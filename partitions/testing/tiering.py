@@ -15,12 +15,12 @@ from partitions.storage.remote.manifest import (
     parse_head,
     read_manifest,
 )
+from partitions.storage.remote.object_store import ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment, parse_key
-from partitions.storage.remote.store import StoreError
 from partitions.testing.broker import CLUSTER_ID
-from partitions.testing.bucket import MemoryBucket, MemoryStore
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
+from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.tasks import Promise
 
 _POLL_US = 50_000
@@ -99,13 +99,13 @@ def folder_of(cluster: SimCluster, topic: str) -> str:
     return topic_prefix(CLUSTER_ID, next(filter(None, known)).topic_id)
 
 
-async def stored_manifest(cluster: SimCluster, prefix: str) -> Manifest | StoreError:
+async def stored_manifest(cluster: SimCluster, prefix: str) -> Manifest | ObjectStoreError:
     """What a restore would read now, from a copy of the bucket that never fails."""
-    copy, found = MemoryBucket(), Promise[Manifest | StoreError]()
+    copy, found = MemoryBucket(), Promise[Manifest | ObjectStoreError]()
     objects = cluster.world.bucket.objects
     copy.objects = {key: data for key, data in objects.items() if key.startswith(f"{prefix}/")}
     read_manifest(
-        MemoryStore(cluster.running()[0].broker.engine.reactor, copy), prefix, found.resolve
+        MemoryObjectStore(cluster.running()[0].broker.engine.reactor, copy), prefix, found.resolve
     )
     return await found
 
@@ -142,7 +142,7 @@ async def _fault_of(cluster: SimCluster, topic: str, partition: int) -> str:
     if len(left) != 1 or parse_head(left[0]) is None:
         return f"beside the named objects there are {left}, and not one manifest"
     manifest = await stored_manifest(cluster, prefix)
-    if isinstance(manifest, StoreError):
+    if isinstance(manifest, ObjectStoreError):
         return f"the manifest cannot be read: {manifest}"
     if (manifest.log_start, manifest.segments) != (log_start, segments):
         return "the manifest does not have the log's start and segments"

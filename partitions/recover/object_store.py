@@ -9,20 +9,20 @@ from partitions.records.header import HEADER_BYTES, parse_header
 from partitions.recover.batches import Batch
 from partitions.recover.remains import Gap, Remains
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
+from partitions.storage.remote.object_store import ObjectStoreDenied, ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import StoreDenied, StoreError
 from raftlog.errors import Misconfigured
 
 
 def _no_store(key: str, position: int, length: int) -> bytes:
-    raise StoreDenied("there is no object store")
+    raise ObjectStoreDenied("there is no object store")
 
 
 class Bucket(NamedTuple):
     """The cluster's object store."""
 
     get: Callable[[str, int, int], bytes] = _no_store
-    """Reads a range of an object. It blocks, and raises StoreError."""
+    """Reads a range of an object. It blocks, and raises ObjectStoreError."""
     may_fail: bool = False
     """Give up the records that it does not deliver, instead of refusing the recovery."""
 
@@ -63,7 +63,7 @@ def _fill(gap: Gap, remains: Remains, bucket: Bucket) -> Iterator[Batch | Gap | 
                 offset = batch.header.next_offset
                 yield batch
             offset = min(segment.end, gap.end)
-        except (StoreError, ValueError) as error:
+        except (ObjectStoreError, ValueError) as error:
             if not bucket.may_fail:
                 raise Misconfigured(
                     f"offsets {offset} to {min(segment.end, gap.end) - 1} are damaged here, and "

@@ -10,7 +10,7 @@ from cli.errors import Failed, Invalid
 from cli.kafka.connecting import doing
 from metadata.settings.tiering import TOPIC_FOLDER
 from partitions import wire
-from partitions.client import Client, tiers
+from partitions.client import Client, tiering
 
 AT_ONCE: Final = 32
 """Partitions that a broker describes in one response."""
@@ -50,7 +50,7 @@ async def _read(client: Client, folder: str, *, whole: bool) -> StoredTopic | No
     asked, count = 0, 1
     while asked < count and (whole or not said):
         numbers = range(asked, min(count, asked + AT_ONCE))
-        said += await tiers.stored_partitions(client, folder, numbers)
+        said += await tiering.stored_partitions(client, folder, numbers)
         counts = [each.partition_count for each in said if each.problem is None]
         asked, count = numbers.stop, max(counts, default=AT_ONCE)
     if not said:
@@ -71,8 +71,8 @@ async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
     """All topics by their first partitions, or those of one name with all of them."""
     found = []
     with doing("listing the object store", _TAKES):
-        for cluster in await tiers.folders(client):
-            for topic_id in await tiers.folders(client, cluster):
+        for cluster in await tiering.folders(client):
+            for topic_id in await tiering.folders(client, cluster):
                 folder = f"{cluster}/{topic_id}"
                 if re.fullmatch(TOPIC_FOLDER, folder):
                     topic = await _read(client, folder, whole=False)

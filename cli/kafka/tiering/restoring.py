@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from cli.errors import Failed, TimedOut
 from cli.kafka.connecting import doing
-from cli.kafka.tiers.states import State, states
-from cli.kafka.tiers.stored import StoredTopic
+from cli.kafka.tiering.states import State, states
+from cli.kafka.tiering.stored import StoredTopic
 from cli.kafka.topics import partition_rows
 from cli.terminal.output import note
 from metadata.settings.definition import STORED_BYTES_MAX

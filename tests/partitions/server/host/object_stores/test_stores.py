@@ -20,16 +20,16 @@ import trio
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering.url import parse_url
-from partitions.server.host.objects import cloud, folder, threads
-from partitions.server.host.objects.threads import StoreThreads
-from partitions.storage.remote.store import (
+from partitions.server.host.object_stores import cloud, folder, threads
+from partitions.server.host.object_stores.threads import ObjectStoreThreads
+from partitions.storage.remote.object_store import (
     PART_BYTES,
     BytesContent,
     ContentFailed,
     ObjectMissing,
     ObjectStore,
-    StoreDenied,
-    StoreUnavailable,
+    ObjectStoreDenied,
+    ObjectStoreUnavailable,
 )
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.host import TrioReactor
@@ -48,7 +48,7 @@ def server() -> Iterator[S3Server]:
 
 @pytest.fixture
 async def open_store(server: S3Server, nursery: trio.Nursery, tmp_path: Path) -> Open:
-    reactor, lanes = TrioReactor(), StoreThreads()
+    reactor, lanes = TrioReactor(), ObjectStoreThreads()
     await nursery.start(reactor.run)
 
     def opened(url: str = f"s3://{BUCKET}/in/here", **changed: str) -> ObjectStore:
@@ -120,7 +120,7 @@ async def test_ranges_copies_and_removals(store: ObjectStore) -> None:
     assert isinstance(await ask(store.get, "c/t/a", 0, 1), ObjectMissing)
     assert isinstance(await ask(store.copy, "c/t/a", "d/t/c"), ObjectMissing)
     assert await ask(store.folders, "") == ("d",)
-    assert isinstance(await ask(store.get, "d/../../outside", 0, 1), StoreDenied)
+    assert isinstance(await ask(store.get, "d/../../outside", 0, 1), ObjectStoreDenied)
 
 
 async def test_an_empty_range_is_the_end_of_the_object(open_store: Open, server: S3Server) -> None:
@@ -162,7 +162,7 @@ async def test_parts_are_aborted_when_one_is_refused_or_the_upload_is_cancelled(
 ) -> None:
     store = open_store()
     failing(server, "part", (403, "AccessDenied"))
-    assert isinstance(await ask(store.put, "k", BytesContent(LARGE)), StoreDenied)
+    assert isinstance(await ask(store.put, "k", BytesContent(LARGE)), ObjectStoreDenied)
     assert not server.uploads
     uploads = []
 
@@ -200,14 +200,14 @@ async def test_passing_faults_are_retried(
 @pytest.mark.parametrize(
     ("changed", "fault", "kind", "says"),
     [
-        ({"access_key": "AKIDUNKNOWN"}, None, StoreDenied, "does not know the access key"),
-        ({"url": "s3://other"}, None, StoreDenied, "the bucket does not exist"),
-        ({}, (403, "SignatureDoesNotMatch"), StoreDenied, "the secret key is wrong"),
-        ({}, (403, "AccessDenied"), StoreDenied, "denies access (403 AccessDenied)"),
-        ({}, (301, "PermanentRedirect"), StoreDenied, "set remote.log.storage.region"),
-        ({}, (503, "SlowDown"), StoreUnavailable, "throttles requests (503 SlowDown)"),
-        ({}, (500, "InternalError"), StoreUnavailable, "has failed (500 InternalError)"),
-        ({}, DROP, StoreUnavailable, "the connection has failed"),
+        ({"access_key": "AKIDUNKNOWN"}, None, ObjectStoreDenied, "does not know the access key"),
+        ({"url": "s3://other"}, None, ObjectStoreDenied, "the bucket does not exist"),
+        ({}, (403, "SignatureDoesNotMatch"), ObjectStoreDenied, "the secret key is wrong"),
+        ({}, (403, "AccessDenied"), ObjectStoreDenied, "denies access (403 AccessDenied)"),
+        ({}, (301, "PermanentRedirect"), ObjectStoreDenied, "set remote.log.storage.region"),
+        ({}, (503, "SlowDown"), ObjectStoreUnavailable, "throttles requests (503 SlowDown)"),
+        ({}, (500, "InternalError"), ObjectStoreUnavailable, "has failed (500 InternalError)"),
+        ({}, DROP, ObjectStoreUnavailable, "the connection has failed"),
     ],
 )
 async def test_errors_name_their_cause_and_no_credentials(
@@ -335,7 +335,7 @@ def test_a_pending_copy_of_azure_is_not_finished(
         assert not sizes
     else:
         monkeypatch.setattr(cloud, "COPY_TIMEOUT", timedelta())
-        with pytest.raises(StoreUnavailable, match="has not finished the copy"):
+        with pytest.raises(ObjectStoreUnavailable, match="has not finished the copy"):
             store.copy("source", "copy")
 
 
@@ -373,7 +373,7 @@ async def test_a_folder_in_the_data_directory_is_refused(
     (tmp_path / "data/inner").mkdir(parents=True)
     (tmp_path / "link").symlink_to("data/inner")
     error = await ask(open_store(f"file://{tmp_path}/{name}").put, "k", BytesContent(b""))
-    assert isinstance(error, StoreDenied) and "log.dirs" in str(error)
+    assert isinstance(error, ObjectStoreDenied) and "log.dirs" in str(error)
 
 
 def test_a_file_and_its_directories_are_synced_before_it_counts(
@@ -391,7 +391,7 @@ def test_a_file_and_its_directories_are_synced_before_it_counts(
 
 
 def test_a_folder_is_never_created_and_forgets_abandoned_files(tmp_path: Path) -> None:
-    with pytest.raises(StoreDenied, match="there is no folder"):
+    with pytest.raises(ObjectStoreDenied, match="there is no folder"):
         folder.Folder(str(tmp_path / "missing"))
     (root := tmp_path / "mounted").mkdir()
     (root / "c").mkdir()
@@ -407,6 +407,6 @@ def test_a_folder_is_never_created_and_forgets_abandoned_files(tmp_path: Path) -
         lambda: store.list("c", ""),
         lambda: store.delete(["c/k"]),
     ):
-        with pytest.raises(StoreDenied, match="there is no folder"):
+        with pytest.raises(ObjectStoreDenied, match="there is no folder"):
             request()
     assert not root.exists()

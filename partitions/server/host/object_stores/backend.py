@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
-from partitions.storage.remote.store import Listing
+from partitions.storage.remote.object_store import Listing
 
 
 class Backend(Protocol):
-    """Many threads call it at the same time. Methods raise StoreError, and otherwise do what
+    """Many threads call it at the same time. Methods raise ObjectStoreError, and otherwise do what
     `ObjectStore` promises."""
 
     def put(

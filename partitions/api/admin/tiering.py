@@ -20,7 +20,12 @@ from partitions.replicas.tier_state import PartitionTiers
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.storage.remote.calls import run
 from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
-from partitions.storage.remote.store import ObjectMissing, ObjectStore, StoreError, is_key
+from partitions.storage.remote.object_store import (
+    ObjectMissing,
+    ObjectStore,
+    ObjectStoreError,
+    is_key,
+)
 from partitions.wire import (
     describe_stored_topic,
     describe_tiers,
@@ -103,8 +108,8 @@ def _object_store(services: AdminServices, context: RequestContext) -> ObjectSto
     return store
 
 
-def _listed(gather: Gather[R], body: _Folders, names: tuple[str, ...] | StoreError) -> None:
-    if isinstance(names, StoreError):
+def _listed(gather: Gather[R], body: _Folders, names: tuple[str, ...] | ObjectStoreError) -> None:
+    if isinstance(names, ObjectStoreError):
         fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(names))
     elif len(names) > FOLDERS_MAX:
         text = f"there are more than {FOLDERS_MAX} folders: name that of the topic"
@@ -119,16 +124,16 @@ def _summed_up(
     body: _Stored,
     number: int,
     unread: set[int],
-    head: tuple[Manifest, Page] | StoreError,
+    head: tuple[Manifest, Page] | ObjectStoreError,
 ) -> None:
-    if isinstance(head, StoreError) and not isinstance(head, ObjectMissing | BadManifest):
+    if isinstance(head, ObjectStoreError) and not isinstance(head, ObjectMissing | BadManifest):
         fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(head))
     else:
         unread.remove(number)
         if isinstance(head, BadManifest):
             damaged = describe_stored_topic.StoredPartition(partition=number, problem=str(head))
             body.partitions = [*body.partitions, damaged]
-        elif not isinstance(head, StoreError):
+        elif not isinstance(head, ObjectStoreError):
             body.partitions = [*body.partitions, _summary(number, *head)]
     if not unread:
         body.error_code, body.error_message = 0, None

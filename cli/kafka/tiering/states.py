@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from cli.kafka.topics import partition_rows
 from metadata.settings.tiering import ENABLE
-from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiers
+from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiering
 from partitions.client.configs import ResourceType
 from partitions.errors import ErrorCode
 
@@ -41,7 +41,7 @@ async def states(
             led.setdefault(node, set()).add(place.topic)
     brokers = client.routes.brokers
     answers = await client.gather(
-        {node: tiers.states(client, brokers[node], sorted(names)) for node, names in led.items()}
+        {node: tiering.states(client, brokers[node], sorted(names)) for node, names in led.items()}
     )
     found = {}
     for place, node in leaders.items():

@@ -10,11 +10,11 @@ from __future__ import annotations
 import re
 from http import HTTPStatus
 
-from partitions.storage.remote.store import (
+from partitions.storage.remote.object_store import (
     ObjectMissing,
-    StoreDenied,
-    StoreError,
-    StoreUnavailable,
+    ObjectStoreDenied,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
 )
 
 _STATUS = re.compile(r"status code: ([0-9]{3})")
@@ -61,35 +61,37 @@ def is_past_the_end(error: Exception) -> bool:
     return is_refused or _EMPTY_RANGE.search(str(error)) is not None
 
 
-def explained(error: Exception, server: str, key: str = "") -> StoreError:
+def explained(error: Exception, server: str, key: str = "") -> ObjectStoreError:
     """`server` is how a sentence names the store, and `key` the object that had to exist."""
     text, status = str(error), _status_of(error)
     found = _CODE.search(text)
     code = found[1] if found else ""
     said = f"({' '.join(filter(None, [str(status or ''), code]))})"
     if _OF_CREDENTIALS.search(text):
-        return StoreDenied(
+        return ObjectStoreDenied(
             f"there are no credentials for {server}: the broker's settings and environment have no "
             "key, or the service that gives tokens does not give one"
         )
     if code in _MEANINGS:
-        return StoreDenied(f"{_MEANINGS[code]}, says {server} {said}")
+        return ObjectStoreDenied(f"{_MEANINGS[code]}, says {server} {said}")
     if "redirect without LOCATION" in text:
-        return StoreDenied(_REGION)
+        return ObjectStoreDenied(_REGION)
     if status == HTTPStatus.NOT_FOUND and key:
         return ObjectMissing(f"the object {key} does not exist")
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) or code == "AccessDenied":
         advice = "check the credentials, their rights, and the bucket's name"
-        return StoreDenied(f"{server} denies access {said}: {advice}")
+        return ObjectStoreDenied(f"{server} denies access {said}: {advice}")
     if code in ("BadDigest", "XAmzContentSHA256Mismatch"):
-        return StoreUnavailable(f"{server} has got other bytes than were sent {said}")
+        return ObjectStoreUnavailable(f"{server} has got other bytes than were sent {said}")
     if status == HTTPStatus.TOO_MANY_REQUESTS or code in ("SlowDown", "ServerBusy"):
-        return StoreUnavailable(f"{server} throttles requests {said}")
+        return ObjectStoreUnavailable(f"{server} throttles requests {said}")
     is_passing = status in _PASSING or code in ("RequestTimeout", "NoSuchUpload")
     if 300 <= status < 500 and not is_passing:
-        return StoreDenied(f"{server} refuses the request {said}: are bucket and endpoint right?")
+        return ObjectStoreDenied(
+            f"{server} refuses the request {said}: are bucket and endpoint right?"
+        )
     if status or code:
-        return StoreUnavailable(f"{server} has failed {said}")
+        return ObjectStoreUnavailable(f"{server} has failed {said}")
     lowered = text.lower()
     cause = next((says for word, says in _CAUSES if word in lowered), "the connection has failed")
-    return StoreUnavailable(f"{server} cannot be used: {cause}")
+    return ObjectStoreUnavailable(f"{server} cannot be used: {cause}")

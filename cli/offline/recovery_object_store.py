@@ -9,9 +9,9 @@ from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import parse_url
 from partitions.recover.copies import last_image
-from partitions.server.host.objects.backend import Backend
-from partitions.server.host.objects.threads import connector
-from partitions.storage.remote.store import StoreDenied
+from partitions.server.host.object_stores.backend import Backend
+from partitions.server.host.object_stores.threads import connector
+from partitions.storage.remote.object_store import ObjectStoreDenied
 from raftlog.seams import FileSystem
 
 
@@ -27,7 +27,7 @@ def object_reader(
         live = LiveSettings(static, node, lambda: image)
         url = live.optional_text(URL)
         if url is None:
-            raise StoreDenied(f"{URL} is not set")
+            raise ObjectStoreDenied(f"{URL} is not set")
         return connector(parse_url(url), live)()
 
     return lambda key, position, length: backend().get(key, position, length)

@@ -40,7 +40,7 @@ STEP_US: Final = 6_000_000
 _SLACK_US: Final = 1_000_000
 
 
-class StoreProofs:
+class ObjectStoreProofs:
     """The proofs that are under way. Requests for the same URL share one."""
 
     def __init__(

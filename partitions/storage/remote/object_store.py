@@ -3,7 +3,7 @@
 Rules of every store:
 - Methods are called on the event loop, and return at once. `done` is called on the loop, exactly
   once, never before the method has returned, and within a time limit.
-- `done` gets the result or a `StoreError`. Its text is a sentence without credentials.
+- `done` gets the result or a `ObjectStoreError`. Its text is a sentence without credentials.
 - An object is visible completely or not at all, and durable when `done` reports success. A write
   or a removal that has failed may still take effect, also much later.
 - Requests end in any order. Those of consumers never wait behind the others.
@@ -36,23 +36,23 @@ def is_key(key: str) -> bool:
     )
 
 
-class StoreError(Exception):
+class ObjectStoreError(Exception):
     """A request has failed. One of the classes below."""
 
 
-class ObjectMissing(StoreError):
+class ObjectMissing(ObjectStoreError):
     """The store has answered that there is no such object."""
 
 
-class StoreDenied(StoreError):
+class ObjectStoreDenied(ObjectStoreError):
     """An operator has to act: the credentials, the rights, the bucket or the settings are wrong."""
 
 
-class StoreUnavailable(StoreError):
+class ObjectStoreUnavailable(ObjectStoreError):
     """The store is slow, throttles, fails or cannot be reached. Try again after a pause."""
 
 
-class ContentFailed(StoreError):
+class ContentFailed(ObjectStoreError):
     """What was to be uploaded could not be read. `__cause__` says why."""
 
 
@@ -123,10 +123,10 @@ class Listing(NamedTuple):
     """Ask again, after the last key. Only this says so: a page may be short, but never empty."""
 
 
-Done = Callable[[StoreError | None], None]
-OnBytes = Callable[[bytes | StoreError], None]
-OnListing = Callable[[Listing | StoreError], None]
-OnFolders = Callable[[tuple[str, ...] | StoreError], None]
+Done = Callable[[ObjectStoreError | None], None]
+OnBytes = Callable[[bytes | ObjectStoreError], None]
+OnListing = Callable[[Listing | ObjectStoreError], None]
+OnFolders = Callable[[tuple[str, ...] | ObjectStoreError], None]
 
 
 class Upload(Protocol):

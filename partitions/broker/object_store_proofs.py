@@ -8,18 +8,18 @@ from itertools import islice
 from typing import Any
 
 from metadata.cluster.errors import ErrorCode
-from metadata.quorum.store_proofs import ARGUMENTS, PROVE_STORE, STEP_US, Step
+from metadata.quorum.object_store_proofs import ARGUMENTS, PROVE_STORE, STEP_US, Step
 from metadata.rpc import Answer, OnAnswer, Rpc
-from partitions.broker.remote.objects import ClusterObjects
+from partitions.broker.object_store import ClusterObjectStore
 from partitions.storage.remote.folders import cluster_prefix, mark_key
-from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.store import (
+from partitions.storage.remote.object_store import (
     BytesContent,
     Listing,
     ObjectMissing,
     ObjectStore,
-    StoreError,
+    ObjectStoreError,
 )
+from partitions.storage.remote.segments import RemoteSegment
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
@@ -31,7 +31,7 @@ _MARK = b"The brokers of this cluster upload only where they see this object. Do
 def serve_proofs(
     rpc: Rpc,
     reactor: Reactor,
-    objects: ClusterObjects,
+    objects: ClusterObjectStore,
     cluster_id: str,
     node: int,
     newest: Callable[[], Iterable[RemoteSegment]],
@@ -73,7 +73,7 @@ class _Reply:
         late = f"got no response from the store within {STEP_US // 1_000_000} s"
         self._timer = reactor.call_at(reactor.now_us() + STEP_US, lambda: self.tell(late))
 
-    def wrote(self, error: StoreError | None) -> None:
+    def wrote(self, error: ObjectStoreError | None) -> None:
         self.tell(f"cannot write: {error}" if error else "")
 
     def tell(self, problem: str) -> None:
@@ -93,13 +93,13 @@ def _find(
         return
     segment = segments.pop()
 
-    def got(data: bytes | StoreError) -> None:
+    def got(data: bytes | ObjectStoreError) -> None:
         if isinstance(data, ObjectMissing) or data == b"":
             reply.tell(
                 f"does not find all of {segment.data_key} there: stop the uploads, and copy every "
                 "object with its key"
             )
-        elif isinstance(data, StoreError):
+        elif isinstance(data, ObjectStoreError):
             reply.tell(f"cannot read: {data}")
         else:
             _find(store, segments, then, reply)
@@ -113,8 +113,8 @@ def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply)
         "folder must be shared between their machines"
     )
 
-    def listed(page: Listing | StoreError) -> None:
-        if isinstance(page, StoreError):
+    def listed(page: Listing | ObjectStoreError) -> None:
+        if isinstance(page, ObjectStoreError):
             reply.tell(f"cannot list: {page}")
         elif any(each.key == key for each in page.objects):
             reply.tell("")
@@ -123,7 +123,7 @@ def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply)
         else:
             reply.tell(unseen)
 
-    def got(data: bytes | StoreError) -> None:
+    def got(data: bytes | ObjectStoreError) -> None:
         if data == token:
             store.list(folder, key.rpartition("-")[0], listed)
         elif isinstance(data, bytes | ObjectMissing):

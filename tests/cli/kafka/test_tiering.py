@@ -7,17 +7,17 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from cli.kafka.tiers import restoring
+from cli.kafka.tiering import restoring
 from cli.security.access_rules import AUTHORIZER, STANDARD
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
 from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.storage.remote.store import StoreUnavailable
+from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing import SimCluster, broker
-from partitions.testing.bucket import Fate
-from partitions.testing.tiers import folder_of
+from partitions.testing.object_store import Fate
+from partitions.testing.tiering import folder_of
 from raftlog.testing.reactor import EPOCH_MS
 
 SETTINGS = {"remote.log.storage.url": "s3://b", "remote.log.manager.task.interval.ms": "200"}
@@ -120,7 +120,7 @@ def test_two_topics_of_one_name_are_told_apart(ask, quorate, simulated, lost):
     )
     assert [row["own"] for row in ask("topic restore --list")] == [True, False, False]
     assert "has no topic" in quorate("topic", "restore", "other").err
-    simulated.world.bucket.fail(StoreUnavailable("the store is away"))
+    simulated.world.bucket.fail(ObjectStoreUnavailable("the store is away"))
     assert "the store is away" in quorate("topic", "restore", "--list").err
     simulated.world.bucket.fate = lambda operation, key, random: Fate(60_000_000)
     assert "the object store did not respond" in quorate("topic", "restore", "--list").err
