@@ -12,7 +12,7 @@ from partitions.api import VERSIONS
 from partitions.client import ANY, ClientError, TopicPartition, compaction, tiering
 from partitions.records import Record, build_batch
 from raftlog.testing.reactor import EPOCH_MS
-from tests.cli.kafka.test_tiers import SETTINGS, TIERED, batch, until
+from tests.cli.kafka.test_tiering import SETTINGS, TIERED, batch, until
 
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
 
