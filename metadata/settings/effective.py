@@ -187,6 +187,8 @@ class TopicConfig:
     """May share groups write dead letters here?"""
     follower_replication_throttled_replicas: frozenset[str]
     """Like "0:3", partition and broker; or "*". Empty: all."""
+    import_source: str
+    """Not empty while the topic is being filled with the batches of another log."""
     index_interval_bytes: int
     leader_replication_throttled_replicas: frozenset[str]
     local_retention_bytes: int

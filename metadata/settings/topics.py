@@ -12,6 +12,7 @@ from metadata.settings.definition import (
     Never,
     OneOf,
     Parsed,
+    Pattern,
     Scope,
     SomeOf,
     Whole,
@@ -107,6 +108,18 @@ TOPICS: tuple[ConfigDef, ...] = (
         "Changes do not apply to tombstones that were compacted before.",
         dynamic=True,
         synonym="log.cleaner.delete.retention.ms",
+    ),
+    ConfigDef(
+        "import.source",
+        ConfigType.STRING,
+        "",
+        Scope.TOPIC,
+        Pattern(".{0,1000}", "a line of up to 1000 characters"),
+        "What this topic is being filled from (`quorate backup restore`, `quorate mirror run`). "
+        "While it is set, producers are refused and retention deletes nothing. It can only be "
+        "given when the topic is created. Removing it opens the topic for good.",
+        dynamic=True,
+        kafka=False,
     ),
     ConfigDef(
         "index.interval.bytes",

@@ -39,7 +39,7 @@ from partitions.api.consumer_groups import (
     offsets,
 )
 from partitions.api.consumer_groups.services import GroupServices
-from partitions.api.data import describe_producers, fetch, list_offsets, produce
+from partitions.api.data import describe_producers, fetch, import_batches, list_offsets, produce
 from partitions.api.data.services import DataServices
 from partitions.api.discovery import (
     api_versions,
@@ -142,6 +142,7 @@ DATA: list[Api[DataServices]] = [
         list_offsets.refuse_offset_for_epoch,
     ),
     _api(ApiKey.DESCRIBE_PRODUCERS, 0, 0, describe_producers.handle, describe_producers.refuse),
+    _api(ApiKey.IMPORT_BATCHES, 0, 0, import_batches.handle),
 ]
 DISCOVERY: list[Api[DiscoveryServices]] = [
     _api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
@@ -288,6 +289,8 @@ SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, quotas.alter, quotas.refuse_alter),
     _api(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, 0, 0, credentials.describe),
     _api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
+    _api(ApiKey.EXPORT_SCRAM_CREDENTIALS, 0, 0, credentials.export_keys),
+    _api(ApiKey.IMPORT_SCRAM_CREDENTIALS, 0, 0, credentials.import_keys),
     _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake),
     _api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
     _api(ApiKey.CREATE_DELEGATION_TOKEN, 1, 3, tokens.handle, tokens.refuse_create),

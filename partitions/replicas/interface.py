@@ -254,6 +254,13 @@ class Replica(Protocol):
         """The leader epoch of the record at `offset`; the latest epoch for the log's end, and
         NO_EPOCH if it is unknown."""
 
+    def append_imported(
+        self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]
+    ) -> None:
+        """Append batches without producers, which continue the log (`partitions.records.imported`).
+        `on_done` runs once, later, when the whole log up to them is committed. Raises KafkaError,
+        maybe after it has appended some."""
+
     def delete_records(self, offset: int, on_done: Callable[[TrimOutcome], None]) -> None:
         """Move the log start up to `offset`; `on_done` runs once, later, at the trim's commit.
 

@@ -643,11 +643,12 @@ class ReplicaManager:
 def _log_config(
     config: TopicConfig, producer_expiration_ms: int, segment_bytes_max: int
 ) -> LogConfig:
+    deletes = config.deletes and not config.import_source
     return LogConfig(
         segment_bytes=min(config.segment_bytes, segment_bytes_max),
         segment_ms=_segment_ms(config),
-        retention_ms=config.retention_ms if config.deletes else -1,
-        retention_bytes=config.retention_bytes if config.deletes else -1,
+        retention_ms=config.retention_ms if deletes else -1,
+        retention_bytes=config.retention_bytes if deletes else -1,
         index_interval_bytes=max(1, config.index_interval_bytes),
         max_message_bytes=config.max_message_bytes,
         producer_expiration_ms=producer_expiration_ms,

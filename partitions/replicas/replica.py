@@ -15,6 +15,7 @@ from functools import partial
 from metadata.settings import TopicConfig
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
+    HEADER_BYTES,
     BatchHeader,
     ControlType,
     EndTxnMarker,
@@ -42,6 +43,7 @@ from partitions.replicas.traffic import Traffic
 from partitions.replicas.watchers import Watchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
+from partitions.storage.compaction.filtering import without_records
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.reading import TimeSearch
@@ -170,6 +172,12 @@ class PartitionReplica:
         self, batch: memoryview, header: BatchHeader, *, acks: int, on_done: OnAppend
     ) -> AppendOutcome | None:
         self._check_leader()
+        if self.config.import_source:
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION,
+                f"{self.topic} is being filled from a backup or another cluster, and takes no "
+                "producers until the restore ends or `quorate mirror promote` opens it",
+            )
         # With only one replica, clients may read a record as soon as it is acknowledged.
         waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
         wanted = self.config.min_insync_replicas if acks == -1 else 1
@@ -188,6 +196,19 @@ class PartitionReplica:
         outcome = self._write(batch, header, append_time, wanted, on_done if waits else None)
         self.traffic.came(header.last_offset_delta + 1, len(batch))
         return None if waits else outcome
+
+    def append_imported(self, batches: Sequence[bytearray], on_done: OnAppend) -> None:
+        self._check_leader()
+        wanted = self.config.min_insync_replicas
+        if wanted > 1:
+            self._insync.check(self.group_handle, wanted)
+        for batch in batches:
+            header = parse_header(batch)
+            self._guard.take(len(batch))
+            self._write(batch, header, NO_TIMESTAMP, wanted, None)
+            self.traffic.came(header.records_count, len(batch))
+        outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
+        self._answer_when_committed(self.end_offset, wanted, outcome, on_done)
 
     def _write(
         self,
@@ -215,7 +236,8 @@ class PartitionReplica:
         wanted = self.config.min_insync_replicas
         if wanted > 1:
             self._insync.check(self.group_handle, wanted)
-        if not self.log.producers.check_end(end):
+        # While a topic is being filled, a marker would end nothing, and take a record's offset.
+        if self.config.import_source or not self.log.producers.check_end(end):
             outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
             self._answer_when_committed(
                 self.last_batch_of(end.producer_id) + 1, wanted, outcome, on_done
@@ -529,7 +551,10 @@ class PartitionReplica:
             records = self.log.read_batches(offset, max_bytes, end, at_least_one=at_least_one)
         except CorruptLog as error:
             raise self._distrusted(error) from error
-        self.traffic.went(len(records))
+        size = len(records)
+        if size == HEADER_BYTES:  # a gap, at which some clients would stall
+            records = without_records(parse_header(records))
+        self.traffic.went(size)
         return records
 
     def _distrusted(self, error: CorruptLog) -> KafkaError:

@@ -227,6 +227,9 @@ class RuleAuthorizer:
             self._count()
         return decision
 
+    def is_super_user(self, caller: Caller) -> bool:
+        return str(caller.principal) in self._super_users
+
     def authorize_any(self, caller: Caller, operation: Operation, kind: ResourceKind) -> bool:
         """See `Authorizer`."""
         if self.authorize(caller, operation, Resource(kind, "")):
@@ -272,7 +275,7 @@ class RuleAuthorizer:
     def _decide(
         self, caller: Caller, client: Client, operation: Operation, resource: Resource
     ) -> bool:
-        if str(caller.principal) in self._super_users:
+        if self.is_super_user(caller):
             return True
         decision = self._rules.decide(client, operation, resource)
         return self._everyone if decision is None else decision

@@ -87,6 +87,9 @@ class Authorizer(Protocol):
     def authorize_any(self, caller: Caller, operation: Operation, kind: ResourceKind) -> bool:
         """May `caller` do `operation` to a resource of this kind, whether it exists or not?"""
 
+    def is_super_user(self, caller: Caller) -> bool:
+        """May `caller` do everything, whatever the rules say?"""
+
     def scope(self, caller: Caller) -> Hashable:
         """Callers with equal scopes have the same rights, until the rules change."""
 
@@ -101,6 +104,9 @@ class AllowAll:
         return True
 
     def authorize_any(self, caller: Caller, operation: Operation, kind: ResourceKind) -> bool:
+        return True
+
+    def is_super_user(self, caller: Caller) -> bool:
         return True
 
     def scope(self, caller: Caller) -> Hashable:

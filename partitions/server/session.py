@@ -73,7 +73,7 @@ from raftlog.boundary import boundary_of
 from raftlog.timeouts import Timeout
 from raftlog.types import Buffer
 
-_PRODUCE = int(wire.ApiKey.PRODUCE)
+_WITH_RECORDS = (int(wire.ApiKey.PRODUCE), int(wire.ApiKey.IMPORT_BATCHES))
 _FETCHES = (wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH)
 _API_VERSIONS = int(wire.ApiKey.API_VERSIONS)
 _AUTHENTICATE = int(wire.ApiKey.SASL_AUTHENTICATE)
@@ -277,7 +277,7 @@ class Session:
         if self._slots and not self._may_overlap(data, at):
             self._delayed = True
             return 0, 0
-        if is_behind and _KEY(data, at + SIZE_BYTES)[0] == _PRODUCE:
+        if is_behind and _KEY(data, at + SIZE_BYTES)[0] in _WITH_RECORDS:
             self._unwatch_disk = self._backlog.watch(self._disk_caught_up)
             return 0, 0
         needed = SIZE_BYTES + size
@@ -409,7 +409,7 @@ class Session:
         if api is None or not api.first <= version <= api.last:
             self._unsupported(key, version, correlation_id)
             return
-        if len(frame) > self._limits.control_request_bytes_max and key != _PRODUCE:
+        if len(frame) > self._limits.control_request_bytes_max and key not in _WITH_RECORDS:
             self._past_limit(api, frame, too_large(api.key, len(frame), self._limits))
             return
         try:

@@ -43,7 +43,9 @@ def fingerprint(replica: PartitionReplica, index: int, offset: int) -> tuple[int
         data = bytes(replica.read(offset, _READ_BYTES, at_least_one=True))
         if not data:
             raise Violation(f"{replica.topic}-{replica.partition}: nothing to read at {offset}")
-        digest.update(data)
+        # How an empty batch is shown depends on where this replica's files end.
+        for header, batch in split_batches(data):
+            digest.update(batch if header.records_count else b"")
         offset = _end_of(data)
     position = replica.log.last()
     return replica.log_start_offset, position.index, position.offset, digest.hexdigest()

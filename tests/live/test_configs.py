@@ -159,7 +159,12 @@ def test_a_topic_with_every_setting_of_kafka(shared_cluster: Cluster) -> None:
     wait_for_leaders(shared_cluster, name)
     client = Confluent(shared_cluster, name)
     assert client.own() == settings
-    ours = {"compaction.requested.ms", "remote.log.restore.from", "remote.log.restore.offsets"}
+    ours = {
+        "compaction.requested.ms",
+        "import.source",
+        "remote.log.restore.from",
+        "remote.log.restore.offsets",
+    }
     assert set(client.describe()) == {*settings, *ours}
 
 

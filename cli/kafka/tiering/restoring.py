@@ -27,7 +27,7 @@ PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
 """The command gives up when a problem has stopped all progress for this time."""
 _OF_THE_SOURCE: Final = (
-    *(RESTORE_FROM, RESTORE_OFFSETS, "remote.log.delete.on.disable"),
+    *(RESTORE_FROM, RESTORE_OFFSETS, "remote.log.delete.on.disable", "import.source"),
     *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
 )
 """Settings that the new topic does not get."""

@@ -8,6 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.imports import IMPORT_SOURCE, check_import
 from metadata.cluster.decisions.tiering import OF_A_RESTORE, check_store, tier_topic
 from metadata.cluster.decisions.topics import (
     CONFIGS_PER_REQUEST_MAX,
@@ -76,7 +77,7 @@ def alter_configs(
     present = image.config(resource)
     wanted: dict[str, str | None] = {}
     if replace:
-        wanted = {name: None for name in present if name not in OF_A_RESTORE}
+        wanted = {name: None for name in present if name not in (*OF_A_RESTORE, IMPORT_SOURCE)}
     _check_form(changes)
     for change in changes:
         wanted[change.name] = _checked(resource, change, present)
@@ -87,6 +88,7 @@ def alter_configs(
     records: list[ConfigSet] = []
     if resource.type is ResourceType.TOPIC:
         require_consistent(after)
+        check_import(image, resource.name, present, after)
         records += tier_topic(image, resource.name, present, after, broker)
     elif resource.type is not ResourceType.GROUP:
         check_store(image, resource, changed)

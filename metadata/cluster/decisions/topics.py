@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.imports import check_import
 from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
@@ -104,6 +105,7 @@ def create_topic(
         raise MetadataError(ErrorCode.INVALID_REQUEST, f"topic id {topic_id.hex()} is not usable")
     configs = _checked_configs(request.configs)
     require_readable(image, configs, topic_definition)
+    check_import(image, request.name, None, configs)
     of_store = tier_topic(image, request.name, None, configs, broker)
     layout = _layout(image, request, defaults)
     if request.name not in INTERNAL_TOPICS:

@@ -1,13 +1,14 @@
 """DescribeUserScramCredentials (50) and AlterUserScramCredentials (51): the users of SCRAM.
 
 Clients send salted passwords, from which one can log in. Only the keys that check a login go on to
-the controller.
+the controller. Our own two requests copy these keys between clusters.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 
+from metadata.cluster.records import ScramCredential
 from metadata.cluster.scram_credentials import (
     NUMBERS,
     SALT_BYTES_MAX,
@@ -24,6 +25,8 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import alter_user_scram_credentials as altering
 from partitions.wire import describe_user_scram_credentials as describing
+from partitions.wire import export_scram_credentials as exporting
+from partitions.wire import import_scram_credentials as importing
 
 _Change = altering.ScramCredentialDeletion | altering.ScramCredentialUpsertion
 
@@ -60,20 +63,72 @@ def _credential(change: _Change) -> list[object] | None:
     """The keys to store, as the controller's operation has them; None for a deletion."""
     if isinstance(change, altering.ScramCredentialDeletion):
         return None
-    if change.mechanism not in NUMBERS:
+    mechanism = _checked(change.mechanism, change.salt, change.salted_password)
+    return list(credential(mechanism, change.salted_password, change.salt, change.iterations))
+
+
+def _checked(number: int, salt: bytes, *keys: bytes) -> Mechanism:
+    if number not in NUMBERS:
+        raise KafkaError(ErrorCode.UNSUPPORTED_SASL_MECHANISM, f"mechanism {number} is unknown")
+    mechanism = Mechanism(number)
+    if any(len(key) != digest_bytes(mechanism) for key in keys):
         raise KafkaError(
-            ErrorCode.UNSUPPORTED_SASL_MECHANISM, f"mechanism {change.mechanism} is unknown"
+            ErrorCode.UNACCEPTABLE_CREDENTIAL, "the salted password or a key has the wrong length"
         )
-    mechanism = Mechanism(change.mechanism)
-    if len(change.salted_password) != digest_bytes(mechanism):
-        raise KafkaError(
-            ErrorCode.UNACCEPTABLE_CREDENTIAL, "the salted password has the wrong length"
-        )
-    if not 0 < len(change.salt) <= SALT_BYTES_MAX:
+    if not 0 < len(salt) <= SALT_BYTES_MAX:
         raise KafkaError(
             ErrorCode.UNACCEPTABLE_CREDENTIAL, f"the salt has 1 to {SALT_BYTES_MAX} bytes"
         )
-    return list(credential(mechanism, change.salted_password, change.salt, change.iterations))
+    return mechanism
+
+
+def export_keys(
+    services: SecurityServices,
+    context: RequestContext,
+    request: exporting.ExportScramCredentialsRequest,
+) -> exporting.ExportScramCredentialsResponse:
+    """ExportScramCredentials. No access rule grants it: the keys may fit other systems too."""
+    access = services.access
+    access.require(context, Operation.ALTER, CLUSTER)
+    if not access.authorizer.is_super_user(context):
+        access.audit.refused(context, Operation.ALL, CLUSTER)
+        text = "only a super user can export credentials (super.users)"
+        raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, text)
+    access.audit.changed(context, [("user:*", ErrorCode.NONE.name)])
+    return exporting.ExportScramCredentialsResponse(
+        credentials=[
+            exporting.ExportedCredential(user=user, mechanism=mechanism, **keys._asdict())
+            for (user, mechanism), keys in sorted(services.image().credentials.items())
+            if mechanism in NUMBERS
+        ]
+    )
+
+
+def import_keys(
+    services: SecurityServices,
+    context: RequestContext,
+    request: importing.ImportScramCredentialsRequest,
+) -> Answer[importing.ImportScramCredentialsResponse]:
+    """ImportScramCredentials; all credentials of a user are set, or none."""
+    services.access.require(context, Operation.ALTER, CLUSTER)
+    items = Items[importing.ImportedUser]()
+    users: dict[str, dict[int, importing.ImportedCredential]] = {}
+    for each in request.credentials:
+        users.setdefault(each.user, {})[each.mechanism] = each
+    for user, given in users.items():
+        answer = importing.ImportedUser(user=user)
+        try:
+            wanted = [[number, _keys(each)] for number, each in given.items()]
+            items.ask(answer, {"user": user, "changes": wanted}, f"user:{user}")
+        except KafkaError as error:
+            items.refuse(answer, error.code, error.message)
+    body = importing.ImportScramCredentialsResponse(results=items.answers)
+    return services.calls.forward(context, ALTER_CREDENTIALS, {}, items, body, TIMEOUT_MS_MAX)
+
+
+def _keys(given: importing.ImportedCredential) -> list[object]:
+    _checked(given.mechanism, given.salt, given.stored_key, given.server_key)
+    return list(ScramCredential(given.salt, given.iterations, given.stored_key, given.server_key))
 
 
 def describe(

@@ -56,11 +56,14 @@ from . import end_txn as end_txn
 from . import end_txn_marker as end_txn_marker
 from . import envelope as envelope
 from . import expire_delegation_token as expire_delegation_token
+from . import export_scram_credentials as export_scram_credentials
 from . import fetch as fetch
 from . import fetch_snapshot as fetch_snapshot
 from . import find_coordinator as find_coordinator
 from . import get_telemetry_subscriptions as get_telemetry_subscriptions
 from . import heartbeat as heartbeat
+from . import import_batches as import_batches
+from . import import_scram_credentials as import_scram_credentials
 from . import incremental_alter_configs as incremental_alter_configs
 from . import init_producer_id as init_producer_id
 from . import initialize_share_group_state as initialize_share_group_state

@@ -206,6 +206,13 @@ class FakeReplica:
             return None
         return AppendOutcome(ErrorCode.NONE, base, -1, self.log_start_offset)
 
+    def append_imported(
+        self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]
+    ) -> None:
+        self.batches += map(bytes, batches)
+        self.end_offset += sum(parse_header(batch).span for batch in batches)
+        self.waiting.append((-1, self.end_offset, on_done))
+
     @property
     def local_start_offset(self) -> int:
         return max(self.log_start_offset, self.local_from)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from metadata.quorum.description import QuorumView
@@ -114,6 +115,17 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21003: lambda: m.ResumeTieringRequest(topic="t", stop_id="shown"),
         21004: lambda: m.CompactTopicRequest(topic="t"),
         21005: lambda: m.DescribeCompactionRequest(topic="t"),
+        21006: lambda: m.ImportBatchesRequest(
+            topics=[m.ImportTopic(name="t", partitions=[m.ImportPartition(end=5, log_start=2)])]
+        ),
+        21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108
+        21008: lambda: m.ImportScramCredentialsRequest(
+            credentials=[
+                m.ImportedCredential(
+                    user="alice", mechanism=1, salt=b"s", stored_key=bytes(32), server_key=bytes(32)
+                )
+            ]
+        ),
     }
 
 
@@ -242,6 +254,7 @@ def broker() -> tuple[FakeServices, bytes]:
     coordinate(services, transaction_record(OPEN))
     replica = services.replicas[services.topics["t"].topic_id, 0]
     replica.store(3)
+    replica.config = replace(replica.config, import_source="a backup")
     services.topic_settings["t"] = {"cleanup.policy": "compact,delete"}
     replica.epoch_ends = {5: EpochEnd(5, 3)}
     share(services, MEMBER)

@@ -44,9 +44,9 @@ ODD: dict[str, list[Any]] = {
     "bool": [False, True],
     "uuid": [bytes(16), b"?" * 16],
 }
-REFUSED_TWICE = {1, 2, 19, 20, 21, 32, 33, 37, 43, 44, 45, 48, 49, 55, 57, 61, 78, 79}
+REFUSED_TWICE = {1, 2, 19, 20, 21, 32, 33, 37, 43, 44, 45, 48, 49, 55, 57, 61, 78, 79, 21006}
 """APIs to which the same item twice is an error: each would be waited for, written or looked up."""
-ASKED_ONCE = {30, 31}
+ASKED_ONCE = {30, 31, 21008}
 """APIs that pass such an item on once: their clients make lists with repetitions."""
 
 

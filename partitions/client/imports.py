@@ -1,0 +1,185 @@
+"""Filling topics with the batches of another log, at their offsets.
+
+A topic that is created with the setting SOURCE takes `append` and refuses producers, until
+`open_topics`. Retention leaves it alone meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple
+
+from partitions import wire
+from partitions.client import configs
+from partitions.client.client import Client
+from partitions.client.configs import ResourceType
+from partitions.client.errors import ClientError
+from partitions.client.routing import ANY, Destination, TopicPartition
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import parse_header
+from partitions.records.imported import BATCHES_MAX, rest_of_batch
+from raftlog.addresses import Address
+from raftlog.types import Buffer
+
+SOURCE: Final = "import.source"
+"""The setting of a topic that is being filled: any text that says from what."""
+_TOPICS_AT_ONCE: Final = 500
+
+
+class Piece(NamedTuple):
+    """The offsets from `offset` to `end` - 1 of the source hold exactly these batches."""
+
+    offset: int
+    """At most the target's end."""
+    batches: Buffer
+    """In order, with their own offsets; without markers, and without aborted batches. What
+    lies below `offset` is left out."""
+    end: int
+    log_start: int = 0
+    """The target deletes the records below this offset, as far as the piece reaches."""
+    topic_id: bytes = bytes(16)
+    """The target's id, so that no other topic of its name is filled; zero for any."""
+
+
+class Filled(NamedTuple):
+    """The committed offsets of a partition."""
+
+    log_start: int
+    end: int
+
+
+async def require(client: Client) -> None:
+    """Raise ClientError unless this user can fill topics of this cluster."""
+    await client.request(ANY, wire.import_batches.ImportBatchesRequest(), idempotent=True)
+
+
+async def append(
+    client: Client, pieces: Mapping[TopicPartition, Piece]
+) -> dict[TopicPartition, Filled | ClientError]:
+    """Commit what the partitions lack of these pieces. It does no harm to repeat that."""
+    left: dict[TopicPartition, Piece] = {}
+    found: dict[TopicPartition, Filled | ClientError] = {}
+
+    def go_on(place: TopicPartition, piece: Piece, offset: int) -> None:
+        try:
+            left[place] = _rest(piece, offset)
+        except KafkaError as error:
+            found[place] = ClientError.of(error.code, error.message)
+
+    async def send(
+        address: Address, own: list[TopicPartition]
+    ) -> dict[TopicPartition, Filled | ClientError]:
+        return await _send(client, address, {place: _first_part(left[place]) for place in own})
+
+    for place, piece in pieces.items():
+        go_on(place, piece, piece.offset)
+    while left:
+        answers = await client.per_leader(left, send)
+        is_stuck = all(found.get(place) == answer for place, answer in answers.items())
+        found |= answers
+        for place, answer in answers.items():
+            piece = left.pop(place)
+            if isinstance(answer, ClientError):
+                continue
+            if answer.end >= piece.end and answer.log_start >= min(piece.log_start, piece.end):
+                continue
+            if is_stuck:
+                text = f"the log stays at offset {answer.end}"
+                found[place] = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, text)
+            else:
+                go_on(place, piece, min(answer.end, piece.end))
+    return found
+
+
+def _first_part(piece: Piece) -> Piece:
+    """As much of a piece as a broker looks at."""
+    data, position = memoryview(piece.batches), 0
+    try:
+        for _ in range(BATCHES_MAX):
+            header = parse_header(data, position)
+            position += max(1, header.size)
+    except KafkaError:  # that is all, or the broker will name the damage
+        return piece
+    if position >= len(data):
+        return piece
+    return piece._replace(batches=data[:position], end=min(header.next_offset, piece.end))
+
+
+def _rest(piece: Piece, offset: int) -> Piece:
+    """What a log that ends at `offset` lacks of a piece. Raises KafkaError."""
+    data: Buffer = memoryview(piece.batches)
+    while data and (header := parse_header(data)).base_offset < offset:
+        first, data = data[: header.size], data[max(1, header.size) :]
+        if header.next_offset > offset:
+            data = rest_of_batch(first, offset) + data
+    return piece._replace(offset=max(piece.offset, offset), batches=data)
+
+
+async def _send(
+    client: Client, address: Address, pieces: Mapping[TopicPartition, Piece]
+) -> dict[TopicPartition, Filled | ClientError]:
+    schema = wire.import_batches
+    parts: dict[tuple[str, bytes], list[wire.import_batches.ImportPartition]] = {}
+    for place, piece in pieces.items():
+        parts.setdefault((place.topic, piece.topic_id), []).append(
+            schema.ImportPartition(
+                partition=place.partition,
+                offset=piece.offset,
+                end=piece.end,
+                log_start=piece.log_start,
+                records=piece.batches,
+            )
+        )
+    topics = [
+        schema.ImportTopic(name=name, topic_id=topic_id, partitions=own)
+        for (name, topic_id), own in parts.items()
+    ]
+    request = schema.ImportBatchesRequest(timeout=client.broker_timeout_ms, topics=topics)
+    response = await client.send(address, request)
+    if response.error_code:
+        raise ClientError.of(response.error_code, response.error_message, address)
+    found: dict[TopicPartition, Filled | ClientError] = {}
+    for asked, topic in zip(topics, response.topics, strict=False):
+        for part in asked.partitions if topic.error_code else ():
+            error = ClientError.of(topic.error_code, topic.error_message, address)
+            found[TopicPartition(asked.name, part.partition)] = error
+        for each in topic.partitions:
+            found[TopicPartition(asked.name, each.partition)] = (
+                ClientError.of(each.error_code, each.error_message, address)
+                if each.error_code
+                else Filled(each.log_start, each.end)
+            )
+    return found
+
+
+async def sources(client: Client, names: Iterable[str], to: Destination = ANY) -> dict[str, str]:
+    """The value of SOURCE, for those of these topics that are being filled."""
+    wanted, found = list(names), {}
+    for at in range(0, len(wanted), _TOPICS_AT_ONCE):
+        some, gone = wanted[at : at + _TOPICS_AT_ONCE], [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+        said = await configs.describe(client, ResourceType.TOPIC, some, [SOURCE], to, gone)
+        for name, own in said.items():
+            if SOURCE in own and (source := own[SOURCE].value):
+                found[name] = source
+    return found
+
+
+async def open_topics(client: Client, names: Iterable[str]) -> None:
+    """End the filling of topics for good. Returns when the running brokers take producers, which
+    would not retry a refusal."""
+    wanted = list(names)
+    for at in range(0, len(wanted), _TOPICS_AT_ONCE):
+        changes = {name: {SOURCE: None} for name in wanted[at : at + _TOPICS_AT_ONCE]}
+        await configs.alter(client, ResourceType.TOPIC, changes)
+    network = client.network
+    give_up_s = network.now_s() + client.timeout_s
+    behind = await client.brokers()
+    while behind:
+        told = await client.gather({n: sources(client, wanted, at) for n, at in behind.items()})
+        running = await client.brokers()
+        behind = {node: running[node] for node in behind if node in running and told[node]}
+        if behind and network.now_s() >= give_up_s:
+            text = f"the topics are open, but broker {min(behind)} does not say so yet"
+            raise ClientError.of(ErrorCode.REQUEST_TIMED_OUT, text)
+        if behind:
+            await network.sleep(client.retry.backoff_s)

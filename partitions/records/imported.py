@@ -1,0 +1,136 @@
+"""Batches of another log, as this one stores them at the same offsets.
+
+The offsets of a log stay dense: a gap is written as batches without records. A batch loses its
+producer, whose id may be that of one of ours, and with it its transaction. Its records are not
+touched, and not decompressed.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from typing import Final
+
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records.batch import build_batch, encode_batch, iter_records
+from partitions.records.compression import LAST_CODEC
+from partitions.records.header import (
+    ATTRIBUTES_AT,
+    KNOWN_ATTRIBUTES,
+    NO_TIMESTAMP,
+    TRANSACTIONAL,
+    BatchHeader,
+    parse_header,
+    plausible,
+)
+from partitions.records.record import encode_record
+from partitions.records.validation import crc_matches, write_crc
+from raftlog.types import Buffer
+
+SPAN_MAX: Final = 2**29 - 1
+"""The offsets of one batch: a quarter of a segment's. Compaction fills half of a file's offsets,
+and needs room for the gap before the next one."""
+OFFSET_MAX: Final = 2**44
+"""A gap costs a segment for every 2**31 offsets, until a trim removes it."""
+BATCHES_MAX: Final = 1024
+"""Batches that one call looks at."""
+FULL_SPANS_MAX: Final = 64
+"""The longest empty batches of one call: every fourth begins a segment."""
+BATCH_BYTES_MAX: Final = 64 * 1024 * 1024
+"""The highest `max.message.bytes`."""
+
+_PRODUCER_AT: Final = 43
+_NO_PRODUCER: Final = struct.pack(">qhi", -1, -1, -1)
+
+
+def continuation(log_end: int, offset: int, end: int, batches: Buffer) -> list[bytearray]:
+    """What to append to a log that ends at `log_end`, if the offsets from `offset` to `end` - 1
+    hold exactly these batches.
+
+    The result has no gaps. It may end before `end`: after much work, or at a batch that begins
+    below `log_end` and ends above it. Raises KafkaError.
+    """
+    if not 0 <= offset <= end <= OFFSET_MAX:
+        text = f"offset {offset} and end {end} must be in this order, from 0 to {OFFSET_MAX}"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+    if offset > log_end:
+        text = f"the log ends at {log_end}, so the offsets up to {offset} would be missing"
+        raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, text)
+    found: list[bytearray] = []
+    full_spans = 0
+    for base, after, batch in _parts(offset, end, memoryview(batches)):
+        while log_end < base:
+            span = min(base - log_end, SPAN_MAX)
+            found.append(build_batch([], base_timestamp=NO_TIMESTAMP, last_offset_delta=span - 1))
+            log_end += span
+            full_spans += span == SPAN_MAX
+            if full_spans == FULL_SPANS_MAX:
+                return found
+        if batch is not None and after > log_end:
+            if base < log_end:
+                break
+            found.append(_without_producer(batch))
+            log_end = after
+    return found
+
+
+def _parts(offset: int, end: int, data: memoryview) -> Iterator[tuple[int, int, memoryview | None]]:
+    """The first offset, the end and the bytes of each batch with records, and last `end` alone."""
+    position = 0
+    for _ in range(BATCHES_MAX):
+        if position == len(data):
+            break
+        header = parse_header(data, position)
+        batch = data[position : position + max(0, header.size)]
+        _check(header, batch, offset, end)
+        offset, position = header.next_offset, position + header.size
+        if header.records_count:
+            yield header.base_offset, offset, batch
+    reached = end if position == len(data) else offset
+    yield reached, reached, None
+
+
+def _check(header: BatchHeader, batch: memoryview, low: int, end: int) -> None:
+    code, fault = ErrorCode.INVALID_RECORD, ""
+    if not plausible(header) or len(batch) != header.size or not crc_matches(batch, header):
+        code, fault = ErrorCode.CORRUPT_MESSAGE, "is damaged, or not in format version 2"
+    elif header.size > BATCH_BYTES_MAX:
+        code, fault = ErrorCode.MESSAGE_TOO_LARGE, f"has more than {BATCH_BYTES_MAX} bytes"
+    elif header.base_offset < low or header.next_offset > end:
+        fault = f"is not within the offsets {low} to {end - 1}"
+    elif header.control:
+        fault = "is a transaction's marker: leave out markers, and the batches that they abort"
+    elif header.attributes & ~KNOWN_ATTRIBUTES or header.codec > LAST_CODEC:
+        fault = f"has the unknown attributes {header.attributes:#x}"
+    elif not 0 <= header.records_count <= header.span <= SPAN_MAX:
+        fault = f"has {header.records_count} records in {header.span} offsets"
+    if fault:
+        raise KafkaError(code, f"the batch at offset {header.base_offset} {fault}")
+
+
+def _without_producer(batch: memoryview) -> bytearray:
+    own = bytearray(batch)
+    own[ATTRIBUTES_AT + 1] &= ~TRANSACTIONAL
+    own[_PRODUCER_AT : _PRODUCER_AT + len(_NO_PRODUCER)] = _NO_PRODUCER
+    write_crc(own)
+    return own
+
+
+def rest_of_batch(batch: Buffer, offset: int) -> bytearray:
+    """A batch from one of its offsets on, for a log that ends there. Raises KafkaError."""
+    header = parse_header(batch)
+    _check(header, memoryview(batch), 0, OFFSET_MAX)
+    kept = [each for each in iter_records(batch) if each.offset >= offset]
+    data = bytearray()
+    for record in kept:
+        encode_record(
+            data, record, record.offset - offset, record.timestamp - header.base_timestamp
+        )
+    latest = max([record.timestamp for record in kept], default=NO_TIMESTAMP)
+    rest = header._replace(
+        base_offset=offset,
+        last_offset_delta=header.last_offset - offset,
+        max_timestamp=latest,
+        records_count=len(kept),
+    )
+    return encode_batch(rest, data)
