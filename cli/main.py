@@ -75,6 +75,9 @@ COMMANDS = {
     "meta": Entry("cli.commands.meta", "meta", "Use a key-value store with locks and watches."),
     "bench": Entry("cli.commands.bench", "bench", "Measure throughput and latency of a cluster."),
     "jepsen": Entry("cli.commands.jepsen", "jepsen", "Test consistency under faults."),
+    "monitoring": Entry(
+        "cli.commands.monitoring", "monitoring", "Print alerting rules and dashboards."
+    ),
     "debug": Entry("cli.commands.debug", "debug", "Collect diagnostics for a problem report."),
     "completion": Entry(
         "cli.commands.completion", "completion", "Completion for bash, zsh and fish."

@@ -11,10 +11,10 @@ import click
 
 from cli.commands.broker import log_format_option
 from cli.errors import Failed, PreconditionFailed
-from cli.input.paths import InputFile
+from cli.input.paths import InputFile, UserPath
 from cli.logs import configure
 from cli.shared_options import output_option, wait_option
-from cli.terminal.output import emit_record, note
+from cli.terminal.output import echo, emit_json, emit_record, note
 from cli.variables import CONFIG
 
 config_option = click.option(
@@ -113,6 +113,61 @@ def ready(config: Path | None, output: str) -> None:
     emit_record(output, {"ready": not reasons, "reasons": reasons})
     if reasons:
         raise Failed("the broker is not ready")
+
+
+@container.command("can-stop", epilog="Example: quorate container can-stop --wait 5m")
+@config_option
+@wait_option("How long to wait for the other replicas to catch up.", 0.0)
+@output_option
+def can_stop(config: Path | None, wait_s: float, output: str) -> None:
+    """Exit with 0 once the cluster can do without this container, else with 1; a hook before stops.
+
+    It asks the admin port what `quorate broker can-stop --ignore-unreplicated` asks, and needs no
+    login. A broker that has not joined a cluster, or does not respond, can be stopped.
+    """
+    import trio
+
+    from cli.container.settings import read_container
+    from cli.container.stopping import wait_until_spared
+    from cli.container.survey import Survey
+
+    with _preconditions():
+        own = Survey(read_container(config, os.environ)).own
+        verdict = trio.run(wait_until_spared, own, wait_s)
+    needing = [f"{risk.get('topic')}-{risk.get('partition')}" for risk in verdict.risks]
+    emit_record(output, {"can_stop": verdict.can_stop, "needed_by": needing})
+    if not verdict.can_stop:
+        raise Failed(f"partitions and quorums that need this broker: {len(needing)}")
+
+
+@container.command(epilog="Example: quorate container rack worker-7")
+@click.argument("node")
+@click.option(
+    "--label",
+    default="topology.kubernetes.io/zone",
+    show_default=True,
+    help="The label of the node that names its rack.",
+)
+@click.option(
+    "--account",
+    type=UserPath(file_okay=False),
+    default="/var/run/secrets/kubernetes.io/serviceaccount",
+    show_default=True,
+    help="The folder with the service account's token and ca.crt.",
+)
+@output_option
+def rack(node: str, label: str, account: Path, output: str) -> None:
+    """Print the setting broker.rack for a node of Kubernetes, as a line of a settings file.
+
+    It runs in a pod whose service account may get nodes. Exits with 5 if the node lacks the label.
+    """
+    from cli.container.kubernetes import node_label
+
+    found = node_label(node, label, account, os.environ)
+    if output == "json":
+        emit_json({"broker.rack": found})
+    else:
+        echo(f'"broker.rack" = "{found}"')
 
 
 @contextmanager

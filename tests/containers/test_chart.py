@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import http.client
 import json
+import os
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
 
 import pytest
 import trustme
@@ -128,7 +133,14 @@ def test_secure_cluster_heals_grows_and_is_upgraded(pods):
     values |= {"replicas": 4, "settings": {"log.retention.ms": 6048000000, "num.partitions": 2}}
     assert FOUND not in pods.release.apply(values)
     assert pods.release.secret("quorate") == secrets
+    hook = pods.release.pod(0)["spec"]["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+    pods[0].stop(9)
+    refused = pods[1].exec("quorate container can-stop")
+    assert refused.returncode == 1 and "words-0" in refused.stdout
+    pods.running[0] = pods.engine.start(pods.release.spec(0))
     for index in (3, 2, 1, 0):
+        if index in pods.running:
+            pods[index].run(" ".join(hook))
         pods.restart(index)
         pods.wait_until_ready(index)
     before = wait_until_healthy(pods[3])["partitions"]
@@ -213,3 +225,45 @@ def test_the_server_accepts_the_optional_objects(server):
     ):
         done = release.helm("template", values)
         assert done.returncode and reason in done.stderr
+
+
+def test_the_rack_is_the_zone_of_the_node(server, tmp_path):
+    for name, labels in (("east", {"topology.kubernetes.io/zone": "eu-1a"}), ("bare", {})):
+        server.request("POST", "/api/v1/nodes", {"metadata": {"name": name, "labels": labels}})
+    release = Release(server, "racks")
+    values = {"rack": {"enabled": True}, "metrics": {"dashboards": {"enabled": True}}}
+    release.apply(values)
+    dashboards = release.request("GET", "configmaps/quorate-dashboards")["data"]
+    assert json.loads(dashboards["quorate-topics.json"])["uid"] == "quorate-topics"
+    pod = release.pod(0)["spec"]
+    (init,), (broker,) = pod["initContainers"], pod["containers"]
+    assert "account" not in [mount["name"] for mount in broker["volumeMounts"]]
+    for folder in ("settings", "pod", "account"):
+        (tmp_path / folder).mkdir()
+    settings = release.request("GET", "configmaps/quorate")["data"]["broker.toml"]
+    (tmp_path / "settings/broker.toml").write_text(settings)
+    (tmp_path / "account/ca.crt").write_text(server.ca.read_text())
+    tokens = f"serviceaccounts/{pod['serviceAccountName']}/token"
+    token = release.request("POST", tokens, {"spec": {}})["status"]["token"]
+    (tmp_path / "account/token").write_text(token)
+
+    def run_init(node):
+        *shell, script = init["command"]
+        script = script.replace("/etc/quorate", str(tmp_path))
+        script = script.replace(" >> ", f" --account {tmp_path}/account >> ")
+        variables = {each["name"]: each.get("value", node) for each in init["env"]} | {
+            "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+            "KUBERNETES_SERVICE_PORT": server.url.rpartition(":")[2],
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        }
+        options = {"capture_output": True, "text": True, "timeout": PATIENCE_S}
+        return subprocess.run([*shell, script], env=os.environ | variables, check=False, **options)
+
+    assert "has no label" in run_init("bare").stderr
+    assert "404" in run_init("missing").stderr
+    assert run_init("east").returncode == 0
+    (config,) = [each["value"] for each in broker["env"] if each["name"] == "QUORATE_CONFIG"]
+    written = Path(config.replace("/etc/quorate", str(tmp_path))).read_text()
+    assert tomllib.loads(written) == tomllib.loads(settings) | {"broker.rack": "eu-1a"}
+    release.apply({"rack": {"enabled": True, "createRole": False}})
+    wait_for(lambda: "may not get node" in run_init("east").stderr, PATIENCE_S, "the refusal")

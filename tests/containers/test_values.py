@@ -10,6 +10,7 @@ import tomllib
 import pytest
 
 from cli.container.settings import INTERNAL_FACTORS
+from cli.monitoring.alerts import as_yaml, rule_file
 from jepsen.systems.kafka_jars import Missing
 from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.containers.release import CHART
@@ -97,3 +98,27 @@ def test_the_registry_is_as_protected_as_the_brokers_and_none_of_their_pods():
     assert "--unsafe" not in found and "--tls-cert=/etc/quorate/tls/tls-combined.pem" in found
     assert "    - quorate-registry.default.svc\n" in found
     assert found.count("kind: NetworkPolicy") == 2
+
+
+def test_the_rules_are_those_of_this_release():
+    assert "podMonitor" in template("metrics: {rules: {enabled: true}}")
+    values = "metrics: {podMonitor: {enabled: true}, rules: {enabled: true, runbookUrl: /t}}"
+    found = template(values, "--namespace=shop", "--show-only=templates/prometheusrule.yaml")
+    rules = textwrap.dedent(found.partition("spec:\n")[2])
+    assert rules.strip() == as_yaml(rule_file("shop/quorate", "/t")).strip()
+
+
+def test_the_wait_before_a_stop_leaves_the_shutdown_its_time():
+    assert "terminationGracePeriodSeconds: 660" in template()
+    for values in ("canStopSeconds: 0", "maintenance: true"):
+        assert "terminationGracePeriodSeconds: 60\n" in template(values)
+        assert "preStop" not in template(values)
+
+
+def test_values_of_an_earlier_chart_may_be_reused():
+    missing = "{rack: null, canStopSeconds: null, metrics: {rules: null, dashboards: null}}"
+    assert "kind: StatefulSet" in template(missing)
+
+
+def test_the_rack_has_one_source():
+    assert "set by the chart" in template("{rack: {enabled: true}, settings: {broker.rack: a}}")

@@ -29,6 +29,7 @@ from tests.interop import (
     franz,
     image,
     installation,
+    monitoring,
     moving,
     pythons,
     registry,
@@ -186,7 +187,7 @@ def main() -> int:
         for called, results in table([Quorate], registry.run(schemas)):
             show(called, results, given.verbose)
         return 0
-    for part in (tiered, image):
+    for part in (tiered, image, monitoring):
         if given.only.startswith(part.PREFIX.rstrip(":/ ")):
             rows = part.run() if is_installed(part.PREFIX.rstrip(": "), part.install) else ()
             states = set()
@@ -208,6 +209,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     kube = given.only in apiserver.NAME and is_installed(apiserver.NAME, apiserver.install)
     tiers = not given.only and is_installed(tiered.PREFIX, tiered.install)
     builds = not given.only and is_installed("the image", image.install)
+    watches = not given.only and is_installed("Prometheus", monitoring.install)
     clients = installed_clients(given.only)
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
@@ -224,6 +226,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         broker_batches.run(given.only, clients),
         registry.run(schemas),
         tiered.run() if tiers else (),
+        monitoring.run() if watches else (),
         installation.run(installs),
         image.run() if builds else (),
         pythons.run(versions),
@@ -248,6 +251,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     left_out += [] if kube else [f"{apiserver.NAME}:"]
     left_out += [] if tiers else [tiered.PREFIX]
     left_out += [] if builds else [image.PREFIX]
+    left_out += [] if watches else [monitoring.PREFIX]
     if not go:
         left_out.append("Test")  # only Go's tests have names that begin so
     before = [each for each in listed if not each.startswith(tuple(left_out))]

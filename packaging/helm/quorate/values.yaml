@@ -91,6 +91,13 @@ resources:
 antiAffinity: required
 # Replaces the above.
 affinity: {}
+# Sets broker.rack to a label of the pod's node, so that the replicas of a partition are in different
+# zones. A pod on a node without the label does not start.
+rack:
+  enabled: false
+  nodeLabel: topology.kubernetes.io/zone
+  # A ClusterRole that may get nodes. Without it, grant that to the service account yourself.
+  createRole: true
 # By default, brokers are spread over zones where that is possible.
 topologySpreadConstraints: []
 nodeSelector: {}
@@ -117,8 +124,12 @@ securityContext:
 # RollingUpdate, or OnDelete to restart each broker yourself.
 updateStrategy:
   type: RollingUpdate
-# Time for a restarted broker to catch up, and for clients to find it, before the next one stops.
+# Time for clients to find a restarted broker, before the next one stops.
 minReadySeconds: 30
+# Before a broker stops, it waits until the other replicas have caught up, but no longer than this:
+# Kubernetes lets no pod refuse. 0: it does not wait.
+canStopSeconds: 600
+# The time for the shutdown itself, after that.
 terminationGracePeriodSeconds: 60
 # How long a broker may take to open its data.
 startupSeconds: 900
@@ -141,6 +152,21 @@ metrics:
     enabled: false
     interval: 30s
     labels: {}
+  # The alerts of `quorate monitoring rules`, as a PrometheusRule.
+  rules:
+    enabled: false
+    labels: {}
+    # The job that scrapes these brokers and nothing else. Empty: that of the PodMonitor.
+    job: ""
+    # Where you keep the manual's troubleshooting page.
+    runbookUrl: docs/operate/troubleshooting.md
+  # The dashboards, as a ConfigMap for Grafana's sidecar. One release's serve all clusters.
+  dashboards:
+    enabled: false
+    labels:
+      grafana_dashboard: "1"
+    # Empty: that of the release.
+    namespace: ""
 
 # Pods run no broker and keep their volumes, for `quorate cluster recover`.
 maintenance: false

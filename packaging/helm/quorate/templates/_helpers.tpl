@@ -76,6 +76,7 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{/* The settings that all brokers share, as TOML. */}}
 {{- define "quorate.settings" -}}
 {{- $own := list "node.id" "broker.id" "log.dirs" "log.dir" "listeners" "advertised.listeners" "peer.listener" "peer.advertised.listener" "admin.listener" "controller.quorum.voters" "peer.secret" -}}
+{{- if (.Values.rack).enabled }}{{ $own = append $own "broker.rack" }}{{ end -}}
 {{- $protocol := include "quorate.protocol" . -}}
 {{- $all := dict "listener.security.protocol.map" (printf "CLIENTS:%s,EXTERNAL:%s" $protocol $protocol) -}}
 {{- range list "default" "offsets.topic" "transaction.state.log" "share.coordinator.state.topic" -}}

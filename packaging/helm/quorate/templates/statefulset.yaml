@@ -1,6 +1,12 @@
 {{- $name := include "quorate.name" . }}
 {{- $domain := include "quorate.domain" . }}
 {{- $host := regexReplaceAll "^([0-9a-fA-F]*:.*)$" .Values.listenHost "[${1}]" }}
+{{- $repository := required "image.repository: build packaging/Containerfile, and push it to a registry of yours" .Values.image.repository }}
+{{- $tag := required "image.tag is not set" .Values.image.tag | toJson | trimAll "\"" }}
+{{- $image := printf "%s:%s" $repository $tag | quote }}
+{{- /* After `helm upgrade --reuse-values`, values that an earlier chart lacked are missing. */}}
+{{- $hasRack := (.Values.rack).enabled }}
+{{- $canStop := ternary 0 (int .Values.canStopSeconds) .Values.maintenance }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -33,7 +39,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ add .Values.terminationGracePeriodSeconds $canStop }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
@@ -41,7 +47,7 @@ spec:
         - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
         {{- end }}
       {{- end }}
-      {{- with .Values.serviceAccountName }}
+      {{- with .Values.serviceAccountName | default (and $hasRack $name) }}
       serviceAccountName: {{ quote . }}
       {{- end }}
       {{- with .Values.priorityClassName }}
@@ -82,11 +88,35 @@ spec:
           labelSelector:
             matchLabels: {{- include "quorate.selector" . | nindent 14 }}
         {{- end }}
+      {{- if $hasRack }}
+      initContainers:
+        # Only this container has a token. It writes the settings again, with the rack.
+        - name: rack
+          image: {{ $image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          command:
+            - sh
+            - -ec
+            - |
+              cat /etc/quorate/settings/broker.toml > /etc/quorate/pod/broker.toml
+              quorate container rack "$NODE_NAME" --label "$NODE_LABEL" >> /etc/quorate/pod/broker.toml
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
+            - name: NODE_LABEL
+              value: {{ .Values.rack.nodeLabel | default "topology.kubernetes.io/zone" | quote }}
+          volumeMounts:
+            - {name: settings, mountPath: /etc/quorate/settings, readOnly: true}
+            - {name: pod-settings, mountPath: /etc/quorate/pod}
+            - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      {{- end }}
       containers:
         - name: broker
-          {{- $repository := required "image.repository: build packaging/Containerfile, and push it to a registry of yours" .Values.image.repository }}
-          {{- $tag := required "image.tag is not set" .Values.image.tag | toJson | trimAll "\"" }}
-          image: {{ printf "%s:%s" $repository $tag | quote }}
+          image: {{ $image }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
@@ -116,6 +146,12 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           {{- end }}
+          {{- if $canStop }}
+          lifecycle:
+            preStop:
+              exec:
+                command: [quorate, container, can-stop, --wait, "{{ $canStop }}s"]
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -124,7 +160,7 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
             - name: QUORATE_CONFIG
-              value: /etc/quorate/settings/broker.toml
+              value: /etc/quorate/{{ if $hasRack }}pod{{ else }}settings{{ end }}/broker.toml
             - name: QUORATE_LOG_FORMAT
               value: {{ .Values.logFormat }}
             - name: QUORATE_LOG_DIRS
@@ -160,6 +196,9 @@ spec:
             - {name: data, mountPath: /var/lib/quorate}
             - {name: tmp, mountPath: /tmp}
             - {name: settings, mountPath: /etc/quorate/settings, readOnly: true}
+            {{- if $hasRack }}
+            - {name: pod-settings, mountPath: /etc/quorate/pod, readOnly: true}
+            {{- end }}
             {{- if .Values.logins.enabled }}
             - {name: login, mountPath: /etc/quorate/login, readOnly: true}
             {{- end }}
@@ -172,6 +211,17 @@ spec:
           emptyDir: {sizeLimit: 1Gi}
         - name: settings
           configMap: {name: {{ $name }}}
+        {{- if $hasRack }}
+        - name: pod-settings
+          emptyDir: {sizeLimit: 10Mi}
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 600}
+              - configMap:
+                  name: kube-root-ca.crt
+                  items: [{key: ca.crt, path: ca.crt}]
+        {{- end }}
         {{- if .Values.logins.enabled }}
         - name: login
           secret:

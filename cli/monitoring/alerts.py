@@ -1,0 +1,348 @@
+"""The alerting rules. One job of Prometheus is one cluster, or one store."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final, NamedTuple
+
+from cli.monitoring.queries import BROKER, of_job
+from raftlog.engine.network.certificates import EXPIRES_SOON
+
+RUNBOOK: Final = "docs/operate/troubleshooting.md"
+CRITICAL, WARNING = "critical", "warning"
+
+
+class Alert(NamedTuple):
+    """One rule."""
+
+    name: str
+    severity: str
+    query: str
+    lasts: str
+    """How long the query has to hold before the alert fires."""
+    summary: str
+    section: str
+    """The anchor in the troubleshooting page."""
+
+
+def _rises(counter: str) -> str:
+    """A counter that has no row before its first event has no increase then."""
+    return f"increase({counter}{{}}[15m]) > 0 or ({counter}{{}} unless {counter}{{}} offset 15m)"
+
+
+def _in_store(query: str) -> str:
+    """A real etcd has the same metrics, and alerts of its own."""
+    return f"({query}) and on (job, instance) quorate_store_feature_level{{}}"
+
+
+_AT: Final = "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }}"
+_JOB: Final = "{{ $labels.job }}"
+_SOON_S: Final = int(EXPIRES_SOON.total_seconds())
+_LAG: Final = 'max by (job, group) (quorate_group_lag_records{group!=""})'
+_PLACE: Final = "job, group, topic, partition"
+
+BROKERS: Final = (
+    Alert(
+        "QuorateNotScraped",
+        WARNING,
+        "up{} == 0 and on (job) max_over_time(quorate_build_info{}[1d])",
+        "2m",
+        f"{_AT} does not respond to Prometheus.",
+        "a-broker-is-down",
+    ),
+    Alert(
+        "QuorateBrokerDown",
+        CRITICAL,
+        "max by (job) (quorate_brokers_fenced{}) > 0",
+        "2m",
+        f"Brokers of {_JOB} that are down: {{{{ $value }}}}.",
+        "a-broker-is-down",
+    ),
+    Alert(
+        "QuorateBrokerNotReady",
+        WARNING,
+        "quorate_ready{} == 0",
+        "10m",
+        f"{_AT} is not ready for clients. Its /readyz has the reasons.",
+        "a-broker-is-down",
+    ),
+    Alert(
+        "QuorateBrokerRestarting",
+        WARNING,
+        "changes(process_start_time_seconds{}[30m]) > 2 and on (job, instance) "
+        "max_over_time(quorate_build_info{}[30m])",
+        "1m",
+        f"{_AT} has restarted {{{{ $value }}}} times in half an hour.",
+        "a-broker-has-ended",
+    ),
+    Alert(
+        "QuorateNoController",
+        CRITICAL,
+        "max by (job) (quorate_metadata_controller{}) < 0",
+        "1m",
+        f"No broker of {_JOB} knows a controller.",
+        "no-controller-or-partitions-without-a-leader",
+    ),
+    Alert(
+        "QuoratePartitionsOffline",
+        CRITICAL,
+        "max by (job) (quorate_cluster_partitions_offline{}) > 0",
+        "1m",
+        f"Partitions of {_JOB} without a leader: {{{{ $value }}}}.",
+        "no-controller-or-partitions-without-a-leader",
+    ),
+    Alert(
+        "QuoratePartitionsUnderMinIsr",
+        CRITICAL,
+        "sum by (job) (quorate_partitions_under_min_isr{}) > 0",
+        "2m",
+        f"Partitions of {_JOB} below min.insync.replicas: {{{{ $value }}}}.",
+        "replicas-are-behind",
+    ),
+    Alert(
+        "QuoratePartitionsUnderReplicated",
+        WARNING,
+        "sum by (job) (quorate_partitions_under_replicated{} - quorate_partitions_reassigning{})"
+        " > 0",
+        "10m",
+        f"Partitions of {_JOB} with a replica that is down or behind: {{{{ $value }}}}.",
+        "replicas-are-behind",
+    ),
+    Alert(
+        "QuorateReplicasOffline",
+        CRITICAL,
+        "quorate_replicas_offline{} > 0",
+        "1m",
+        f"Replicas on {_AT} that are damaged or out of reach: {{{{ $value }}}}.",
+        "corrupt-replica",
+    ),
+    Alert(
+        "QuorateDiskFull",
+        CRITICAL,
+        "quorate_disk_nearly_full{} == 1",
+        "1m",
+        f"{_AT} refuses writes, because its disk is nearly full.",
+        "full-disk",
+    ),
+    Alert(
+        "QuorateDiskFillingUp",
+        WARNING,
+        "quorate_disk_free_bytes{} - quorate_disk_free_min_bytes{}"
+        " < 0.25 * quorate_disk_size_bytes{} and"
+        " predict_linear(quorate_disk_free_bytes{}[1h], 6 * 3600) < quorate_disk_free_min_bytes{}",
+        "30m",
+        f"At the rate of the last hour, the disk of {_AT} is full within six hours.",
+        "full-disk",
+    ),
+    Alert(
+        "QuorateDiskSlow",
+        WARNING,
+        "rate(quorate_wal_sync_seconds_sum{}[5m]) / rate(quorate_wal_sync_seconds_count{}[5m])"
+        " > 0.25",
+        "10m",
+        f"A sync on {_AT} takes {{{{ $value | humanizeDuration }}}} on average.",
+        "slow-disk",
+    ),
+    Alert(
+        "QuorateDiskReadsFailing",
+        WARNING,
+        "rate(quorate_disk_read_failures_total{}[5m]) > 0",
+        "10m",
+        f"Reads of old data on {_AT} fail or time out.",
+        "slow-disk",
+    ),
+    Alert(
+        "QuorateCompactionFailing",
+        WARNING,
+        "quorate_partitions_uncleanable{} > 0",
+        "30m",
+        f"Partitions that {_AT} cannot compact: {{{{ $value }}}}.",
+        "a-compacted-topic-keeps-growing",
+    ),
+    Alert(
+        "QuorateTieredStorageFailing",
+        WARNING,
+        "quorate_remote_failing{} == 1",
+        "15m",
+        f"{_AT} has a problem with the object store.",
+        "tiered-storage-fails",
+    ),
+    Alert(
+        "QuorateHealthWarning",
+        WARNING,
+        'sum by (job, cause) (quorate_health_warnings{cause!="certificate_expires"}) > 0',
+        "15m",
+        f"`quorate cluster status` has a warning about {_JOB}: {{{{ $labels.cause }}}}.",
+        "warnings",
+    ),
+    Alert(
+        "QuorateExceptionContained",
+        WARNING,
+        _rises("quorate_contained_exceptions_total"),
+        "1m",
+        f"{_AT} has contained an unexpected exception in {{{{ $labels.place }}}}.",
+        "an-exception-was-contained",
+    ),
+)
+
+CLIENTS: Final = (
+    Alert(
+        "QuorateCertificateExpiring",
+        WARNING,
+        f"quorate_certificate_expiry_timestamp_seconds{{}} - time() < {_SOON_S}",
+        "5m",
+        f"The certificate of {{{{ $labels.listener }}}} on {_AT} expires soon, or has expired.",
+        "a-certificate-expires",
+    ),
+    Alert(
+        "QuorateTrustedCertificateExpiring",
+        WARNING,
+        f"0 < quorate_truststore_expiry_timestamp_seconds{{}} - time() < {_SOON_S}",
+        "5m",
+        f"A certificate that {{{{ $labels.listener }}}} on {_AT} trusts expires soon.",
+        "a-certificate-expires",
+    ),
+    Alert(
+        "QuorateLoginsFailing",
+        WARNING,
+        "sum by (job, listener) (rate(quorate_logins_failed_total{}[5m])) > 0.1",
+        "10m",
+        f"Logins keep failing on {{{{ $labels.listener }}}} of {_JOB}.",
+        "logins-fail-or-connections-are-refused",
+    ),
+    Alert(
+        "QuorateConnectionsRefused",
+        WARNING,
+        f"sum by (job, {BROKER}, reason) (rate(quorate_connections_refused_total{{}}[5m])) > 0.1",
+        "10m",
+        f"{_AT} keeps refusing connections: {{{{ $labels.reason }}}}.",
+        "logins-fail-or-connections-are-refused",
+    ),
+    Alert(
+        "QuorateGroupLagging",
+        WARNING,
+        f"{_LAG} > 1000 unless {_LAG}"
+        " < sum by (job, group) (delta(quorate_group_committed_offset{}[5m]))",
+        "10m",
+        "Group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it has "
+        "read in five minutes.",
+        "a-group-lags",
+    ),
+    Alert(
+        "QuorateGroupStuck",
+        WARNING,
+        f"max by ({_PLACE}) (quorate_group_lag{{}}) > 100"
+        f" and max by ({_PLACE}) (changes(quorate_group_committed_offset{{}}[10m])) == 0"
+        " and on (job, group) quorate_group_members{} > 0",
+        "10m",
+        "Group {{ $labels.group }} has members, but commits nothing in "
+        "{{ $labels.topic }}-{{ $labels.partition }}.",
+        "a-group-lags",
+    ),
+    Alert(
+        "QuorateShareGroupLagging",
+        WARNING,
+        "sum by (job, group) (quorate_share_group_lag{}) > 1000 unless"
+        " sum by (job, group) (quorate_share_group_lag{})"
+        " < sum by (job, group) (increase(quorate_share_group_deliveries_total{}[5m]))",
+        "10m",
+        "Share group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it "
+        "got in five minutes.",
+        "a-group-lags",
+    ),
+    Alert(
+        "QuorateGroupRebalancing",
+        WARNING,
+        "sum by (job, group) (increase(quorate_group_rebalances_total{}[10m])) > 5",
+        "30m",
+        "Group {{ $labels.group }} keeps rebalancing. Its coordinator's log has the causes.",
+        "a-group-keeps-rebalancing",
+    ),
+    Alert(
+        "QuorateTransactionStuck",
+        WARNING,
+        "max by (job, topic, partition) (quorate_partition_last_stable_offset_lag{}) > 0 and"
+        " max by (job, topic, partition) (changes(quorate_partition_last_stable_offset{}[5m]))"
+        " == 0",
+        "20m",
+        "Consumers of {{ $labels.topic }}-{{ $labels.partition }} wait for an open transaction.",
+        "consumers-wait-for-a-transaction",
+    ),
+)
+
+STORE: Final = (
+    Alert(
+        "QuorateStoreNoLeader",
+        CRITICAL,
+        _in_store("etcd_server_has_leader{} == 0"),
+        "1m",
+        f"The store's member {_AT} knows no leader.",
+        "the-store-has-no-leader-or-lacks-a-member",
+    ),
+    Alert(
+        "QuorateStoreMemberDown",
+        WARNING,
+        "max by (job, Remote) ("
+        + _in_store(
+            f"etcd_network_active_peers{{}} == 0 and on (job, {BROKER}) "
+            "etcd_server_is_leader{} == 1"
+        )
+        + ")",
+        "5m",
+        f"The leader of the store {_JOB} does not hear member {{{{ $labels.Remote }}}}.",
+        "the-store-has-no-leader-or-lacks-a-member",
+    ),
+    Alert(
+        "QuorateStoreNearlyFull",
+        CRITICAL,
+        "max by (job) ("
+        + _in_store("etcd_mvcc_db_total_size_in_bytes{} / etcd_server_quota_backend_bytes{}")
+        + ") > 0.95",
+        "5m",
+        f"The store {_JOB} uses {{{{ $value | humanizePercentage }}}} of its quota.",
+        "the-store-is-full",
+    ),
+)
+
+GROUPS: Final = {"quorate-brokers": BROKERS, "quorate-clients": CLIENTS, "quorate-store": STORE}
+
+
+def rule_file(job: str = "", runbook: str = RUNBOOK) -> dict[str, Any]:
+    """All rules, as Prometheus reads them. `runbook` is where the troubleshooting page is."""
+    return {
+        "groups": [
+            {"name": name, "rules": [_rule(alert, job, runbook) for alert in alerts]}
+            for name, alerts in GROUPS.items()
+        ]
+    }
+
+
+def _rule(alert: Alert, job: str, runbook: str) -> dict[str, Any]:
+    return {
+        "alert": alert.name,
+        "expr": of_job(alert.query, job),
+        "for": alert.lasts,
+        "labels": {"severity": alert.severity},
+        "annotations": {"summary": alert.summary, "runbook_url": f"{runbook}#{alert.section}"},
+    }
+
+
+def as_yaml(rules: dict[str, Any]) -> str:
+    """A `rule_file` as YAML."""
+    lines = ["groups:"]
+    for group in rules["groups"]:
+        lines += [f"  - name: {group['name']}", "    rules:"]
+        for rule in group["rules"]:
+            first, *rest = _mapping(rule)
+            lines += [f"      - {first}", *[f"        {line}" for line in rest]]
+    return "\n".join(lines) + "\n"
+
+
+def _mapping(values: dict[str, Any]) -> list[str]:
+    lines = []
+    for key, value in values.items():
+        if isinstance(value, dict):
+            lines += [f"{key}:", *[f"  {line}" for line in _mapping(value)]]
+        else:
+            lines.append(f"{key}: {json.dumps(value, ensure_ascii=False)}")
+    return lines

@@ -1,0 +1,364 @@
+"""The dashboards, and their JSON for Grafana."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from cli.monitoring.queries import BROKER, of_job
+
+_WIDTH: Final = 24
+"""Grafana's grid has this many columns."""
+_SOURCE: Final = {"type": "prometheus", "uid": "${datasource}"}
+_EACH: Final = "{{instance}} {{broker}}"
+_OVER: Final = "[$__rate_interval]"
+
+
+class Panel(NamedTuple):
+    """A plot, or a single figure."""
+
+    title: str
+    unit: str
+    """Grafana's id of the unit."""
+    queries: Mapping[str, str]
+    """By legend."""
+    is_figure: bool = False
+    is_bad_above_zero: bool = False
+
+
+class Dashboard(NamedTuple):
+    """Rows of panels about the job that the reader chooses."""
+
+    title: str
+    marker: str
+    """A metric that the jobs to choose from have."""
+    filters: Mapping[str, str]
+    """Further labels to choose by, each with a metric that has its values."""
+    rows: Mapping[str, tuple[Panel, ...]]
+
+
+def _figure(title: str, query: str, unit: str = "short", *, bad: bool = False) -> Panel:
+    return Panel(title, unit, {"": query}, is_figure=True, is_bad_above_zero=bad)
+
+
+def _plot(title: str, unit: str, legend: str, query: str) -> Panel:
+    return Panel(title, unit, {legend: query})
+
+
+def _rate(counter: str, by: str = BROKER, where: str = "") -> str:
+    return f"sum by ({by}) (rate({counter}{{{where}}}{_OVER}))"
+
+
+def _p99(histogram: str, by: str = BROKER, where: str = "") -> str:
+    return f"histogram_quantile(0.99, {_rate(f'{histogram}_bucket', f'le, {by}', where)})"
+
+
+def _top(query: str) -> str:
+    return f"topk(20, {query})"
+
+
+_CLUSTER: Final = {
+    "Health": (
+        _figure("Brokers up", "max(quorate_brokers_active{})"),
+        _figure("Brokers down", "max(quorate_brokers_fenced{})", bad=True),
+        _figure("Controller", "max(quorate_metadata_controller{})", "none"),
+        _figure("Partitions", "max(quorate_cluster_partitions{})"),
+        _figure("Without a leader", "max(quorate_cluster_partitions_offline{})", bad=True),
+        _figure("Under-replicated", "sum(quorate_partitions_under_replicated{})", bad=True),
+        _figure("Below min ISR", "sum(quorate_partitions_under_min_isr{})", bad=True),
+        _figure("Offline replicas", "sum(quorate_replicas_offline{})", bad=True),
+    ),
+    "Traffic": (
+        _plot("Records in", "cps", _EACH, _rate("quorate_messages_in_total")),
+        _plot("Bytes in", "Bps", _EACH, _rate("quorate_batch_bytes_in_total")),
+        _plot("Bytes out", "Bps", _EACH, _rate("quorate_batch_bytes_out_total")),
+        _plot("Requests", "reqps", "{{api}}", _rate("quorate_requests_total", "api")),
+        _plot(
+            "Errors in responses",
+            "cps",
+            "{{error}}",
+            _rate("quorate_request_errors_total", "error"),
+        ),
+        _plot(
+            "Produce latency, 99th percentile",
+            "s",
+            _EACH,
+            _p99("quorate_request_duration_seconds", where='api="Produce"'),
+        ),
+    ),
+    "Replication": (
+        _plot("Partitions led", "short", _EACH, "quorate_partitions_led{}"),
+        _plot("Elections won", "cps", _EACH, _rate("quorate_raft_leaderships_total")),
+        _plot(
+            "Entries that followers lack",
+            "short",
+            "broker {{replica}}",
+            "sum by (replica) (quorate_replica_lag_entries{})",
+        ),
+    ),
+    "Disks": (
+        _plot("Free space", "bytes", _EACH, "quorate_disk_free_bytes{}"),
+        _plot("Stored in partitions", "bytes", _EACH, "quorate_partitions_size_bytes{}"),
+        _plot("Sync time, 99th percentile", "s", _EACH, _p99("quorate_wal_sync_seconds")),
+    ),
+    "Clients": (
+        _plot("Connections", "short", _EACH, "quorate_connections{}"),
+        Panel(
+            "Refused connections and failed logins",
+            "cps",
+            {
+                "refused: {{reason}}": _rate("quorate_connections_refused_total", "reason"),
+                "logins: {{listener}}": _rate("quorate_logins_failed_total", "listener"),
+            },
+        ),
+        _plot(
+            "Time until certificates expire",
+            "dtdurations",
+            "{{listener}}",
+            "min by (listener) (quorate_certificate_expiry_timestamp_seconds{}) - time()",
+        ),
+    ),
+    "Processes": (
+        _plot("Processor", "percentunit", _EACH, _rate("process_cpu_seconds_total")),
+        _plot("Memory", "bytes", _EACH, "process_resident_memory_bytes{}"),
+        _plot(
+            "Longest pause of the event loop",
+            "s",
+            _EACH,
+            'quorate_event_loop_pause_max_seconds{window="1m"}',
+        ),
+    ),
+}
+
+_TOPIC: Final = 'topic=~"$topic"'
+_GROUP: Final = 'group=~"$group"'
+_BOTH: Final = f"{_GROUP}, {_TOPIC}"
+
+
+def _of_topics(title: str, unit: str, query: str) -> Panel:
+    return _plot(title, unit, "{{topic}}", _top(query))
+
+
+def _of_groups(title: str, unit: str, query: str) -> Panel:
+    return _plot(title, unit, "{{group}}", _top(query))
+
+
+_TOPICS: Final = {
+    "Topics": (
+        _of_topics("Records in", "cps", _rate("quorate_topic_messages_in_total", "topic", _TOPIC)),
+        _of_topics("Bytes in", "Bps", _rate("quorate_topic_batch_bytes_in_total", "topic", _TOPIC)),
+        _of_topics(
+            "Bytes out", "Bps", _rate("quorate_topic_batch_bytes_out_total", "topic", _TOPIC)
+        ),
+        _of_topics(
+            "Size of one replica",
+            "bytes",
+            "sum by (topic) (max by (topic, partition)"
+            f" (quorate_partition_size_bytes{{{_TOPIC}}}))",
+        ),
+        _of_topics(
+            "Under-replicated partitions",
+            "short",
+            f"sum by (topic) (kafka_topic_partition_under_replicated_partition{{{_TOPIC}}})",
+        ),
+        _of_topics(
+            "Records behind open transactions",
+            "short",
+            "sum by (topic) (max by (topic, partition)"
+            f" (quorate_partition_last_stable_offset_lag{{{_TOPIC}}}))",
+        ),
+    ),
+    "Consumer groups": (
+        _of_groups(
+            "Lag in all topics", "short", f"max by (group) (quorate_group_lag_records{{{_GROUP}}})"
+        ),
+        _plot(
+            "Lag by partition",
+            "short",
+            "{{group}}: {{topic}}-{{partition}}",
+            _top(f"max by (group, topic, partition) (quorate_group_lag{{{_BOTH}}})"),
+        ),
+        _of_groups(
+            "Records consumed",
+            "cps",
+            f"sum by (group) (clamp_min(deriv(quorate_group_committed_offset{{{_BOTH}}}{_OVER}),"
+            " 0))",
+        ),
+        _of_groups("Members", "short", f"max by (group) (quorate_group_members{{{_GROUP}}})"),
+        _of_groups(
+            "Rebalances in ten minutes",
+            "short",
+            f"sum by (group) (increase(quorate_group_rebalances_total{{{_GROUP}}}[10m]))",
+        ),
+        Panel(
+            "Missing from this dashboard",
+            "short",
+            {
+                "{{of}} above the limit of rows": "sum by (of) (quorate_metrics_rows_left_out{})",
+                "unknown lags": "sum(quorate_group_lags_unknown{})",
+            },
+        ),
+    ),
+    "Share groups": (
+        _of_groups("Lag", "short", f"sum by (group) (quorate_share_group_lag{{{_BOTH}}})"),
+        _of_groups(
+            "Deliveries", "cps", _rate("quorate_share_group_deliveries_total", "group", _GROUP)
+        ),
+        _of_groups(
+            "Records given up", "cps", _rate("quorate_share_group_given_up_total", "group", _GROUP)
+        ),
+    ),
+}
+
+_STORE: Final = {
+    "Health": (
+        _figure("Members with a leader", "sum(etcd_server_has_leader{})"),
+        _figure("Members without", "sum(1 - etcd_server_has_leader{})", bad=True),
+        _figure("Keys", "max(etcd_debugging_mvcc_keys_total{})"),
+        _figure("Leases", "max(quorate_store_leases{})"),
+        _figure("Revision", "max(etcd_debugging_mvcc_current_revision{})", "none"),
+        _figure(
+            "Quota used",
+            "max(etcd_mvcc_db_total_size_in_bytes{} / etcd_server_quota_backend_bytes{})",
+            "percentunit",
+        ),
+    ),
+    "Load": (
+        Panel(
+            "Operations",
+            "ops",
+            {
+                "reads": f"sum(rate(etcd_mvcc_range_total{{}}{_OVER}))",
+                "puts": f"max(rate(etcd_mvcc_put_total{{}}{_OVER}))",
+                "deletes": f"max(rate(etcd_mvcc_delete_total{{}}{_OVER}))",
+            },
+        ),
+        _plot("Watches", "short", _EACH, "etcd_debugging_mvcc_watcher_total{}"),
+        _plot("Size", "bytes", _EACH, "etcd_mvcc_db_total_size_in_bytes{}"),
+        _plot(
+            "Calls of etcd's API",
+            "reqps",
+            "{{grpc_method}}: {{grpc_code}}",
+            f"{_rate('grpc_server_handled_total', 'grpc_method, grpc_code')} > 0",
+        ),
+        _plot(
+            "Time of these calls, 99th percentile",
+            "s",
+            "{{grpc_method}}",
+            _p99("grpc_server_handling_seconds", "grpc_method", 'grpc_type="unary"'),
+        ),
+        _plot("Memory", "bytes", _EACH, "process_resident_memory_bytes{}"),
+    ),
+    "Consensus": (
+        _plot("Pending writes", "short", _EACH, "etcd_server_proposals_pending{}"),
+        _plot("Failed writes", "cps", _EACH, _rate("etcd_server_proposals_failed_total")),
+        _plot(
+            "New leaders in an hour",
+            "short",
+            _EACH,
+            "increase(etcd_server_leader_changes_seen_total{}[1h])",
+        ),
+        _plot(
+            "Sync time, 99th percentile", "s", _EACH, _p99("etcd_disk_wal_fsync_duration_seconds")
+        ),
+        _plot(
+            "Round trips, 99th percentile",
+            "s",
+            "to {{To}}",
+            _p99("etcd_network_peer_round_trip_time_seconds", "To"),
+        ),
+        _plot("Sent to peers", "Bps", _EACH, _rate("etcd_network_peer_sent_bytes_total")),
+    ),
+}
+
+DASHBOARDS: Final = {
+    "cluster": Dashboard("quorate: cluster", "quorate_ready", {}, _CLUSTER),
+    "topics": Dashboard(
+        "quorate: topics and groups",
+        "quorate_ready",
+        {"topic": "quorate_topic_messages_in_total", "group": "quorate_group_members"},
+        _TOPICS,
+    ),
+    "store": Dashboard("quorate: store", "quorate_store_feature_level", {}, _STORE),
+}
+
+
+def for_grafana(name: str) -> dict[str, Any]:
+    """The dashboard of this name, for Grafana's import and for its provisioning."""
+    dashboard = DASHBOARDS[name]
+    return {
+        "uid": f"quorate-{name}",
+        "title": dashboard.title,
+        "tags": ["quorate"],
+        "schemaVersion": 39,
+        "graphTooltip": 1,
+        "refresh": "30s",
+        "time": {"from": "now-1h", "to": "now"},
+        "links": [{"type": "dashboards", "tags": ["quorate"], "keepTime": True}],
+        "templating": {"list": _variables(dashboard)},
+        "panels": [{"id": n, **each} for n, each in enumerate(_panels(dashboard), start=1)],
+    }
+
+
+def _variables(dashboard: Dashboard) -> list[dict[str, Any]]:
+    def values(label: str, query: str) -> dict[str, Any]:
+        return {
+            "name": label,
+            "type": "query",
+            "datasource": _SOURCE,
+            "query": f"label_values({query}, {label})",
+            "refresh": 2,
+            "sort": 1,
+        }
+
+    of_all = {"multi": True, "includeAll": True, "allValue": ".+"}
+    chosen = {"current": {"text": "All", "value": "$__all"}}
+    return [
+        {"name": "datasource", "type": "datasource", "query": "prometheus"},
+        values("job", dashboard.marker),
+        *[
+            values(label, of_job(f"{metric}{{}}", "$job")) | of_all | chosen
+            for label, metric in dashboard.filters.items()
+        ],
+    ]
+
+
+def _panels(dashboard: Dashboard) -> list[dict[str, Any]]:
+    """Figures share one line, and plots are three to a line."""
+    found: list[dict[str, Any]] = []
+    top = 0
+    for title, panels in dashboard.rows.items():
+        place = {"x": 0, "y": top, "w": _WIDTH, "h": 1}
+        found.append({"type": "row", "title": title, "gridPos": place})
+        columns, height = (len(panels), 4) if panels[0].is_figure else (3, 8)
+        width = _WIDTH // columns
+        for number, panel in enumerate(panels):
+            line, column = divmod(number, columns)
+            place = {"x": column * width, "y": top + 1 + line * height, "w": width, "h": height}
+            found.append({**_panel(panel), "gridPos": place})
+        top = place["y"] + height
+    return found
+
+
+def _panel(panel: Panel) -> dict[str, Any]:
+    defaults: dict[str, Any] = {"unit": panel.unit}
+    if panel.is_bad_above_zero:
+        steps = [{"color": "green", "value": None}, {"color": "red", "value": 1}]
+        defaults["thresholds"] = {"mode": "absolute", "steps": steps}
+    elif panel.is_figure:
+        defaults["color"] = {"mode": "fixed", "fixedColor": "text"}
+    return {
+        "type": "stat" if panel.is_figure else "timeseries",
+        "title": panel.title,
+        "datasource": _SOURCE,
+        "fieldConfig": {"defaults": defaults, "overrides": []},
+        "targets": [
+            {
+                "refId": chr(ord("A") + number),
+                "expr": of_job(query, "$job"),
+                "legendFormat": legend,
+                "instant": panel.is_figure,
+            }
+            for number, (legend, query) in enumerate(panel.queries.items())
+        ],
+    }

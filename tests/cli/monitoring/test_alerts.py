@@ -1,0 +1,141 @@
+"""Prometheus' own tool checks the rules, and runs each on series that should fire it or not."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from cli.monitoring.alerts import GROUPS, as_yaml, rule_file
+
+pytestmark = pytest.mark.skipif(
+    shutil.which("promtool") is None, reason="promtool (Debian's prometheus) is not installed"
+)
+
+MINUTES = 50
+DAY = 86_400
+PLACE = 'group="g",topic="t",partition="0"'
+HEALTHY = {
+    "up": "1",
+    "quorate_build_info": "1",
+    "process_start_time_seconds": "1x20 2",
+    "quorate_ready": "1x45 0 1",
+    "quorate_brokers_fenced": "0x48 1",
+    "quorate_metadata_controller": "0",
+    "quorate_cluster_partitions_offline": "0",
+    "quorate_partitions_under_min_isr": "0",
+    "quorate_partitions_under_replicated": "2",
+    "quorate_partitions_reassigning": "2",
+    "quorate_replicas_offline": "0",
+    "quorate_disk_nearly_full": "0",
+    "quorate_disk_size_bytes": "1000000",
+    "quorate_disk_free_bytes": "200000-10",
+    "quorate_disk_free_min_bytes": "1000",
+    "quorate_wal_sync_seconds_sum": "0+1",
+    "quorate_wal_sync_seconds_count": "0+100",
+    "quorate_disk_read_failures_total": "3",
+    "quorate_partitions_uncleanable": "0",
+    "quorate_remote_failing": "0",
+    'quorate_health_warnings{cause="majority_in_one_rack"}': "0",
+    'quorate_contained_exceptions_total{place="long ago"}': "1",
+    "quorate_certificate_expiry_timestamp_seconds": f"{15 * DAY}",
+    "quorate_truststore_expiry_timestamp_seconds": "1",
+    "quorate_logins_failed_total": "0+1",
+    "quorate_connections_refused_total": "0+1",
+    'quorate_group_lag_records{group="g"}': "50000",
+    f"quorate_group_lag{{{PLACE}}}": "50000",
+    f"quorate_group_committed_offset{{{PLACE}}}": "0+600000",
+    'quorate_group_members{group="g"}': "1",
+    'quorate_group_rebalances_total{group="g"}': "0x40 20",
+    f"quorate_share_group_lag{{{PLACE}}}": "50000",
+    'quorate_share_group_deliveries_total{group="g"}': "0+600000",
+    "quorate_partition_last_stable_offset_lag": "10",
+    "quorate_partition_last_stable_offset": "0+10",
+    "quorate_store_feature_level": "2",
+    "etcd_server_has_leader": "1",
+    "etcd_server_is_leader": "1",
+    'etcd_network_active_peers{Remote="b"}': "1",
+    "etcd_mvcc_db_total_size_in_bytes": "900",
+    "etcd_server_quota_backend_bytes": "1000",
+}
+"""A busy cluster with a reassignment and a restart. The last term of a series lasts to the end."""
+FAULTS = {
+    "NotScraped": {"up": "1x30 0", "quorate_build_info": "1x30 stale _"},
+    "BrokerDown": {"quorate_brokers_fenced": "0x45 1"},
+    "BrokerNotReady": {"quorate_ready": "0"},
+    "BrokerRestarting": {"process_start_time_seconds": "1x40 2 3 4"},
+    "NoController": {"quorate_metadata_controller": "-1"},
+    "PartitionsOffline": {"quorate_cluster_partitions_offline": "1"},
+    "PartitionsUnderMinIsr": {"quorate_partitions_under_min_isr": "1"},
+    "PartitionsUnderReplicated": {"quorate_partitions_under_replicated": "3"},
+    "ReplicasOffline": {"quorate_replicas_offline": "1"},
+    "DiskFull": {"quorate_disk_nearly_full": "1"},
+    "DiskFillingUp": {"quorate_disk_free_bytes": "200000-1000"},
+    "DiskSlow": {"quorate_wal_sync_seconds_sum": "0+50"},
+    "DiskReadsFailing": {"quorate_disk_read_failures_total": "0+1"},
+    "CompactionFailing": {"quorate_partitions_uncleanable": "1"},
+    "TieredStorageFailing": {"quorate_remote_failing": "1"},
+    "HealthWarning": {'quorate_health_warnings{cause="majority_in_one_rack"}': "1"},
+    "ExceptionContained": {'quorate_contained_exceptions_total{place="new"}': "_x45 1"},
+    "CertificateExpiring": {"quorate_certificate_expiry_timestamp_seconds": f"{13 * DAY}"},
+    "TrustedCertificateExpiring": {"quorate_truststore_expiry_timestamp_seconds": f"{DAY}"},
+    "LoginsFailing": {"quorate_logins_failed_total": "0+60"},
+    "ConnectionsRefused": {"quorate_connections_refused_total": "0+60"},
+    "GroupLagging": {f"quorate_group_committed_offset{{{PLACE}}}": "0+100"},
+    "GroupStuck": {
+        'quorate_group_lag{group="g",topic="t",partition="1"}': "500",
+        'quorate_group_committed_offset{group="g",topic="t",partition="1"}': "7",
+    },
+    "ShareGroupLagging": {'quorate_share_group_deliveries_total{group="g"}': "5"},
+    "GroupRebalancing": {'quorate_group_rebalances_total{group="g"}': "0+1"},
+    "TransactionStuck": {"quorate_partition_last_stable_offset": "7"},
+    "StoreNoLeader": {"etcd_server_has_leader": "0"},
+    "StoreMemberDown": {'etcd_network_active_peers{Remote="b"}': "0"},
+    "StoreNearlyFull": {"etcd_mvcc_db_total_size_in_bytes": "990"},
+}
+"""What differs from HEALTHY when this alert fires, and no other one."""
+OTHERS = [
+    {"series": f'{name}{{job="etcd",instance="e"}}', "values": f"0x{MINUTES}"}
+    for name in ("up", "etcd_server_has_leader")
+]
+"""Another system in the same Prometheus, which is in trouble."""
+
+
+def promtool(*arguments: object) -> None:
+    command = ["promtool", *map(str, arguments)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def scenario(name: str, changes: dict[str, str]) -> dict[str, object]:
+    series = []
+    for selector, values in (HEALTHY | changes).items():
+        metric, _, labels = selector.rstrip("}").partition("{")
+        named = f'{metric}{{job="q",instance="a",{labels}}}'
+        series.append({"series": named, "values": f"{values}x{MINUTES}"})
+    firing = [{"labels": f'{{alertname="Quorate{name}"}}', "value": 1}] if changes else []
+    query = 'group by (alertname) (ALERTS{alertstate="firing"})'
+    return {
+        "name": name,
+        "interval": "1m",
+        "input_series": [*series, *OTHERS],
+        "promql_expr_test": [{"expr": query, "eval_time": f"{MINUTES}m", "exp_samples": firing}],
+    }
+
+
+@pytest.mark.parametrize("job", ["", 'a "job" {of} ü'])
+def test_promtool_accepts_the_rules(tmp_path: Path, job: str) -> None:
+    (tmp_path / "rules.yaml").write_text(as_yaml(rule_file(job)), encoding="utf-8")
+    promtool("check", "rules", "--lint-fatal", tmp_path / "rules.yaml")
+
+
+def test_each_fault_fires_its_alert_and_no_other(tmp_path: Path) -> None:
+    assert {f"Quorate{name}" for name in FAULTS} == {a.name for g in GROUPS.values() for a in g}
+    (tmp_path / "rules.yaml").write_text(as_yaml(rule_file()))
+    tests = [scenario(name, changes) for name, changes in {"healthy": {}, **FAULTS}.items()]
+    file = {"rule_files": ["rules.yaml"], "evaluation_interval": "1m", "tests": tests}
+    (tmp_path / "tests.yaml").write_text(json.dumps(file))
+    promtool("test", "rules", tmp_path / "tests.yaml")

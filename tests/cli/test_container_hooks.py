@@ -1,0 +1,45 @@
+"""What a pod runs before its broker starts, and before it stops."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+import trio.testing
+
+from cli.container.kubernetes import node_label
+from cli.container.stopping import SILENCES_MAX, wait_until_spared
+from cli.errors import PreconditionFailed
+from partitions.ops.stopping import as_json
+from partitions.replicas.redundancy import Cause, Risk
+
+YES = as_json(1, True, []).encode()
+NO = as_json(1, False, [Risk("t", 0, Cause.OTHERS_BEHIND)]).encode()
+
+
+@pytest.mark.parametrize(
+    ("answers", "can_stop"),
+    [
+        ([NO, NO, YES], True),
+        ([NO] * 6, False),
+        ([b"", b"", NO, b"", b"", NO], False),
+        ([b"not ready: the volume is empty"] * SILENCES_MAX, True),
+    ],
+)
+def test_the_hook_waits_for_the_others_but_not_for_a_silent_broker(answers, can_stop) -> None:
+    left = list(answers)
+
+    async def ask(path: str) -> bytes:
+        assert path == "/can-stop?ignore-unreplicated"
+        return left.pop(0)
+
+    clock = trio.testing.MockClock(autojump_threshold=0)
+    assert trio.run(wait_until_spared, ask, 5, clock=clock).can_stop is can_stop
+    assert not left
+
+
+def test_a_rack_is_asked_for_only_in_a_pod_with_an_account(tmp_path) -> None:
+    with pytest.raises(PreconditionFailed, match="run this in a pod"):
+        node_label("n", "zone", tmp_path, {})
+    pod = {"KUBERNETES_SERVICE_HOST": "api.invalid", "KUBERNETES_SERVICE_PORT": "443"}
+    with pytest.raises(PreconditionFailed, match="no readable token"):
+        node_label("n", "zone", tmp_path, pod)
