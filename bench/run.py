@@ -13,7 +13,8 @@ VALUE_BYTES); syncobj: programs for PySyncObj on both engines; histories and cyc
 are judged; workers: one machine with several brokers; scale: thousands of partitions; tls and
 rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10 GB; large:
 terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
-bench.tiered --help`); console: its pages and a search.
+bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
+and 10 GB (`python -m bench.copying --help`).
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ from bench.checkers.histories import bench_histories
 from bench.cluster import BenchCluster, client, delete_topics, running
 from bench.commands import bench_commands
 from bench.compaction import bench_compaction, bench_compaction_load
+from bench.copying import bench_copy
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.goals.run import bench_goals
@@ -181,6 +183,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,
+    "copy": bench_copy,
     "console": bench_console,
     "meta": bench_meta,
     "store-memory": bench_store_memory,

@@ -104,6 +104,12 @@ class PreconditionFailed(Failed):
     kind = "precondition"
 
 
+class Differs(Failed):
+    """A copy is complete, but something is not as in its source."""
+
+    kind = "differs"
+
+
 class Terminated(Failed):
     """The process has got SIGTERM."""
 

@@ -28,6 +28,8 @@ class ExitCode(IntEnum):
     """
     UNAVAILABLE = 6
     """`cluster health` only: brokers answer, but a part of the cluster is unavailable."""
+    DIFFERS = 7
+    """A copy is complete, but something that it names is not as in its source."""
     INTERRUPTED = 130
     """Ctrl-C. `dev` and `broker start` run until then: for them it is OK."""
     TERMINATED = 143
@@ -40,6 +42,7 @@ _CODES: Final = (
     (errors.Unreachable, ExitCode.UNREACHABLE),
     (errors.TimedOut, ExitCode.TIMED_OUT),
     (errors.PreconditionFailed, ExitCode.PRECONDITION),
+    (errors.Differs, ExitCode.DIFFERS),
     (errors.Terminated, ExitCode.TERMINATED),
 )
 

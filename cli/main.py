@@ -65,6 +65,7 @@ COMMANDS = {
     "cluster": Entry(
         "cli.commands.cluster", "cluster", "Cluster status; recovery from a lost majority."
     ),
+    "backup": Entry("cli.commands.backup", "backup", "Back up a cluster; restore it, or topics."),
     "profile": Entry("cli.commands.profile", "profile", "Keep addresses and logins under names."),
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
     "broker": Entry("cli.commands.broker", "broker", "Run, drain, empty or remove a broker."),
@@ -167,7 +168,8 @@ class LazyGroup(click.Group):
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 cluster unreachable, "
     "4 no response in time, 5 precondition on this machine not met (port taken, wrong directory), "
-    "6 a part of the cluster is unavailable (cluster health).",
+    "6 a part of the cluster is unavailable (cluster health), "
+    "7 done, but not all is as it was (backup restore).",
 )
 @click.option(
     "--version",

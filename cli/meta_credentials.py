@@ -46,6 +46,12 @@ class Credentials:
             password = made.variable(PASSWORD_VARIABLE) or _ask_password(user)
         return replace(made, user=user, password=password)
 
+    @classmethod
+    def of_environment(cls) -> Credentials:
+        """For a command without these options."""
+        files = {f"tls_{x}": os.environ.get(f"QUORATE_META_{x.upper()}") for x in _FILES}
+        return cls.take({"login": None, **files}, {})
+
     def variable(self, name: str) -> str:
         """The value in the environment, or else in the profile."""
         return os.environ.get(name) or self.kept.get(name, "")

@@ -116,6 +116,8 @@ class RemoteStore(Store):
         self._session = Session(_Sender(self), reactor.random)
         self.connection = 0
         """Number of the current connection; 0: there is none."""
+        self.cluster_id: object = None
+        """What the member that was reached last has said. A broker names its cluster."""
         self._waiting: list[Callable[[], None]] = []
         self._watches = 0
         self._saving = 0
@@ -155,12 +157,13 @@ class RemoteStore(Store):
         """Connect, and return when the connection ends: the reason why there was none, or ""."""
         address, connections = join(host, port), self._connections
         try:
-            sock, _ = await dial(
+            sock, hello = await dial(
                 connections.connector, host, port, connections.protection, patience.factor
             )
         except PeerFault as error:
             return str(error)
         patience.succeeded()
+        self.cluster_id = hello.get("cluster")
         with sock:
             self.problem = f"{address} is connected: is a majority of the members running?"
             await self._use(sock, address)

@@ -1,4 +1,4 @@
-"""Tiered storage in SeaweedFS, a real S3 server, driven by Kafka's own tools; and in Azurite.
+"""Tiered storage and a backup of Kafka in SeaweedFS, a real S3 server; tiered storage in Azurite.
 
 The servers listen on loopback only, without telemetry, and the brokers get fixed credentials.
 """
@@ -15,9 +15,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
+from confluent_kafka import Producer
+
 from jepsen.systems import kafka_jars as jars
+from jepsen.systems.kafka import Kafka
 from metadata.settings.loading import environment_name
-from raftlog import free_ports
+from raftlog import free_ports, launcher
 from tests.interop import azurite, conda
 from tests.interop.results import FAILED, PASSED, Result
 from tests.interop.tools import CONFIGS, CONSUMER, TOPICS
@@ -99,6 +102,7 @@ def run() -> Iterator[tuple[str, list[Result]]]:
     ):
         with seaweed(Path(name)) as endpoint:
             yield from _judged(_steps(Path(name), endpoint), SECRET_KEY)
+            yield from _judged(_steps_of_a_backup(Path(name), endpoint), SECRET_KEY)
         with azurite.serving(Path(name), BUCKET) as endpoint:
             yield from _judged(_steps_in_azure(Path(name), endpoint), azurite.KEY)
 
@@ -171,6 +175,65 @@ def _steps(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:
         _quorate(at, f"config set --cluster {URL}=s3://{BUCKET}/a/b")
         yield "a new cluster restores", _quorate(at, "topic restore old"), rf" 0 +{end} .* restored"
         yield "the console consumer reads that", _consumed(at, end), "^all in order$"
+
+
+def _steps_of_a_backup(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:
+    """Apache Kafka is backed up into S3, and restored as quorate."""
+
+    def backup(line: str, secret: str = SECRET_KEY) -> str:
+        keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret}
+        where = [f"s3://{BUCKET}/backups/kafka", "--endpoint", endpoint]
+        arguments = launcher.quorate("backup", *line.split(), *where)
+        done = subprocess.run(
+            arguments,
+            check=False,
+            env=os.environ | keys,
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE_S,
+        )
+        return f"{done.stdout}{done.stderr}exit code {done.returncode}"
+
+    def contents(at: str) -> list[str]:
+        return sorted(_quorate(at, "consume old --until-end -o json").splitlines())
+
+    (directory / "kafka").mkdir()
+    kafka = Kafka(directory / "kafka", nodes=(1,))
+    try:
+        kafka.start()
+        at = kafka.bootstrap()
+        _quorate(at, "topic create old --partitions 1 -r 1 -c retention.ms=-1")
+        _quorate(at, "produce old", _lines(RECORDS))
+        _quorate(at, "topic trim old --before 7")
+        _quorate(at, "consume old --group readers --count 100")
+        create = f"create -b {at}"
+        yield "a backup with a wrong key", backup(create, "another"), "the secret key is wrong"
+        yield "a backup of Kafka", backup(create), r"(?s)offsets: +2593\n.*exit code 0"
+        _abort_one(at)
+        backup(create)
+        yield "a backup without news", backup(create), r"(?s)bytes: +0\n.*exit code 0"
+        before = contents(at)
+    finally:
+        kafka.stop()
+    yield "a backup is pruned", backup("prune --keep 1"), r"removed points: +2\n"
+    yield "a backup is verified", backup("verify"), r"problems: +0\nexit code 0"
+    with running(directory / "restored", nodes=1) as cluster:
+        at = cluster.bootstrap
+        yield "Kafka's backup is restored", backup(f"restore -b {at}"), "exit code 0"
+        yield "its records are the same", str(contents(at) == before and len(before)), "^2595$"
+        read = _quorate(at, "consume old --group readers --count 1 --format %o")
+        yield "its group goes on", read, "^107"
+
+
+def _abort_one(bootstrap: str) -> None:
+    """An aborted record and a committed one."""
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": "backup"})
+    producer.init_transactions(PATIENCE_S)
+    for end in (producer.abort_transaction, producer.commit_transaction):
+        producer.begin_transaction()
+        producer.produce("old", end.__name__)
+        producer.flush(PATIENCE_S)
+        end(PATIENCE_S)
 
 
 def _steps_in_azure(directory: Path, endpoint: str) -> Iterator[tuple[str, str, str]]:

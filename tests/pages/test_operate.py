@@ -150,3 +150,18 @@ def test_a_new_secret_of_a_store(site):
             wait_until_shown(*running[at])
             desk.run("until quorate meta status; do sleep 1; done")
     assert not any("different secret" in process.output for _, process in running)
+
+
+@pytest.mark.guard
+def test_backup_drill(site):
+    with reading("operate/backup.md", site.machine(DESK)) as page:
+        page.take("s3://backups/prod --follow")
+        (lost,) = page.start("quorate dev --registry --store")
+        page.follow("backup list")
+        lost.interrupt()
+        page.start("quorate dev --store --registry")
+        page.take("backup prune")
+        before = page.machine.run("cat before")
+    for text in ('"refunded"', '"n": 100', '"offset": 60', "alice", "compact"):
+        assert text in before
+    assert "refused" not in before

@@ -1,0 +1,127 @@
+"""`quorate backup create`: copy a running cluster to an object store."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.commands.backup.options import (
+    location_options,
+    passphrase_option,
+    rate_option,
+    store_options,
+)
+from cli.errors import Failed, Invalid
+from cli.input.addresses import AddressText
+from cli.input.values import Seconds
+from cli.shared_options import is_given, output_option, target_options
+from cli.terminal.output import echo, emit_json, emit_record, note
+
+if TYPE_CHECKING:
+    from cli.copying.backups import Document
+    from cli.copying.objects import Location
+    from cli.copying.store import StoreAccess
+    from cli.target import Target
+    from raftlog.addresses import Address
+
+SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", "bytes")
+
+
+@click.command(epilog="Example: quorate backup create s3://backups/prod --follow")
+@location_options
+@click.option("--follow", "-f", is_flag=True, help="Keep making recovery points, until Ctrl-C.")
+@click.option(
+    "--max-lag",
+    "lag_s",
+    type=Seconds(min=1, max=86_400),
+    default=60.0,
+    show_default=True,
+    help="With --follow: the backup has all that is older than this. It warns when it has not.",
+)
+@click.option(
+    "--metrics",
+    type=AddressText(port=9645),
+    help="With --follow: serve /metrics at this address, without TLS.",
+)
+@click.option(
+    "--full",
+    is_flag=True,
+    help="Copy all records anew: after damage, or so that `prune` can drop the history of "
+    "compacted topics.",
+)
+@passphrase_option
+@store_options
+@rate_option
+@output_option
+@target_options
+def create(
+    location: Location,
+    follow: bool,
+    lag_s: float,
+    metrics: Address | None,
+    full: bool,
+    passphrase: str | None,
+    store: StoreAccess,
+    rate: int | None,
+    output: str,
+    target: Target,
+) -> None:
+    """Back up a cluster of quorate or Kafka, while its clients go on.
+
+    URL is a folder, or begins with s3://, gs://, az:// or file://. Each run adds a recovery point,
+    and reads only the records that are new. After an interruption it goes on where it was. The
+    credentials of users are only saved with a passphrase, and by a super user.
+
+    Exits with 1 if records were missed, or if a partition or the key-value store could not be read.
+    All else is saved then.
+    """
+    from cli.copying import backups, running
+
+    if not follow and (metrics is not None or is_given("lag_s")):
+        raise Invalid("--max-lag and --metrics need --follow")
+    backup = backups.Backup(
+        location=location,
+        cluster=target,
+        store=store,
+        passphrase=passphrase,
+        is_full=full,
+        bytes_per_second=rate,
+    )
+    if follow:
+        running.run(
+            partial(
+                backups.follow,
+                backup,
+                lag_s=lag_s,
+                metrics=metrics,
+                on_point=partial(_show_round, output, []),
+                on_trouble=lambda text: note(f"quorate: {text}"),
+            )
+        )
+        return
+    made = running.run(partial(backups.create, backup))
+    emit_record(output, made if output == "json" else {key: made[key] for key in SHOWN})
+    problems = _tell(made, [])
+    if made["time"] is None:
+        raise Failed("no recovery point was made, because the schemas could not be copied")
+    if problems:
+        raise Failed(f"the recovery point was made, with {problems} problem(s)")
+
+
+def _tell(made: Document, told: list[str]) -> int:
+    """Print the notices that are not `told` yet, and the problems. Returns how many these are."""
+    problems = [*[each["message"] for each in made["faults"]], *made["damage"]]
+    for text in [*[each for each in made["omitted"] if each not in told], *problems]:
+        note(f"quorate: {text}")
+    told[:] = made["omitted"]
+    return len(problems) + int(made["store_failed"])
+
+
+def _show_round(output: str, told: list[str], made: Document) -> None:
+    if output == "json":
+        emit_json(made)
+    elif made["time"] is not None:
+        echo(f"{made['time']}  {made['topics']} topics, {made['bytes']:,} new bytes")
+    _tell(made, told)

@@ -1,0 +1,99 @@
+"""The options that the commands of `quorate backup` share."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.errors import Invalid
+from cli.input.addresses import AddressList
+from cli.input.paths import UserPath
+from cli.input.values import Amount
+from cli.meta_credentials import Credentials
+from cli.shared_options import Command, passed_as
+from cli.variables import BACKUP_PASSPHRASE_VARIABLE
+from metadata.input import files, units
+
+if TYPE_CHECKING:
+    from cli.copying.objects import Location
+    from cli.copying.store import StoreAccess
+
+
+def location_options(command: Command) -> Command:
+    """Add the argument URL, `--endpoint` and `--region`, passed on as one Location."""
+
+    def location(given: dict[str, Any]) -> Location:
+        from cli.copying.objects import Location
+
+        return Location(given.pop("url"), given.pop("endpoint") or "", given.pop("region") or "")
+
+    options = [
+        click.argument("url"),
+        click.option(
+            "--endpoint",
+            metavar="URL",
+            help="The object store's server, if it is not the cloud's own. Credentials come from "
+            "the cloud's usual variables. [default: AWS_ENDPOINT_URL and the like]",
+        ),
+        click.option("--region", help="The region of S3. [default: AWS_REGION]"),
+    ]
+    return passed_as("location", location, options, command)
+
+
+def passphrase_option(command: Command) -> Command:
+    """Add `--passphrase-file`, passed on as `passphrase`: its text, or None."""
+
+    def passphrase(given: dict[str, Any]) -> str | None:
+        file: Path | None = given.pop("passphrase_file")
+        if file is None:
+            return os.environ.get(BACKUP_PASSPHRASE_VARIABLE) or None
+        if not (text := next(files.text_lines(file, files.PASSWORDS), "")):
+            raise Invalid(f"{file} has no passphrase in its first line")
+        return text
+
+    option = click.option(
+        "--passphrase-file",
+        type=UserPath(dir_okay=False),
+        help="Its first line is the passphrase with which credentials are encrypted. "
+        f"[default: the passphrase in {BACKUP_PASSPHRASE_VARIABLE}]",
+    )
+    return passed_as("passphrase", passphrase, [option], command)
+
+
+def store_options(command: Command) -> Command:
+    """Add `--store` and `--no-store`, passed on as one StoreAccess."""
+
+    def access(given: dict[str, Any]) -> StoreAccess:
+        from cli.copying.store import StoreAccess
+
+        addresses, is_left_out = given.pop("store_addresses") or (), given.pop("no_store")
+        if addresses and is_left_out:
+            raise Invalid("give --store or --no-store, not both")
+        if is_left_out:
+            return StoreAccess(is_left_out=True)
+        return StoreAccess(addresses=addresses, login=Credentials.of_environment().arguments())
+
+    options = [
+        click.option(
+            "--store",
+            "store_addresses",
+            type=AddressList(),
+            help="Addresses of the brokers' key-value store. Its login is in the variables of "
+            "`quorate meta`. [default: the brokers' store.listener]",
+        ),
+        click.option("--no-store", is_flag=True, help="Leave the key-value store out."),
+    ]
+    return passed_as("store", access, options, command)
+
+
+def rate_option(command: Command) -> Command:
+    """Add `--rate`, passed on as `rate`: bytes per second, or None."""
+    return click.option(
+        "--rate",
+        type=Amount(units.BYTES_PER_SECOND, min=1024),
+        metavar="RATE",
+        help="Read no faster than this, such as 50MB/s. [default: no limit]",
+    )(command)

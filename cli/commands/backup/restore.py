@@ -1,0 +1,192 @@
+"""`quorate backup restore`: a cluster, or some of its topics, from a backup."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.commands.backup.options import (
+    location_options,
+    passphrase_option,
+    rate_option,
+    store_options,
+)
+from cli.errors import Differs, Failed, Invalid
+from cli.input.values import Moment
+from cli.shared_options import Setting, output_option, target_options
+from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
+
+if TYPE_CHECKING:
+    from cli.copying.backups import Document
+    from cli.copying.objects import Location
+    from cli.copying.store import StoreAccess
+    from cli.target import Target
+
+COLUMNS = {
+    "topic": "TOPIC",
+    "source": "FROM",
+    "partitions": "PARTITIONS",
+    "replication_factor": "REPLICAS",
+    "offsets": "OFFSETS",
+    "bytes": "BYTES",
+}
+
+
+@click.command(
+    epilog="Example: quorate backup restore s3://backups/prod --topic orders=orders-old --dry-run"
+)
+@location_options
+@click.option(
+    "--topic",
+    "-t",
+    "topics",
+    metavar="NAME[=NEW]",
+    multiple=True,
+    help="Restore only this topic, with its schemas and its groups' offsets, under a new name if "
+    "one is given. An id chooses among deleted topics. May be repeated. [default: everything]",
+)
+@click.option(
+    "--time",
+    "time_ms",
+    type=Moment(),
+    help="Restore as of this time, such as 2026-03-01T12:00Z. [default: the end]",
+)
+@click.option(
+    "--all-records",
+    is_flag=True,
+    help="Also the records that retention or a trim had deleted, as far as the backup has them.",
+)
+@click.option(
+    "--replication-factor",
+    "-r",
+    type=click.IntRange(min=1, max=32767),
+    help="Replicas of each partition. [default: as they were]",
+)
+@click.option(
+    "--config",
+    "-c",
+    "configs",
+    type=Setting(),
+    multiple=True,
+    help="A setting of the topics in place of theirs, such as retention.ms=30d. May be repeated.",
+)
+@click.option(
+    "--with-setting",
+    "acting",
+    metavar="NAME",
+    multiple=True,
+    help="Bring back a setting that acts, such as remote.log.storage.url. May be repeated.",
+)
+@click.option("--without-credentials", is_flag=True, help="Leave out all that is encrypted.")
+@click.option(
+    "--skip-damaged",
+    is_flag=True,
+    help="Leave a gap where an object is missing or damaged, and name the offsets.",
+)
+@click.option("--dry-run", is_flag=True, help="Only show the plan.")
+@passphrase_option
+@store_options
+@rate_option
+@output_option
+@target_options
+def restore(
+    location: Location,
+    topics: tuple[str, ...],
+    time_ms: int | None,
+    all_records: bool,
+    replication_factor: int | None,
+    configs: tuple[tuple[str, str], ...],
+    acting: tuple[str, ...],
+    without_credentials: bool,
+    skip_damaged: bool,
+    dry_run: bool,
+    passphrase: str | None,
+    store: StoreAccess,
+    rate: int | None,
+    output: str,
+    target: Target,
+) -> None:
+    """Restore everything into a new cluster, or chosen topics into a running one.
+
+    Records keep their offsets. Nothing is overwritten, and the backup is only read. Producers are
+    refused until all is there. After an interruption, the same command goes on.
+
+    Exits with 0 if everything is as it was, with 7 if something is not, which it names, and with 1
+    if it has refused, or if records are missing.
+    """
+    from cli.copying import backups, running
+    from partitions.copy.backup.plan import Choice
+    from partitions.copy.backup.restore import Options
+
+    choice = Choice(
+        topics=_names(topics), time_ms=time_ms, all_records=all_records, skips_damage=skip_damaged
+    )
+    options = Options(
+        settings=_settings(configs),
+        replication_factor=replication_factor,
+        acting=acting,
+        passphrase=backups.passphrase_of(passphrase),
+        without_credentials=without_credentials,
+        bytes_per_second=rate,
+    )
+    work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
+    done = running.run(partial(work, dry_run=dry_run))
+    _show(output, done)
+    if done["faults"]:
+        raise Failed(
+            "records are missing, so the topics take no producers",
+            "the same command goes on, and --skip-damaged leaves out what is lost",
+        )
+    if done["differences"]:
+        count = len(done["differences"])
+        state = "would be restored" if dry_run else "is restored"
+        raise Differs(f"the backup {state}, with {count} difference(s)")
+
+
+def _names(given: tuple[str, ...]) -> dict[str, str | None]:
+    names: dict[str, str | None] = {}
+    for text in given:
+        old, equals, new = text.partition("=")
+        if not old or (equals and not new):
+            raise Invalid(f"--topic {text!r} is not NAME or NAME=NEW")
+        if old in names:
+            raise Invalid(f"--topic {old} is given twice")
+        names[old] = new or None
+    return names
+
+
+def _settings(given: tuple[tuple[str, str], ...]) -> dict[str, str]:
+    from metadata.settings import topic_definition
+    from metadata.settings.errors import InvalidConfig
+    from partitions.copy.cluster.settings import OF_THE_PAST
+
+    settings = {}
+    for key, text in given:
+        if key in OF_THE_PAST:
+            raise Invalid(f"{key} cannot be given to a restored topic")
+        try:
+            definition = topic_definition(key)
+            settings[key] = definition.plain(text)
+            definition.parse(settings[key])
+        except InvalidConfig as error:
+            raise Invalid(str(error)) from None
+    return settings
+
+
+def _show(output: str, done: Document) -> None:
+    if output == "json":
+        emit_json(done)
+    else:
+        emit_rows(output, done["topics"], COLUMNS)
+        echo()
+        rest = {key: done[key] for key in ("time", "rules", "quotas", "users", "store")}
+        added = {"schemas": done["schemas"]} if done["schemas"] else {}
+        emit_record(output, rest | {"groups": len(done["groups"])} | added)
+    for text in [*done["notices"], *[each["message"] for each in done["faults"]]]:
+        note(f"quorate: {text}")
+    for text in done["differences"]:
+        note(f"quorate: differs: {text}")
+    if done["dry_run"]:
+        note("quorate: dry run: nothing was changed")

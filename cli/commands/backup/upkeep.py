@@ -1,0 +1,122 @@
+"""`quorate backup list`, `verify` and `prune`. They need no cluster."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.commands.backup.options import location_options, passphrase_option, rate_option
+from cli.errors import Failed, Invalid
+from cli.input.values import Duration
+from cli.shared_options import output_option
+from cli.terminal.output import emit_record, emit_rows, note
+
+if TYPE_CHECKING:
+    from cli.copying.objects import Location
+
+POINT_COLUMNS = {
+    "time": "TIME",
+    "topics": "TOPICS",
+    "offsets": "OFFSETS",
+    "groups": "GROUPS",
+    "users": "USERS",
+    "store": "STORE",
+    "state": "STATE",
+}
+TOPIC_COLUMNS = {
+    "topic": "TOPIC",
+    "partitions": "PARTITIONS",
+    "offsets": "OFFSETS",
+    "time": "AS OF",
+    "deleted": "DELETED",
+    "id": "ID",
+}
+
+
+@click.command("list", epilog="Example: quorate backup list s3://backups/prod --topics")
+@location_options
+@click.option("--topics", is_flag=True, help="List the topics instead, also the deleted ones.")
+@click.option(
+    "--limit",
+    "-n",
+    type=click.IntRange(min=0),
+    default=50,
+    show_default=True,
+    help="Only the newest recovery points; 0 is all.",
+)
+@output_option
+def list_(location: Location, topics: bool, limit: int, output: str) -> None:
+    """List a backup's recovery points, or its topics."""
+    from cli.copying import backups, running
+
+    if topics:
+        emit_rows(output, running.run(partial(backups.topics, location)), TOPIC_COLUMNS)
+        return
+    rows = running.run(partial(backups.points, location, limit))
+    emit_rows(output, rows, POINT_COLUMNS)
+    for row in rows if output != "json" else ():
+        for text in row["problems"]:
+            note(f"quorate: {row['time']}: {text}")
+
+
+@click.command(epilog="Example: quorate backup verify s3://backups/prod")
+@location_options
+@passphrase_option
+@rate_option
+@output_option
+def verify(location: Location, passphrase: str | None, rate: int | None, output: str) -> None:
+    """Read all that the recovery points need, and check it. A passphrase is checked too.
+
+    Exits with 1 if an object is missing or damaged, or if records between two recovery points were
+    missed. It names the offsets.
+    """
+    from cli.copying import backups, running
+
+    found = running.run(partial(backups.verify, location, passphrase, rate))
+    problems = [*[each["message"] for each in found["faults"]], *found["damage"]]
+    shown = {key: found[key] for key in ("points", "objects", "bytes")}
+    emit_record(output, found if output == "json" else shown | {"problems": len(problems)})
+    for text in problems:
+        note(f"quorate: {text}")
+    if problems:
+        raise Failed(
+            f"the backup has {len(problems)} problem(s)",
+            "`quorate backup create --full` makes a whole recovery point, and `prune` removes "
+            "the earlier ones",
+        )
+
+
+@click.command(epilog="Example: quorate backup prune s3://backups/prod --older-than 30d --dry-run")
+@location_options
+@click.option(
+    "--older-than",
+    "older_than_ms",
+    type=Duration(),
+    help="Remove only recovery points that are older than this, such as 30d.",
+)
+@click.option(
+    "--keep",
+    type=click.IntRange(min=1),
+    help="Keep at least this many of the newest recovery points. [default: 1]",
+)
+@click.option("--dry-run", is_flag=True, help="Only show what would be removed.")
+@output_option
+def prune(
+    location: Location, older_than_ms: int | None, keep: int | None, dry_run: bool, output: str
+) -> None:
+    """Remove old recovery points, and the records that only they have.
+
+    A deleted topic is gone with the last recovery point that has it. It is safe while
+    `quorate backup create` runs.
+    """
+    from cli.copying import backups, running
+
+    if older_than_ms is None and keep is None:
+        raise Invalid("give --older-than, --keep, or both")
+    limits = partial(backups.prune, location, older_than_ms=older_than_ms, keep=keep or 1)
+    done = running.run(partial(limits, dry_run=dry_run))
+    verb = "would_remove" if dry_run else "removed"
+    shown = {f"{verb}_{key}": done[key] for key in ("points", "objects", "bytes", "topics")}
+    emit_record(output, done if output == "json" else shown | {"kept_points": done["kept_points"]})

@@ -1,0 +1,300 @@
+"""The operations of `quorate backup`. Each returns data, which is also the command's JSON."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from cli.copying import running
+from cli.copying.objects import Location, open_objects
+from cli.copying.store import BrokersStore, StoreAccess
+from cli.target import Target
+from metadata.input.dates import iso
+from partitions.client import Address, Client, ClientError
+from partitions.client.trio_sockets import TrioSockets
+from partitions.copy.backup import layout, upkeep
+from partitions.copy.backup.encryption import Passphrase
+from partitions.copy.backup.layout import Point
+from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.repository import Repository
+from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.target import STORE, USERS, BackupTarget, OtherWriter
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.copier import Copier, Round
+from partitions.copy.model import CopyError, Damaged, Fault, Topic
+
+Document = dict[str, Any]
+
+ATTEMPTS: Final = 3
+"""Of a backup that another writer gets ahead of."""
+
+
+def passphrase_of(text: str | None) -> Passphrase | None:
+    """With the system's randomness."""
+    return None if text is None else Passphrase(text, os.urandom)
+
+
+def _repository(location: Location, *, creates: bool = False) -> Repository:
+    return Repository(open_objects(location, creates=creates), TrioSockets(running.CLIENT_ID))
+
+
+def _faults(faults: list[Fault]) -> list[Document]:
+    return [msgspec.to_builtins(each) | {"message": str(each)} for each in faults]
+
+
+def _offsets(topic: Topic) -> int:
+    return sum([span.end - span.start for span in topic.partitions if span])
+
+
+# --- create
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backup:
+    """What `create` and `follow` do."""
+
+    location: Location
+    cluster: Target
+    store: StoreAccess
+    passphrase: str | None = None
+    is_full: bool = False
+    bytes_per_second: int | None = None
+
+
+class _Writer:
+    def __init__(self, backup: Backup, client: Client) -> None:
+        has_secret = backup.passphrase is not None
+        store = BrokersStore(client, backup.store, with_users=has_secret)
+        self.target = BackupTarget(
+            _repository(backup.location, creates=True),
+            passphrase=passphrase_of(backup.passphrase),
+            store=store.snapshot,
+            is_full=backup.is_full,
+        )
+        self.copier = Copier(
+            ClusterSource(client, users=has_secret),
+            self.target,
+            network=client.network,
+            bytes_per_second=backup.bytes_per_second,
+        )
+
+    async def once(self) -> Round:
+        for _ in range(ATTEMPTS - 1):
+            with suppress(OtherWriter):
+                return await self.copier.round()
+        return await self.copier.round()
+
+    def document(self, done: Round, size: int) -> Document:
+        point = self.target.point if done.is_finished else None
+        damage, self.target.damage = self.target.damage, []
+        return {
+            "time": None if point is None else iso(point.survey.taken_ms),
+            "cluster_id": done.survey.cluster_id,
+            **_contents(point),
+            "store_failed": self.target.store_failed,
+            "bytes": size,
+            "faults": _faults(done.faults),
+            "damage": damage,
+        }
+
+
+def _contents(point: Point | None) -> Document:
+    topics = [] if point is None else point.survey.topics
+    return {
+        "topics": len(topics),
+        "partitions": sum([len(topic.partitions) for topic in topics]),
+        "offsets": sum(map(_offsets, topics)),
+        "groups": 0 if point is None else len(point.survey.groups),
+        "users": point is not None and USERS in point.files,
+        "store": point is not None and STORE in point.files,
+        "omitted": [] if point is None else point.survey.omitted,
+    }
+
+
+async def create(backup: Backup) -> Document:
+    """Make one recovery point."""
+    with running.client_of(backup.cluster) as client:
+        writer = _Writer(backup, client)
+        progress = running.tell_progress(lambda: running.progress_of(writer.copier))
+        done = await running.beside(writer.once(), progress)
+        return writer.document(done, writer.copier.progress.bytes)
+
+
+async def follow(
+    backup: Backup,
+    *,
+    lag_s: float,
+    metrics: Address | None,
+    on_point: Callable[[Document], None],
+    on_trouble: Callable[[str], None],
+) -> None:
+    """Make recovery points until the process is stopped. A round begins three times in `lag_s`, so
+    the backup is within that time while a round takes up to half of it."""
+    with running.client_of(backup.cluster) as client:
+        await client.brokers()  # a wrong address or login is no outage to wait for
+        writer = _Writer(backup, client)
+        copier = writer.copier
+
+        def on_round(done: Round | ClientError | CopyError) -> None:
+            if isinstance(done, Round):
+                on_point(writer.document(done, done.bytes))
+            else:
+                on_trouble(f"no recovery point, trying again: {done}")
+
+        def sentence() -> str | None:
+            behind_s = copier.progress.lag_s(client.network.wall_ms())
+            late = f"the backup is {behind_s:.0f} s behind, more than --max-lag"
+            parts = [late if behind_s > lag_s else None, running.progress_of(copier)]
+            return "; ".join(filter(None, parts))
+
+        await running.beside(
+            running.until_stopped(),
+            running.serve_metrics(copier, metrics),
+            copier.follow(lag_s / 3, on_round),
+            running.tell_progress(sentence),
+        )
+
+
+# --- list, verify, prune
+
+
+async def points(location: Location, limit: int) -> list[Document]:
+    """The newest recovery points, or all with 0; the oldest first."""
+    repository, rows = _repository(location), list[Document]()
+
+    def visit(key: str, point: Point | Damaged) -> None:
+        is_read = isinstance(point, Point)
+        problems = [*map(str, point.faults)] if isinstance(point, Point) else [str(point)]
+        rows.append(
+            {
+                "time": iso(layout.time_of(key) or 0),
+                "cluster_id": point.survey.cluster_id if isinstance(point, Point) else None,
+                **_contents(point if isinstance(point, Point) else None),
+                "state": "damaged" if not is_read else "faults" if problems else "ok",
+                "problems": problems,
+            }
+        )
+
+    await upkeep.each_point(repository, (await repository.required_points())[-limit:], visit)
+    return rows
+
+
+async def topics(location: Location) -> list[Document]:
+    """The topics of the newest recovery point, and the deleted ones that can be restored."""
+    repository = _repository(location)
+    keys = await repository.required_points()
+    newest = await repository.point(keys[-1])
+    rows = [_topic(topic, newest, is_deleted=False) for topic in newest.survey.topics]
+    deleted = {each.id: each.last_point for each in newest.deleted if each.last_point in keys}
+
+    def visit(key: str, point: Point | Damaged) -> None:
+        if isinstance(point, Damaged):
+            raise point
+        own = [topic for topic in point.survey.topics if deleted.get(topic.id) == key]
+        rows.extend([_topic(topic, point, is_deleted=True) for topic in own])
+
+    await upkeep.each_point(repository, sorted({*deleted.values()}), visit)
+    return sorted(rows, key=lambda row: (row["topic"], row["time"]))
+
+
+def _topic(topic: Topic, point: Point, *, is_deleted: bool) -> Document:
+    return {
+        "topic": topic.name,
+        "id": topic.id,
+        "partitions": len(topic.partitions),
+        "replication_factor": topic.replication_factor,
+        "offsets": _offsets(topic),
+        "time": iso(point.survey.taken_ms),
+        "deleted": is_deleted,
+    }
+
+
+async def verify(location: Location, passphrase: str | None, rate: int | None) -> Document:
+    """Read everything."""
+    sizes = [0]
+    work = upkeep.verify(
+        _repository(location),
+        passphrase=passphrase_of(passphrase),
+        bytes_per_second=rate,
+        on_progress=lambda size: sizes.__setitem__(0, size),
+    )
+    progress = running.tell_progress(lambda: f"{sizes[0] / 1e6:,.1f} MB are verified")
+    found = await running.beside(work, progress)
+    return found._asdict() | {"faults": _faults(found.faults)}
+
+
+async def prune(
+    location: Location, *, older_than_ms: int | None, keep: int, dry_run: bool
+) -> Document:
+    """Remove old recovery points, and what only they need."""
+    repository = _repository(location)
+    before_ms = None if older_than_ms is None else repository.network.wall_ms() - older_than_ms
+    work = upkeep.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run)
+    found = await running.beside(work, running.tell_progress(lambda: "pruning"))
+    return found._asdict() | {"dry_run": dry_run}
+
+
+# --- restore
+
+
+async def restore(
+    location: Location,
+    cluster: Target,
+    *,
+    choice: Choice,
+    options: Options,
+    store: StoreAccess,
+    dry_run: bool,
+) -> Document:
+    """Restore a backup. With `faults`, records are missing, and the topics stay closed."""
+    with running.client_of(cluster) as client:
+        work = Restore(_repository(location), client, choice, options)
+        await running.beside(work.prepare(), running.tell_progress(lambda: "reading the backup"))
+        brokers_store, faults = BrokersStore(client, store), list[Fault]()
+        snapshot = None if store.is_left_out else work.store
+        if snapshot is not None:
+            await brokers_store.check()
+            work.plan.notices.append(
+                "the key-value store has its own revisions: lock tokens are lower than before"
+            )
+        if not dry_run:
+            progress = running.tell_progress(lambda: running.progress_of(work.copier))
+            faults = await running.beside(work.copy(), progress)
+        if not dry_run and not faults:
+            if snapshot is not None:
+                await brokers_store.load(snapshot, work.target.differs)
+            await work.open()
+    plan, survey = work.plan, work.plan.survey
+    return {
+        "dry_run": dry_run,
+        "time": iso(survey.taken_ms if choice.time_ms is None else choice.time_ms),
+        "cluster_id": survey.cluster_id,
+        "topics": [_restored(work, topic) for topic in survey.topics],
+        "groups": [group.name for group in survey.groups],
+        "schemas": len({each.schema.id for each in work.additions.versions}),
+        "rules": len(survey.rules),
+        "quotas": len(survey.quotas),
+        "users": len({each.user for each in survey.users}),
+        "store": snapshot is not None,
+        "notices": plan.notices,
+        "differences": work.differences,
+        "faults": _faults(faults),
+    }
+
+
+def _restored(work: Restore, topic: Topic) -> Document:
+    return {
+        "topic": topic.name,
+        "source": work.plan.origins[topic.id].topic.name,
+        "source_id": topic.id,
+        "partitions": len(topic.partitions),
+        "replication_factor": work.replicas[topic.name],
+        "offsets": _offsets(topic),
+        "bytes": sum([each.size for each in work.plan.of_topic(topic)]),
+        "ranges": msgspec.to_builtins(topic.partitions),
+    }

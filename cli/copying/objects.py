@@ -1,0 +1,107 @@
+"""The object store of a backup, on the backends of tiered storage."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple, TypeVar
+
+import trio
+
+from cli.errors import Invalid, PreconditionFailed
+from metadata.settings.tiering.url import ObjectStoreUrl, parse_url, plain_endpoint
+from partitions.server.host.object_stores.backend import Backend
+from partitions.server.host.object_stores.folder import Folder
+from partitions.storage.remote.object_store import (
+    PART_BYTES,
+    Listing,
+    ObjectStoreError,
+    ObjectStoreUnavailable,
+)
+
+T = TypeVar("T")
+
+REQUEST_MS: Final = 30_000
+LIMIT_S: Final = 300.0
+"""For an operation with all its requests, and for a folder that hangs."""
+
+
+class Location(NamedTuple):
+    """Where a backup is, as it was typed. The credentials are in the environment."""
+
+    url: str
+    endpoint: str = ""
+    region: str = ""
+
+    def parsed(self) -> ObjectStoreUrl:
+        """A text without a scheme is the path of a folder. Raises Invalid."""
+        if not self.url.strip():
+            raise Invalid("the backup's URL is empty")
+        if "://" not in self.url:
+            return ObjectStoreUrl("file", "", str(Path(self.url).absolute()))
+        try:
+            return parse_url(self.url)
+        except ValueError as error:
+            reason = str(error).replace("remote.log.storage.endpoint", "--endpoint")
+            reason = reason.partition("; credentials belong")[0]
+            raise Invalid(f"the backup's URL is wrong: {reason}") from None
+
+
+def open_objects(location: Location, *, creates: bool = False) -> ThreadedObjects:
+    """`creates`: make the folder, if the one above it exists. This sends no request."""
+    url = location.parsed()
+    try:
+        if url.scheme != "file":
+            return ThreadedObjects(_cloud(url, location))
+        if creates:
+            with suppress(OSError):  # the backend says what is wrong
+                Path(url.path).mkdir(mode=0o700)
+        return ThreadedObjects(Folder(url.path))
+    except ObjectStoreError as error:
+        raise PreconditionFailed(str(error)) from error
+
+
+def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
+    try:
+        from partitions.server.host.object_stores.cloud import Cloud
+    except ImportError as error:
+        text = f"{url.scheme}:// needs the extra `tiered`"
+        raise PreconditionFailed(text, "pip install obstore") from error
+    try:
+        endpoint = plain_endpoint(location.endpoint) or ""
+    except ValueError:
+        raise Invalid("--endpoint is not an address like https://HOST:PORT") from None
+    given = dict.fromkeys(("access.key", "secret.key", "truststore.location"), "")
+    return Cloud(url, given | {"endpoint": endpoint, "region": location.region}, REQUEST_MS)
+
+
+class ThreadedObjects:
+    """Implements `Objects`."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+
+    async def put(self, key: str, data: bytes) -> None:
+        """See `Objects`."""
+        parts = (data[at : at + PART_BYTES] for at in range(0, len(data) or 1, PART_BYTES))
+        await _in_thread(partial(self._backend.put, key, len(data), parts))
+
+    async def get(self, key: str, length: int) -> bytes:
+        """See `Objects`."""
+        return await _in_thread(partial(self._backend.get, key, 0, length))
+
+    async def list(self, folder: str, after: str) -> Listing:
+        """See `Objects`."""
+        return await _in_thread(partial(self._backend.list, folder, after))
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        """See `Objects`."""
+        await _in_thread(partial(self._backend.delete, keys))
+
+
+async def _in_thread(call: Callable[[], T]) -> T:
+    with trio.move_on_after(LIMIT_S):
+        return await trio.to_thread.run_sync(call, abandon_on_cancel=True)
+    raise ObjectStoreUnavailable(f"the object store did not respond within {LIMIT_S:g} s")

@@ -1,0 +1,120 @@
+"""Runs a copier on trio: its clients, its errors, its progress and its metrics."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import closing, contextmanager
+from typing import Any, Final, TypeVar
+
+import trio
+
+from cli import errors
+from cli.kafka.connecting import failure, security
+from cli.logs import configure
+from cli.target import Target
+from cli.terminal.output import note
+from partitions.client import Address, Client, ClientError
+from partitions.client.trio_sockets import TrioSockets, gather
+from partitions.copy import model
+from partitions.copy.copier import Copier
+from partitions.copy.metrics import exposition
+from partitions.ops import http
+from partitions.ops.endpoints import Answer, text_answer
+from partitions.server.host.admin import AdminPort
+from raftlog.errors import Misconfigured
+from raftlog.host import Complaints, TrioReactor
+from raftlog.host.peer_listener import listen
+from raftlog.metrics.exposition import TEXT
+
+T = TypeVar("T")
+
+CLIENT_ID: Final = "quorate-copy"
+PROGRESS_S: Final = 5.0
+
+
+def run(work: Callable[[], Awaitable[T]]) -> T:
+    """The result of `work`. The errors of the client and of the copier become those of commands."""
+    configure("text", "stderr")
+    try:
+        return trio.run(work)
+    except BaseExceptionGroup as group:
+        if group.subgroup(KeyboardInterrupt):
+            raise KeyboardInterrupt from None
+        raise
+    except ClientError as error:
+        raise failure(error) from error
+    except model.Exists as error:
+        raise errors.AlreadyExists(str(error)) from error
+    except model.Missing as error:
+        raise errors.NotFound(str(error)) from error
+    except model.Unavailable as error:
+        raise errors.Unavailable(str(error)) from error
+    except model.CopyError as error:
+        raise errors.Failed(str(error)) from error
+
+
+@contextmanager
+def client_of(target: Target) -> Iterator[Client]:
+    """A client on trio."""
+    client_id = dict(target.client_settings).get("client.id", CLIENT_ID)
+    network = TrioSockets(
+        client_id, security(target), lookup_s=target.timeout_s, doubts_settings=True
+    )
+    with closing(Client(network, target.bootstrap, timeout_s=target.timeout_s)) as client:
+        yield client
+
+
+async def beside(work: Coroutine[Any, Any, T], *others: Coroutine[Any, Any, object]) -> T:
+    """The result of `work`. The others run until it ends. An exception comes without a group."""
+    results: list[T] = []
+
+    async def main() -> None:
+        results.append(await work)
+        scope.cancel()
+
+    with trio.CancelScope() as scope:
+        await gather([main(), *others])
+    return results[0]
+
+
+async def until_stopped() -> None:
+    """Return at Ctrl-C or SIGTERM."""
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        await anext(signals)
+
+
+async def tell_progress(sentence: Callable[[], str | None]) -> None:
+    """Print a line on stderr every few seconds, for ever."""
+    while True:
+        await trio.sleep(PROGRESS_S)
+        if text := sentence():
+            note(f"quorate: {text}")
+
+
+def progress_of(copier: Copier) -> str | None:
+    """A sentence about a round that has records left to copy."""
+    if not (left := sum(copier.progress.left.values())):
+        return None
+    return f"{copier.progress.bytes / 1e6:,.1f} MB are copied, and {left:,} offsets are left"
+
+
+async def serve_metrics(copier: Copier, address: Address | None) -> None:
+    """Serve /metrics for ever, if there is an address."""
+
+    async def respond(request: http.Request) -> Answer:
+        if request.path != "/metrics":
+            return text_answer(404, "there is only /metrics\n")
+        return Answer(200, TEXT, iter([exposition(copier.progress, reactor.wall_ms())]))
+
+    if address is None:
+        return
+    reactor = TrioReactor()
+    try:
+        listener = await listen(address.host, address.port, "--metrics")
+    except Misconfigured as error:
+        raise errors.PreconditionFailed(str(error)) from error
+    with listener:
+        bound = Address(address.host, listener.getsockname()[1])
+        note(f"quorate: metrics at http://{bound}/metrics")
+        await AdminPort(listener, respond, Complaints(reactor)).run()

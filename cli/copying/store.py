@@ -1,0 +1,158 @@
+"""The brokers' key-value store in a backup. It has a port of its own, which the brokers name."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+from math import inf
+from typing import Any, Final, TypeVar
+
+import trio
+
+from cli.errors import Failed, Invalid
+from metadata.host import copying
+from metadata.host.client import RemoteStore, connect
+from metadata.store import snapshots
+from metadata.store.errors import StoreError, Unavailable
+from partitions.client import Address, Client, ClientError, configs
+from partitions.copy.backup.target import Snapshot
+from partitions.errors import ErrorCode
+from raftlog.addresses import split
+from raftlog.errors import Misconfigured
+
+T = TypeVar("T")
+
+LISTENER: Final = "store.listener"
+UNCHANGED_S: Final = 300.0
+"""A store whose revision is the same is saved again after this time, for its users and leases."""
+_ADVICE: Final = "give its address with --store and its login in QUORATE_META_*, or use --no-store"
+
+
+@dataclass(frozen=True, kw_only=True)
+class StoreAccess:
+    """How to reach the store."""
+
+    addresses: tuple[Address, ...] = ()
+    """Without any, the brokers are asked."""
+    login: Mapping[str, Any] = field(default_factory=dict)
+    """Arguments of `metadata.connect`."""
+    is_left_out: bool = False
+
+
+class BrokersStore:
+    """The store of the cluster that a client reaches."""
+
+    def __init__(self, client: Client, access: StoreAccess, *, with_users: bool = False) -> None:
+        """`with_users`: a snapshot may have credentials."""
+        self._client = client
+        self._access = access
+        self._with_users = with_users
+        self._last: tuple[int, float, Snapshot] = (-1, -inf, Snapshot())
+        """The revision and the time of the last snapshot."""
+
+    async def _addresses(self) -> list[Address]:
+        """None if the brokers serve no store."""
+        if self._access.addresses:
+            return list(self._access.addresses)
+        kind, brokers = configs.ResourceType.BROKER, await self._client.brokers()
+        asked = await self._client.gather(
+            {
+                node: configs.describe(self._client, kind, [str(node)], [LISTENER], address)
+                for node, address in brokers.items()
+            }
+        )
+        found, failed = [], [each for each in asked.values() if isinstance(each, ClientError)]
+        for node, described in asked.items():
+            entry = None if isinstance(described, ClientError) else described[str(node)]
+            if entry and LISTENER in entry and (text := entry[LISTENER].value):
+                host, port = split(text, to_bind=True)
+                found.append(Address(host if _is_remote(host) else brokers[node].host, port))
+        if failed and len(failed) == len(asked):
+            raise failed[0]
+        return found
+
+    async def _using(self, work: Callable[[RemoteStore], Awaitable[T]]) -> T | None:
+        """None if there is no store. Raises StoreError and ClientError."""
+        if not (addresses := await self._addresses()):
+            return None
+        cluster_id, timeout_s = (await self._client.metadata([])).cluster_id, self._client.timeout_s
+        try:
+            async with connect(
+                *map(str, addresses), timeout=timeout_s, **self._access.login
+            ) as store:
+                with trio.CancelScope() as scope:
+                    store.on_unreachable = scope.cancel
+                    await store.status()
+                    store.on_unreachable = lambda: None
+                    if not self._access.addresses and store.cluster_id != cluster_id:
+                        raise Unavailable(f"the store at {addresses[0]} is not this cluster's")
+                    return await work(store)
+                raise Unavailable(store.problem)
+        except Misconfigured as error:
+            raise Invalid(str(error)) from error
+
+    async def snapshot(self) -> Snapshot:
+        """For a recovery point. A store that cannot be read does not stop the backup."""
+        if self._access.is_left_out:
+            return Snapshot()
+        try:
+            return await self._using(self._snapshot) or Snapshot()
+        except ClientError as error:
+            if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+                return Snapshot(omitted="this user may not ask whether there is a key-value store")
+            return Snapshot(omitted=f"the key-value store was not found: {error}", has_failed=True)
+        except StoreError as error:
+            text = f"the key-value store cannot be read: {error}; {_ADVICE}"
+            return Snapshot(omitted=text, has_failed=True)
+
+    async def _snapshot(self, store: RemoteStore) -> Snapshot:
+        await store.count(prefix=b"\0")  # the member is up to date after a read
+        revision, now_s = (await store.status()).revision, self._client.network.now_s()
+        if revision == self._last[0] and now_s < self._last[1] + UNCHANGED_S:
+            return self._last[2]
+        data = await copying.snapshot_of(store)
+        if await store.users() or await store.roles():
+            found = Snapshot(data, has_credentials=True)
+            if not self._with_users:
+                text = "the users of the key-value store are left out: there is no passphrase"
+                found = Snapshot(await copying.without_users(snapshots.read(data)), omitted=text)
+        else:
+            found = Snapshot(data if await store.count() or await store.leases() else None)
+        self._last = revision, now_s, found
+        return found
+
+    async def check(self) -> None:
+        """Raises Failed unless a snapshot can be loaded here."""
+        await self._required(lambda store: store.leases())
+
+    async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
+        """Add what a snapshot has. Raises Failed."""
+        try:
+            saved = snapshots.read(data)
+        except ValueError as error:
+            raise Failed(f"the backup's key-value store cannot be read: {error}") from error
+
+        async def work(store: RemoteStore) -> bool:
+            await copying.load(store, saved, differs)
+            return True
+
+        await self._required(work)
+
+    async def _required(self, work: Callable[[RemoteStore], Awaitable[object]]) -> None:
+        try:
+            if await self._using(work) is None:
+                raise Failed(
+                    "the backup has a key-value store, and these brokers serve none",
+                    f"set {LISTENER}, or use --no-store",
+                )
+        except StoreError as error:
+            raise Failed(f"the key-value store cannot be written: {error}", _ADVICE) from error
+
+
+def _is_remote(host: str) -> bool:
+    """Does a listener's host mean the same machine for everybody?"""
+    with suppress(ValueError):
+        return not (ip_address(host).is_unspecified or ip_address(host).is_loopback)
+    return host not in ("", "localhost")

@@ -1,0 +1,127 @@
+"""Copies a running store into memory, and from there into another running store.
+
+The brokers' store cannot be founded from a snapshot as a store of its own can, so this writes what
+the snapshot has: keys, leases, users and roles. Revisions and versions are the new store's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from contextlib import suppress
+from operator import itemgetter
+from typing import Final
+
+from metadata.host.store import Store
+from metadata.store import snapshots, values
+from metadata.store.auth import changes
+from metadata.store.auth.changes import ChangeAuth
+from metadata.store.auth.table import Auth
+from metadata.store.errors import LeaseNotFound, Refused
+from metadata.store.operations import Grant, Range
+from metadata.store.state.machine import StoreMachine
+from metadata.store.state.rows import MODIFIED
+from metadata.store.values import KeyValue, key_values
+
+TRANSACTION_KEYS: Final = 50
+TRANSACTION_BYTES: Final = 256 * 1024
+
+
+async def snapshot_of(store: Store) -> bytes:
+    """The content of a snapshot file, which a majority has confirmed. Raises StoreError."""
+    await store._read(Range(b"\0", count_only=True), 0)
+    return b"".join([part async for part in snapshots.sealed(store._snapshot(False))])
+
+
+async def without_users(saved: StoreMachine) -> bytes:
+    """The content of a snapshot file that has no users and roles. They are removed from `saved`."""
+
+    async def parts() -> AsyncIterator[bytes]:
+        for part in saved.snapshot():
+            yield part
+
+    saved.auth.restore([])
+    return b"".join([part async for part in snapshots.sealed(parts())])
+
+
+async def load(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
+    """Add what `store` lacks. `differs` gets a sentence about what it has with other values, which
+    stays. The same again changes nothing. Raises StoreError."""
+    present = {each.id for each in await store.leases()}
+    for lease, ttl in saved.keys.leases.captured():
+        if lease not in present:
+            await store._write(Grant(lease, ttl))
+    rows = sorted(saved.keys.rows(b"\0", b""), key=itemgetter(MODIFIED))
+    others = 0
+    for some in _transactions(key_values(rows)):
+        if not await _added(store, some):
+            others += sum([not await _is_there(store, each) for each in some])
+    if others:
+        differs(f"the key-value store keeps other values for {others} of the backup's keys")
+    if saved.auth.users or saved.auth.roles:
+        await _load_roles(store, saved.auth, differs)
+        await _load_users(store, saved.auth, differs)
+
+
+def _transactions(rows: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
+    some, size = list[KeyValue](), 0
+    for row in rows:
+        size += 2 * len(row.key) + len(row.value)
+        if some and (size > TRANSACTION_BYTES or len(some) == TRANSACTION_KEYS):
+            yield some
+            some, size = [], 2 * len(row.key) + len(row.value)
+        some.append(row)
+    if some:
+        yield some
+
+
+async def _added(store: Store, rows: list[KeyValue]) -> bool:
+    """False if one of the keys exists, or if the store refuses them together."""
+    with suppress(Refused):
+        absent = [values.created(row.key) == 0 for row in rows]
+        puts = [values.put(row.key, row.value, row.lease) for row in rows]
+        return (await store.txn(absent, puts)).succeeded
+    return False
+
+
+async def _is_there(store: Store, row: KeyValue) -> bool:
+    """Add one key unless it exists, or its lease has expired meanwhile. Is it as it was saved?"""
+    there = await store.get(row.key)
+    if there is not None:
+        return there.value == row.value
+    with suppress(LeaseNotFound):
+        put = values.put(row.key, row.value, row.lease)
+        return (await store.txn([values.created(row.key) == 0], [put])).succeeded
+    return True
+
+
+async def _load_roles(store: Store, auth: Auth, differs: Callable[[str], None]) -> None:
+    """A role that is there only gets more if all that it has is in the copy too."""
+    roles = await store.roles()
+    for role, grants in auth.roles.items():
+        if role not in roles:
+            await store._write(ChangeAuth(changes.ADD_ROLE, role=role))
+        there = {(each.key, each.end): each.access for each in await store.permissions(role)}
+        wanted = {(each.key, each.end): changes.ACCESSES[each.access] for each in grants}
+        if not there.items() <= wanted.items():
+            differs(f"the key-value store keeps its own role {role}")
+            continue
+        for key, end, access in grants:
+            change = ChangeAuth(changes.GRANT_PERMISSION, role=role, key=key, end=end)
+            await store._write(change._replace(access=access))
+
+
+async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) -> None:
+    """A user who is there keeps the password, and gets no roles: it may be somebody else."""
+    users = await store.users()
+    for user, account in auth.users.items():
+        if user in users:
+            differs(f"the key-value store keeps its own user {user}")
+            continue
+        await store._write(ChangeAuth(changes.ADD_USER, user, password=account.password))
+        for role in account.roles:
+            await store.grant_role(user, role)
+    if auth.enabled and not await store.auth_enabled():
+        if changes.ROOT in users:
+            differs("the key-value store's authentication stays disabled")
+        else:
+            await store.enable_auth()

@@ -1,0 +1,280 @@
+"""Decides what a restore reads: which topics, of which recovery points, up to which offsets."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from metadata.input.dates import iso
+from partitions.copy.backup import layout
+from partitions.copy.backup.layout import Point, Segment
+from partitions.copy.backup.repository import Repository, cover
+from partitions.copy.backup.source import absent, read_segment
+from partitions.copy.model import (
+    SCHEMAS,
+    Cause,
+    Committed,
+    Damaged,
+    Group,
+    Missing,
+    Place,
+    Refused,
+    Span,
+    Survey,
+    Topic,
+)
+from partitions.records import find_record, split_batches
+
+
+@dataclass(frozen=True, kw_only=True)
+class Choice:
+    """What is to be restored."""
+
+    topics: Mapping[str, str | None] = field(default_factory=dict)
+    """Names or ids, each with a new name or None. Without any, it is the whole cluster."""
+    time_ms: int | None = None
+    all_records: bool = False
+    """Also those that the source had deleted by then, if the backup still has them."""
+    skips_damage: bool = False
+    """Leave a gap where an object is missing or damaged."""
+
+
+class Origin(NamedTuple):
+    """The recovery points with a topic, before and after the chosen time. At least one is there."""
+
+    topic: Topic
+    before: Point | None
+    after: Point | None
+
+    @property
+    def latest(self) -> Point:
+        """The one that has all its records."""
+        point = self.after or self.before
+        assert point is not None
+        return point
+
+
+@dataclass
+class Plan:
+    """The source of a restore."""
+
+    point: Point
+    """The one whose settings, rules and files count."""
+    survey: Survey
+    """With the new names, and the offsets to restore."""
+    origins: dict[str, Origin] = field(default_factory=dict)
+    """By topic id."""
+    segments: dict[Place, list[Segment]] = field(default_factory=dict)
+    notices: list[str] = field(default_factory=list)
+    differences: list[str] = field(default_factory=list)
+    """What will not be as it was."""
+
+    def of_topic(self, topic: Topic) -> list[Segment]:
+        """The segments of all its partitions."""
+        return [each for place, _ in topic.spans() for each in self.segments[place]]
+
+
+async def make_plan(repository: Repository, keys: Sequence[str], choice: Choice) -> Plan:
+    """`keys` are those of the recovery points to choose from. Raises CopyError."""
+    time_ms = choice.time_ms
+    count = sum([time_ms is None or (layout.time_of(key) or 0) <= time_ms for key in keys])
+    before = await repository.point(keys[count - 1]) if count else None
+    after = await repository.point(keys[count]) if count < len(keys) else None
+    point = before or after
+    assert point is not None
+    plan = Plan(point, point.survey)
+    present = _origins(before, after)
+    chosen = (
+        [
+            (await _named(repository, keys, plan, present, wanted), name)
+            for wanted, name in choice.topics.items()
+        ]
+        if choice.topics
+        else [(origin, None) for origin in present]
+    )
+    topics = []
+    for origin, name in chosen:
+        if origin.topic.id in plan.origins:
+            raise Refused(f"the topic {origin.topic.name} is chosen twice")
+        plan.origins[origin.topic.id] = origin
+        topic = await _planned(repository, plan, origin, choice)
+        topics.append(replace(topic, name=name or topic.name))
+    _check(topics, plan, choice, is_early=before is None)
+    groups = _groups(plan, topics, choice)
+    plan.survey = replace(point.survey, topics=topics, groups=groups)
+    if choice.topics:
+        plan.survey = replace(plan.survey, rules=[], quotas=[], settings={}, omitted=[])
+    plan.differences += [f"not in the backup: {each}" for each in plan.survey.omitted]
+    return plan
+
+
+def _check(topics: list[Topic], plan: Plan, choice: Choice, *, is_early: bool) -> None:
+    names = [topic.name for topic in topics]
+    if twice := [name for name in names if names.count(name) > 1] if choice.topics else []:
+        raise Refused(f"two topics would be called {twice[0]}: give one another name")
+    if is_early:
+        first = iso(plan.point.survey.taken_ms)
+        if not any(
+            s and s.start < s.end for t in topics if t.name != SCHEMAS for s in t.partitions
+        ):
+            raise Refused(f"the backup has no records of that time; it was first made at {first}")
+        plan.notices.append(
+            f"the first recovery point is of {first}: settings and groups are of that time, and "
+            "groups that were further on continue at the end"
+        )
+
+
+def _origins(before: Point | None, after: Point | None) -> list[Origin]:
+    """Of a topic that was made anew between the two, the earlier one counts."""
+    later = {topic.id: topic for topic in after.survey.topics} if after else {}
+    found = {topic.name: Origin(topic, None, after) for topic in later.values()}
+    for topic in before.survey.topics if before else ():
+        found[topic.name] = Origin(topic, before, after if topic.id in later else None)
+    return [found[name] for name in sorted(found)]
+
+
+async def _named(
+    repository: Repository, keys: Collection[str], plan: Plan, present: list[Origin], wanted: str
+) -> Origin:
+    """The topic with this name or id; if there is none, the one that was deleted last."""
+    for origin in present:
+        if wanted in (origin.topic.name, origin.topic.id):
+            return origin
+    for deleted in reversed(plan.point.deleted):
+        if wanted in (deleted.name, deleted.id) and deleted.last_point in keys:
+            point = await repository.point(deleted.last_point)
+            when = iso(point.survey.taken_ms)
+            plan.notices.append(f"{deleted.name} was deleted; it is restored as of {when}")
+            for topic in point.survey.topics:
+                if topic.id == deleted.id:
+                    return Origin(topic, point, None)
+    raise Missing(f"the backup has no topic {wanted}: `quorate backup list --topics` shows them")
+
+
+def copy_in(point: Point | None, place: Place) -> tuple[layout.Copy, Span] | None:
+    """What a recovery point has of a partition."""
+    copies = point.copies.get(place.topic_id, []) if point else []
+    if point is None or place.partition >= len(copies) or not (copy := copies[place.partition]):
+        return None
+    (topic,) = [each for each in point.survey.topics if each.id == place.topic_id]
+    span = topic.partitions[place.partition]
+    return (copy, span) if span else None
+
+
+async def _planned(repository: Repository, plan: Plan, origin: Origin, choice: Choice) -> Topic:
+    topic = origin.topic
+    places = [Place(topic.id, n) for n in range(len(origin.latest.copies[topic.id]))]
+    spans = await repository.each(
+        partial(_partition, repository, plan, origin, choice, place) for place in places
+    )
+    while len(spans) > len(topic.partitions) and spans[-1].start == spans[-1].end:
+        spans.pop()  # it was added after the time
+    if origin.before is not None:
+        plan.differences += [
+            f"the backup is behind in {fault}"
+            for fault in origin.before.faults
+            if fault.topic == topic.name and not fault.is_copied_anew
+        ]
+    if origin.after is not None and topic.tombstones_ms is not None and topic.name != SCHEMAS:
+        plan.notices.append(
+            f"{topic.name} is compacted: a value that was replaced before the backup saw it is "
+            "not there; the time of a recovery point has no such gaps"
+        )
+    return replace(topic, partitions=list(spans))
+
+
+async def _partition(
+    repository: Repository, plan: Plan, origin: Origin, choice: Choice, place: Place
+) -> Span:
+    where = f"{origin.topic.name}-{place.partition}"
+    before, after = copy_in(origin.before, place), copy_in(origin.after, place)
+    if before and after and before[0].generation != after[0].generation:
+        after = None
+        plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
+    if (earliest := before or after) is None:
+        plan.segments[place] = []
+        plan.differences.append(f"{where} is empty: the backup has never reached its leader")
+        return Span(0, 0)
+    copy, span = earliest
+    segments = await repository.segments(layout.folder_of(place, copy.generation))
+    start, end = span.start, span.end
+    if choice.all_records and segments:
+        missing = cover(segments, copy.first, start)[1]
+        start = missing[-1][1] if missing else copy.first
+    if after and choice.time_ms is not None:
+        later = Span(end if before else start, after[1].end)
+        end = await _cut(repository, segments, later, choice.time_ms, origin.topic.name)
+    chosen, missing = cover(segments, start, end)
+    if missing and not choice.skips_damage:
+        raise Damaged(f"{where}: {absent(*missing[0]).text}")
+    plan.segments[place] = sorted([*chosen, *[_hole(*each) for each in missing]])
+    return Span(start, end)
+
+
+def _hole(start: int, end: int) -> Segment:
+    return Segment(start, end, epoch=-1, oldest_ms=-1, latest_ms=-1, key="", size=0, modified_ms=0)
+
+
+async def _cut(
+    repository: Repository, segments: list[Segment], span: Span, time_ms: int, name: str
+) -> int:
+    """The offset of the first record after a time, or the end."""
+    for segment in cover(segments, span.start, span.end)[0]:
+        if segment.latest_ms <= time_ms:
+            continue
+        read = await read_segment(repository, segment, span.start, span.end)
+        if isinstance(read, Cause):
+            raise Damaged(f"{name}: {read.text}")
+        for header, batch in split_batches(read.batches):
+            if header.max_timestamp > time_ms:
+                if found := find_record(batch, header, time_ms + 1, span.start):
+                    return found[1]
+    return max(span.start, span.end)
+
+
+def _groups(plan: Plan, topics: list[Topic], choice: Choice) -> list[Group]:
+    """Each topic's offsets are those of its own recovery point. Chosen topics bring the settings of
+    their groups, and a queue those of the group with its name."""
+    by_id = {topic.id: topic for topic in topics}
+    owned: dict[int, tuple[Point, set[str]]] = {id(plan.point): (plan.point, set())}
+    for topic_id, origin in plan.origins.items():
+        point = origin.before or plan.point
+        owned.setdefault(id(point), (point, set()))[1].add(topic_id)
+    found: dict[str, Group] = {}
+    for point, ids in owned.values():
+        names = {plan.origins[topic_id].topic.name for topic_id in ids}
+        for group in point.survey.groups:
+            own = [each for each in group.offsets if each.topic_id in ids]
+            if own or group.name in names or not choice.topics:
+                known = found.get(group.name)
+                offsets = [*(known.offsets if known else ()), *_within(plan, group, own, by_id)]
+                is_share = group.is_share if own or not known else known.is_share
+                found[group.name] = replace(group, is_share=is_share, offsets=offsets)
+    return list(found.values())
+
+
+def _within(
+    plan: Plan, group: Group, offsets: Iterable[Committed], topics: Mapping[str, Topic]
+) -> list[Committed]:
+    """The offsets, none of them beyond its partition's end."""
+    kept = []
+    for each in offsets:
+        topic = topics[each.topic_id]
+        span = topic.partitions[each.partition] if each.partition < len(topic.partitions) else None
+        if span is None:
+            continue
+        where = f"group {group.name} in {topic.name}-{each.partition}"
+        is_as_taken = plan.origins[topic.id].before is not None
+        if each.offset > span.end and is_as_taken:
+            plan.differences.append(f"{where} goes back from {each.offset} to the end, {span.end}")
+        if each.done:
+            plan.differences.append(
+                f"{where}: up to {each.done} messages after offset {each.offset} were done, and "
+                "are delivered again"
+            )
+        kept.append(replace(each, offset=min(each.offset, span.end)))
+    return kept

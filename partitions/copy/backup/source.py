@@ -1,0 +1,105 @@
+"""A backup as the source of a copy. It only reads."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Final
+
+from partitions.copy.backup.layout import Segment
+from partitions.copy.backup.repository import Repository
+from partitions.copy.batches import chunk_of
+from partitions.copy.model import Cause, Chunk, Damaged, Kind, Place, Survey, Wanted, offsets_text
+from partitions.errors import KafkaError
+
+CHUNK_BYTES: Final = 4 * 1024 * 1024
+SEGMENTS_MAX: Final = 256
+"""Of one read."""
+
+
+class BackupSource:
+    """Implements `Source`, for what a `Plan` has chosen."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        survey: Survey,
+        segments: Mapping[Place, list[Segment]],
+        *,
+        on_damage: Callable[[str], None] | None = None,
+    ) -> None:
+        """`segments` cover the offsets of each partition in `survey`; one without a key is missing.
+        With `on_damage`, what is lost becomes a gap, and that gets a sentence about it."""
+        self._on_damage = on_damage
+        self._repository = repository
+        self._survey = survey
+        self._segments = segments
+
+    async def survey(self) -> Survey:
+        """See `Source`."""
+        return self._survey
+
+    async def read(
+        self, wanted: Mapping[Place, Wanted], bytes_max: int
+    ) -> dict[Place, Chunk | Cause]:
+        """See `Source`. Small segments are joined."""
+        found: dict[Place, Chunk | Cause] = {}
+        chosen: list[tuple[Place, Segment, int]] = []
+        for place, (position, end) in wanted.items():
+            segments, at, size = self._segments[place], position.offset, 0
+            if at > end:
+                text = f"the target has {offsets_text(end, at)}, which this restore has not"
+                found[place] = Cause(Kind.EXISTS, end, at, text)
+            number = bisect_right(segments, at, key=lambda each: each.end)
+            while at < end and bytes_max > 0 and len(chosen) < SEGMENTS_MAX:
+                segment = segments[number]
+                if size and size + segment.size > CHUNK_BYTES:
+                    break
+                chosen.append((place, segment, at))
+                at, number = segment.end, number + 1
+                size, bytes_max = size + segment.size, bytes_max - segment.size
+        read = await self._repository.each(
+            partial(read_segment, self._repository, segment, at, wanted[place].end)
+            for place, segment, at in chosen
+        )
+        parts: dict[Place, list[Chunk]] = {}
+        for (place, _, _), result in zip(chosen, read, strict=True):
+            result = self._skipped(place, result)
+            if isinstance(result, Cause):
+                found.setdefault(place, result)
+            elif place not in found:
+                parts.setdefault(place, []).append(result)
+        return found | {
+            place: Chunk(own[0].start, own[-1].end, b"".join([each.batches for each in own]))
+            for place, own in parts.items()
+        }
+
+    def _skipped(self, place: Place, read: Chunk | Cause) -> Chunk | Cause:
+        if isinstance(read, Chunk) or self._on_damage is None:
+            return read
+        name = next(topic.name for topic in self._survey.topics if topic.id == place.topic_id)
+        self._on_damage(f"{name}-{place.partition}: {read.text}")
+        return Chunk(read.start, read.end, b"")
+
+
+async def read_segment(
+    repository: Repository, segment: Segment, start: int, end: int
+) -> Chunk | Cause:
+    """What a segment has of a range of offsets."""
+    start, end = max(start, segment.start), min(end, segment.end)
+    if not segment.key:
+        return absent(start, end)
+    try:
+        data = await repository.get(segment.key, segment.size)
+        if (start, end) != (segment.start, segment.end):
+            data = chunk_of(data, start, end).batches
+    except (Damaged, KafkaError) as error:
+        return Cause(Kind.DAMAGED, start, end, f"{offsets_text(start, end)} are lost: {error}")
+    return Chunk(start, end, data)
+
+
+def absent(start: int, end: int) -> Cause:
+    """For offsets that no segment has."""
+    text = f"{offsets_text(start, end)} are lost: the backup has no object with them"
+    return Cause(Kind.DAMAGED, start, end, text)

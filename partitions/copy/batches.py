@@ -1,0 +1,101 @@
+"""Picks the batches of a range of offsets out of a fetch's response, or out of an object."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from crc32c import crc32c
+
+from partitions.copy.model import Chunk
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import (
+    HEADER_BYTES,
+    BatchHeader,
+    crc_matches,
+    decompress,
+    encode_batch,
+    with_visibility,
+)
+from partitions.records.header import LENGTH_PREFIX_BYTES
+from partitions.records.record import invalid, read_varint, write_varint
+from raftlog.types import Buffer
+
+
+def whole(records: Buffer) -> memoryview:
+    """Without the beginning of a further batch, with which Kafka fills up a response."""
+    view, at = memoryview(records), 0
+    while at + LENGTH_PREFIX_BYTES <= len(view):
+        size = LENGTH_PREFIX_BYTES + int.from_bytes(view[at + 8 : at + LENGTH_PREFIX_BYTES])
+        if at + size > len(view):
+            break
+        at += size
+    return view[:at]
+
+
+def chunk_of(
+    records: Buffer, start: int, end: int, aborted: Sequence[tuple[int, int]] = (), epoch: int = -1
+) -> Chunk:
+    """What consumers see of these batches, from `start` to at most before `end`. `aborted` is as in
+    `with_visibility`, and `epoch` is that before `start`. Raises KafkaError."""
+    kept: list[Buffer] = []
+    times: list[int] = []
+    at, is_compacted = start, False
+    for header, batch, is_visible in with_visibility(records, aborted):
+        after = header.next_offset
+        if after <= start:
+            continue
+        if not crc_matches(batch, header) or (at > start and header.base_offset < at):
+            text = f"the batch at offset {header.base_offset} is damaged"
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, text)
+        is_compacted |= header.base_offset > at or header.records_count < header.span
+        if header.base_offset >= end:
+            at = end
+            break
+        if is_visible and header.records_count:
+            is_inside = start <= header.base_offset and after <= end
+            if part := batch if is_inside else _cut(header, batch, start, end):
+                kept.append(part)
+                times.append(header.max_timestamp)
+        at, epoch = min(after, end), header.leader_epoch
+        if at == end:
+            break
+    extremes = (min(times), max(times)) if times else (-1, -1)
+    return Chunk(start, at, b"".join(kept), epoch, is_compacted, extremes)
+
+
+def _cut(header: BatchHeader, batch: Buffer, start: int, end: int) -> Buffer:
+    """The records of a batch that are between two offsets. This is the only place that compresses:
+    a log that was trimmed, and a restore to a time, may begin or end inside a batch."""
+    data = decompress(header.codec, memoryview(batch)[HEADER_BYTES:])
+    base, last = max(start, header.base_offset), min(end - 1, header.last_offset)
+    kept, times, at = bytearray(), [], 0
+    try:
+        for _ in range(header.records_count):
+            size, begin = read_varint(data, at)
+            time, middle = read_varint(data, begin + 1)
+            delta, rest = read_varint(data, middle)
+            if (at := begin + size) < rest or at > len(data):
+                raise IndexError
+            if base <= header.base_offset + delta <= last:
+                record = bytearray(data[begin:middle])
+                write_varint(record, header.base_offset + delta - base)
+                record += data[rest:at]
+                write_varint(kept, len(record))
+                kept += record
+                times.append(header.base_timestamp + time)
+    except IndexError:
+        raise invalid(f"the batch at offset {header.base_offset} is malformed") from None
+    if not times:
+        return b""
+    cut = header._replace(
+        base_offset=base,
+        last_offset_delta=last - base,
+        records_count=len(times),
+        max_timestamp=header.max_timestamp if header.append_time else min(max(times), 2**63 - 1),
+    )
+    return encode_batch(cut, kept)
+
+
+def fingerprint(batch: Buffer) -> int:
+    """A checksum of a batch's records, which is the same in the source and in a target."""
+    return int(crc32c(memoryview(batch)[HEADER_BYTES:]))

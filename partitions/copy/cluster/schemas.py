@@ -1,0 +1,256 @@
+"""Adds schemas to a cluster's registry under the ids that they had, without changing what is there.
+
+It writes as an instance of the registry does, so it is safe while others register schemas.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import closing, nullcontext, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+from msgspec import MsgspecError
+from msgspec.structs import replace
+
+from partitions.client import Client
+from partitions.copy.model import SCHEMAS, Refused, Unavailable
+from partitions.errors import KafkaError
+from partitions.records import Record, iter_records, split_batches
+from partitions.registry import names, records, review, topic, writer
+from partitions.registry.codes import Refusal
+from partitions.registry.reader import Reader
+from partitions.registry.state import Schema, State, Version
+
+CHANGE_BYTES: Final = 512 * 1024
+_HEADERS: Final = ("__key_schema_id", "__value_schema_id")
+_PARTS: Final = ("key", "value")
+Id = tuple[str, int]
+"""A context, and an id in it."""
+
+
+class History:
+    """A registry's log: its state at the end, and every version that it has ever had."""
+
+    def __init__(self) -> None:
+        self.state = State()
+        self.ever: dict[Id, dict[tuple[str, int], Version]] = {}
+
+    def apply(self, record: Record, *, only_adds: bool = False) -> None:
+        """`only_adds`: ignore it unless it is a new version."""
+        place = None
+        with suppress(MsgspecError, ValueError, RecursionError):
+            key = records.decode_key(record.key or b"")
+            if key.keytype == "SCHEMA" and key.subject is not None and key.version is not None:
+                place = key.subject, key.version
+        if only_adds and (place is None or record.value is None or self.state.version(*place)):
+            return
+        self.state.apply(record)
+        if place is not None and (version := self.state.version(*place)):
+            self.ever.setdefault(_id(version.schema), {})[place] = version
+
+    def is_within(self, state: State) -> bool:
+        """Has this registry all the schemas, under their ids?"""
+        every = (each.schema for own in self.ever.values() for each in own.values())
+        return all((there := _find(state, each)) and is_same(there, each) for each in every)
+
+    def known(self) -> set[int | bytes]:
+        """The ids and guids of all its schemas."""
+        every = [each.schema for own in self.ever.values() for each in own.values()]
+        return {each.id for each in every} | {each.guid for each in every}
+
+    def for_topic(self, name: str, new_name: str, used: Collection[int | bytes]) -> Additions:
+        """The topic's subjects under its new name, the schemas with these ids or guids, and all
+        that they refer to. A record does not say in which context its id is."""
+        state = self.state
+        subjects = {
+            names.joined(context, f"{name}-{part}"): names.joined(context, f"{new_name}-{part}")
+            for context in state.contexts
+            for part in _PARTS
+        }
+        found = [each for subject in subjects for each in state.versions(subject, deleted=True)]
+        numbers = {each.schema.id for each in found}
+        for (context, number), ever in self.ever.items():
+            schema = state.context(context).schemas.get(number)
+            versions = state.uses(schema, deleted=True) if schema else [*ever.values()]
+            if number not in numbers and (number in used or versions[0].schema.guid in used):
+                found += [each for each in versions if each.subject in subjects] or versions[:1]
+        renamed = [replace(v, subject=subjects.get(v.subject, v.subject)) for v in found]
+        return Additions(
+            versions=renamed + self._referred(found),
+            configs={subjects[old]: state.configs[old] for old in subjects if old in state.configs},
+        )
+
+    def for_all(self) -> Additions:
+        """The whole state."""
+        state = self.state
+        return Additions(
+            versions=[each for own in state.subjects.values() for each in own.values()],
+            configs=dict(state.configs),
+            modes=dict(state.modes),
+            max_ids={name: context.max_id for name, context in state.contexts.items()},
+        )
+
+    def _referred(self, versions: list[Version]) -> list[Version]:
+        known = {place: each for own in self.ever.values() for place, each in own.items()}
+        found: dict[tuple[str, int], Version] = {}
+        waiting = list(versions)
+        while waiting:
+            for place in sorted(waiting.pop().schema.targets()):
+                if place not in found and (each := self.state.version(*place) or known.get(place)):
+                    found[place] = each
+                    waiting.append(each)
+        return list(found.values())
+
+
+def _id(schema: Schema) -> Id:
+    return schema.context, schema.id
+
+
+def _find(state: State, schema: Schema) -> Schema | None:
+    """What has this schema's id there."""
+    return state.context(schema.context).schemas.get(schema.id)
+
+
+def is_same(one: Schema, other: Schema) -> bool:
+    """Do they decode records alike?"""
+    mine = one.type, one.value.schema, one.targets()
+    return mine == (other.type, other.value.schema, other.targets())
+
+
+def named_by(batches: bytes) -> set[int | bytes]:
+    """The ids and guids that records may name, in Confluent's framing."""
+    found: set[int | bytes] = set()
+    for _, batch in split_batches(batches):
+        with suppress(KafkaError):  # no consumer can read it either
+            for record in iter_records(batch, errors="replace"):
+                named = [value for name, value in record.headers if name in _HEADERS]
+                for data in (record.key, record.value, *named):
+                    if data and data[0] == 0 and len(data) >= 5:
+                        found.add(int.from_bytes(data[1:5]))
+                found.update([data[1:17] for data in named if data and data[0] == 1])
+    return found
+
+
+@dataclass
+class Additions:
+    """What a registry is to have."""
+
+    versions: list[Version] = field(default_factory=list)
+    configs: dict[str | None, records.Config] = field(default_factory=dict)
+    modes: dict[str | None, str] = field(default_factory=dict)
+    max_ids: dict[str, int] = field(default_factory=dict)
+    """By context: no id up to this one is to be given to a new schema."""
+
+    def update(self, other: Additions) -> None:
+        """Add what the other one has."""
+        self.versions += other.versions
+        self.configs |= other.configs
+        self.modes |= other.modes
+        self.max_ids |= other.max_ids
+
+    def check(self, state: State) -> None:
+        """Raises Refused if records would be decoded with other schemas than their own."""
+        referred = {place for each in self.versions for place in each.schema.targets()}
+        firsts: dict[Id, Schema] = {}
+        for each in self.versions:
+            first = firsts.setdefault(_id(each.schema), _find(state, each.schema) or each.schema)
+            if not is_same(first, each.schema):
+                raise Refused(
+                    f"schema id {each.schema.id} of {each.subject} is another schema in this "
+                    "cluster's registry, so records would be decoded wrongly: restore into a "
+                    "cluster without that id"
+                )
+            there = state.version(each.subject, each.number)
+            if there and (each.subject, each.number) in referred:
+                if not is_same(there.schema, each.schema):
+                    raise Refused(
+                        f"version {each.number} of {each.subject}, which schemas refer to, is "
+                        "another schema in this cluster's registry"
+                    )
+
+    def lacking(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
+        """The records for what `state` lacks. Raises Refused."""
+        self.check(state)
+        versions = list(self._lacking_versions(state, differs))
+        yield from versions
+        yield from _lacking(self.configs, state.configs, records.config, differs)
+        yield from _lacking(self.modes, state.modes, records.mode, differs)
+        for name, max_id in self.max_ids.items():
+            if not versions and max_id > state.context(name).max_id:
+                yield records.id_mark(name, max_id)
+
+    def _lacking_versions(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
+        """A subject that has gone another way there keeps its latest version: it only gets the
+        schemas whose ids are missing, as soft-deleted versions."""
+        referred = {place for each in self.versions for place in each.schema.targets()}
+        taken = {
+            each.subject
+            for each in self.versions
+            if (there := state.version(each.subject, each.number))
+            if there.schema.id != each.schema.id
+        }
+        written: dict[tuple[str, int], Id] = {}
+        for each in sorted(self.versions, key=lambda each: (each.schema.id, each.number)):
+            place, own = (each.subject, each.number), _id(each.schema)
+            is_free = not state.version(*place) and place not in written
+            if is_free and (each.subject not in taken or place in referred):
+                written[place] = own
+                yield records.schema(*place, replace(each.schema.value, deleted=each.is_deleted))
+            elif each.subject in taken or written.get(place, own) != own:
+                differs(f"subject {each.subject} has other versions here, and keeps its latest")
+                if not _find(state, each.schema) and own not in written.values():
+                    places = [*written, *[(v.subject, v.number) for v in self.versions]]
+                    last = max([number for subject, number in places if subject == each.subject])
+                    place = each.subject, max(last + 1, state.next_version(each.subject))
+                    written[place] = own
+                    yield records.schema(*place, replace(each.schema.value, deleted=True))
+
+
+def _lacking(
+    wanted: Mapping[str | None, object],
+    present: Mapping[str | None, object],
+    record: Callable[..., Record],
+    differs: Callable[[str], None],
+) -> Iterator[Record]:
+    for subject, value in wanted.items():
+        if subject not in present:
+            yield record(subject, value)
+        elif present[subject] != value:
+            differs(f"the registry keeps {present[subject]} for {subject or 'all subjects'}")
+
+
+async def read_registry(client: Client) -> State:
+    """The state of a cluster's registry, whose topic exists."""
+    try:
+        return await review.read(client, SCHEMAS, client.timeout_s)
+    except Refusal as error:
+        raise Unavailable(str(error)) from error
+
+
+async def add(client: Client, additions: Additions, differs: Callable[[str], None]) -> None:
+    """Write what the registry lacks; its topic is created if need be. Raises CopyError."""
+    own = Client(client.network, client.routes.in_turn(), retry=writer.RETRY)
+    try:
+        with closing(own):
+            reader = Reader(client, SCHEMAS, nullcontext(), await topic.prepare(client, SCHEMAS))
+            writing = writer.Writer(own, reader, nullcontext())
+            while await writing.write(partial(_change, additions, differs)):
+                pass
+    except Refusal as error:
+        raise Unavailable(str(error)) from error
+
+
+def _change(
+    additions: Additions, differs: Callable[[str], None], state: State
+) -> writer.Change[bool]:
+    some = list(_up_to(additions.lacking(state, differs), CHANGE_BYTES))
+    return writer.Change(bool(some), some)
+
+
+def _up_to(found: Iterable[Record], size: int) -> Iterator[Record]:
+    for record in found:
+        yield record
+        if (size := size - len(record.value or b"")) <= 0:
+            return

@@ -1,0 +1,332 @@
+"""Reads all that a cluster has, except the records, with Kafka's requests."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from hashlib import sha256
+from typing import Final, TypeVar
+
+from metadata.settings import ConfigSource
+from partitions import wire
+from partitions.client import (
+    ANY,
+    Client,
+    ClientError,
+    Destination,
+    Node,
+    TopicPartition,
+    cluster,
+    configs,
+    offsets,
+    results,
+)
+from partitions.client import users as credentials
+from partitions.client.configs import ResourceType
+from partitions.client.groups import descriptions, progress
+from partitions.copy.model import (
+    SCHEMAS,
+    Committed,
+    Group,
+    Quota,
+    Rule,
+    Span,
+    Survey,
+    Topic,
+    User,
+    pages,
+)
+from partitions.errors import ErrorCode
+from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
+
+T = TypeVar("T")
+Listed = wire.metadata.MetadataResponseTopic
+Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
+
+NO_RULES: Final = "this user may not read the access rules"
+NO_QUOTAS: Final = "this user may not read the quotas"
+"""As `Survey.omitted` has them."""
+_ANY_VALUE: Final = 1
+"""In each field of a filter for access rules."""
+_DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
+_ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
+
+
+def id_of(topic: Listed) -> str:
+    """Kafka before 2.8 has no ids, so there the name stands for one."""
+    if any(topic.topic_id):
+        return topic.topic_id.hex()
+    return sha256((topic.name or "").encode()).hexdigest()[:32]
+
+
+async def survey(client: Client, wanted: Callable[[str], bool], *, with_users: bool) -> Survey:
+    """The cluster now. The order of the questions is a rule of the package."""
+    omitted: list[str] = []
+    before, positions = await client.retrying(lambda: _groups(client, omitted))
+    listed = _topics_of(before, lambda name: name != SCHEMAS and wanted(name))
+    taken_ms = client.network.wall_ms()
+    spans = await _spans(client, listed)
+    after = await latest_metadata(client)
+    schemas = _topics_of(after, lambda name: name == SCHEMAS and wanted(name))
+    spans |= await _spans(client, schemas)
+    # Offsets are asked for by name, so they may be those of another topic if the id has changed.
+    ids = {id_of(topic) for topic in after.topics}
+    listed = schemas | {name: topic for name, topic in listed.items() if id_of(topic) in ids}
+    entries = await described(client, ResourceType.TOPIC, listed)
+    topics = [_topic(listed[name], entries[name], spans) for name in listed if entries.get(name)]
+    settings = await _optional(cluster_settings(client), "the cluster's settings", omitted) or {}
+    omitted += [f"the secret setting {k} cannot be read" for k, v in settings.items() if v is None]
+    users = await _optional(_users(client, omitted, with_users), "the users", omitted)
+    return Survey(
+        cluster_id=after.cluster_id or "unknown",
+        taken_ms=taken_ms,
+        topics=topics,
+        groups=await _with_settings(client, positions, topics, omitted),
+        rules=await _optional(rules(client), "the access rules", omitted) or [],
+        quotas=await _optional(quotas(client), "the quotas", omitted) or [],
+        settings={key: value for key, value in settings.items() if value is not None},
+        users=users or [],
+        omitted=list(dict.fromkeys(omitted)),
+    )
+
+
+async def _optional(work: Awaitable[T], what: str, omitted: list[str]) -> T | None:
+    """None if the cluster has no such thing, or if this user may not see it."""
+    try:
+        return await work
+    except ClientError as error:
+        if error.code in _DENIED:
+            omitted.append(f"this user may not read {what}")
+        elif error.code not in _ABSENT:
+            raise
+        return None
+
+
+# --- topics
+
+
+async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
+    """From the controller if that is a broker: another one may not know the newest topics yet."""
+
+    async def attempt() -> wire.metadata.MetadataResponse:
+        to: Destination = ANY
+        brokers = await client.brokers()
+        with suppress(ClientError):
+            quorum = await cluster.describe_quorum(client)
+            leaders = [p.leader_id for t in quorum.topics for p in t.partitions if not p.error_code]
+            to = Node(leaders[0]) if leaders and leaders[0] in brokers else ANY
+        request = wire.metadata.MetadataRequest(topics=None, allow_auto_topic_creation=False)
+        response = await client.send(to, request, version=range(4, 14))
+        if response.error_code:
+            raise ClientError.of(response.error_code)
+        client.routes.learn(response)
+        return response
+
+    return await client.retrying(attempt)
+
+
+def _topics_of(
+    metadata: wire.metadata.MetadataResponse, wanted: Callable[[str], bool]
+) -> dict[str, Listed]:
+    found = {
+        topic.name: topic
+        for topic in metadata.topics
+        if topic.name and not topic.is_internal and topic.name not in INTERNAL_TOPICS
+    }
+    return {name: found[name] for name in sorted(found) if wanted(name)}
+
+
+async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPartition, Span]:
+    places = [TopicPartition(n, p.partition_index) for n, t in topics.items() for p in t.partitions]
+    ends = await offsets.list_offsets(client, dict.fromkeys(places, offsets.LATEST), committed=True)
+    known = {place: end.offset for place, end in ends.items() if not isinstance(end, ClientError)}
+    starts = await offsets.list_offsets(client, dict.fromkeys(known, offsets.EARLIEST))
+    return {
+        place: Span(start.offset, max(start.offset, known[place]))
+        for place, start in starts.items()
+        if not isinstance(start, ClientError)
+    }
+
+
+def _topic(listed: Listed, entries: Entries, spans: Mapping[TopicPartition, Span]) -> Topic:
+    name, own = listed.name or "", values_of(entries, ConfigSource.DYNAMIC_TOPIC)
+    return Topic(
+        id=id_of(listed),
+        name=name,
+        # A partition that is moving has its old and its new replicas.
+        replication_factor=min([len(part.replica_nodes) for part in listed.partitions], default=1),
+        settings=own,
+        inherited={k: e.value for k, e in entries.items() if e.value is not None and k not in own},
+        partitions=[spans.get(TopicPartition(name, n)) for n in range(len(listed.partitions))],
+    )
+
+
+# --- settings
+
+
+async def described(client: Client, kind: ResourceType, names: Iterable[str]) -> dict[str, Entries]:
+    """All settings of these resources. A topic that does not exist has none."""
+    found: dict[str, Entries] = {}
+    accept = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    for some in pages(names):
+        found |= await configs.describe(client, kind, some, accept=accept)
+    if kind is ResourceType.TOPIC and (unknown := [n for n in found if not found[n]]):
+        if any(topic.name in unknown for topic in (await latest_metadata(client)).topics):
+            client.routes.rotate()
+            raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{unknown[0]} is too new")
+    return found
+
+
+def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:
+    """The settings that come from this source."""
+    return {
+        key: entry.value
+        for key, entry in entries.items()
+        if entry.config_source == source and entry.value is not None
+    }
+
+
+async def cluster_settings(client: Client) -> dict[str, str | None]:
+    """The dynamic defaults of all brokers. A secret has no value."""
+    entries = (await configs.describe(client, ResourceType.BROKER, [""])).get("", {})
+    source = ConfigSource.DYNAMIC_DEFAULT_BROKER
+    return {key: entry.value for key, entry in entries.items() if entry.config_source == source}
+
+
+# --- groups
+
+_Positions = dict[tuple[str, bool], dict[TopicPartition, progress.Position]]
+"""By a group's name, and whether it is a share group."""
+
+
+async def _groups(
+    client: Client, omitted: list[str]
+) -> tuple[wire.metadata.MetadataResponse, _Positions]:
+    """One attempt. A broker does not list the groups of a coordinator that is moving to it."""
+    before = await latest_metadata(client)
+    listed, failures = await descriptions.list_groups(client)
+    coordinators = _coordinators(before)
+    for node, _ in coordinators:
+        if node in failures:
+            raise failures[node]
+    live = {broker.node_id for broker in before.brokers}
+    is_settled = coordinators == _coordinators(await latest_metadata(client))
+    if not is_settled or any(node not in live for node, _ in coordinators):
+        raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, "some groups have no coordinator")
+
+    def ask(group: str, is_share: bool) -> Awaitable[dict[TopicPartition, progress.Position]]:
+        kind = descriptions.Kind.SHARE if is_share else descriptions.Kind.CLASSIC
+        return progress.positions(client, group, kind)
+
+    found: _Positions = {}
+    for some in pages([(each.group, each.type == descriptions.Kind.SHARE) for each in listed]):
+        works = {key: _optional(ask(*key), f"the group {key[0]}", omitted) for key in some}
+        found |= {key: own for key, own in results(await client.gather(works)).items() if own}
+    return before, found
+
+
+def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, int]]:
+    return sorted(
+        (part.leader_id, part.partition_index)
+        for topic in metadata.topics
+        if topic.name == CONSUMER_OFFSETS
+        for part in topic.partitions
+    )
+
+
+async def _with_settings(
+    client: Client, positions: _Positions, topics: Sequence[Topic], omitted: list[str]
+) -> list[Group]:
+    settings = await _optional(group_settings(client), "the settings of groups", omitted) or {}
+    by_name = {topic.name: topic for topic in topics}
+    groups = {name: Group(name, settings=own) for name, own in settings.items()}
+    for (name, is_share), own in positions.items():
+        committed = [
+            _committed(by_name[place.topic], place.partition, position)
+            for place, position in sorted(own.items())
+            if place.topic in by_name and place.partition < len(by_name[place.topic].partitions)
+        ]
+        if committed:
+            groups[name] = Group(name, is_share, committed, settings.get(name, {}))
+    return [groups[name] for name in sorted(groups)]
+
+
+def _committed(topic: Topic, partition: int, position: progress.Position) -> Committed:
+    span, done = topic.partitions[partition], 0
+    if span is not None and position.lag is not None:
+        done = max(0, span.end - position.offset - position.lag)
+    return Committed(topic.id, partition, position.offset, position.metadata, done)
+
+
+async def group_settings(client: Client) -> dict[str, dict[str, str]]:
+    """Those that are set, by group."""
+    request = wire.list_config_resources.ListConfigResourcesRequest(
+        resource_types=[ResourceType.GROUP]
+    )
+    listed = await client.request(ANY, request, version=range(1, 2))
+    names = [each.resource_name for each in listed.config_resources]
+    entries = await described(client, ResourceType.GROUP, names)
+    found = {name: values_of(own, ConfigSource.DYNAMIC_GROUP) for name, own in entries.items()}
+    return {name: own for name, own in found.items() if own}
+
+
+# --- security
+
+
+async def rules(client: Client) -> list[Rule]:
+    """All access rules. The error is SECURITY_DISABLED if the cluster has them turned off."""
+    request = wire.describe_acls.DescribeAclsRequest(
+        resource_type_filter=_ANY_VALUE,
+        resource_name_filter=None,
+        pattern_type_filter=_ANY_VALUE,
+        principal_filter=None,
+        host_filter=None,
+        operation=_ANY_VALUE,
+        permission_type=_ANY_VALUE,
+    )
+    return sorted(
+        Rule(
+            resource_type=on.resource_type,
+            resource_name=on.resource_name,
+            pattern_type=on.pattern_type,
+            principal=rule.principal,
+            host=rule.host,
+            operation=rule.operation,
+            permission=rule.permission_type,
+        )
+        for on in (await client.request(ANY, request)).resources
+        for rule in on.acls
+    )
+
+
+async def quotas(client: Client) -> list[Quota]:
+    """All quotas."""
+    request = wire.describe_client_quotas.DescribeClientQuotasRequest(components=[], strict=False)
+    found = [
+        Quota(tuple(sorted([(p.entity_type, p.entity_name) for p in e.entity])), v.key, v.value)
+        for e in (await client.request(ANY, request)).entries or ()
+        for v in e.values
+    ]
+    return sorted(found, key=repr)
+
+
+async def user_names(client: Client) -> set[str]:
+    """Of the users who log in with SCRAM."""
+    request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None)
+    return {each.user for each in (await client.request(ANY, request)).results}
+
+
+async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[User]:
+    if not (count := len(await user_names(client))):
+        return []
+    why = "there is no passphrase to encrypt them"
+    try:
+        if are_wanted:
+            return [User(*each) for each in await credentials.export_credentials(client)]
+    except ClientError as error:
+        if error.code not in (*_DENIED, *_ABSENT):
+            raise
+        is_denied = error.code in _DENIED
+        why = "only a super user can export them" if is_denied else "the cluster cannot export them"
+    omitted.append(f"the credentials of {count} user(s) are left out: {why}")
+    return []

@@ -1,0 +1,320 @@
+"""The copier: moves chunks from a source to a target, round by round."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Any, Final, NamedTuple, TypeVar
+
+from partitions.client import ClientError, Network
+from partitions.copy.model import (
+    SCHEMAS,
+    Cause,
+    Chunk,
+    CopyError,
+    Fault,
+    Kind,
+    Place,
+    Position,
+    Source,
+    Survey,
+    Target,
+    Topic,
+    Unavailable,
+    Wanted,
+    offsets_text,
+)
+from partitions.copy.pace import Pace
+
+T = TypeVar("T")
+
+READ_BYTES: Final = 16 * 1024 * 1024
+"""What is read at once. As much is being written meanwhile."""
+READ_PARTITIONS: Final = 256
+STALL_S: Final = 30.0
+"""Partitions of which nothing can be read for this long are left to the next round."""
+PAUSE_S: Final = 0.1
+ANEW_MAX: Final = 2
+"""How often a partition is copied anew in one round."""
+_CURED_BY_A_NEW_COPY: Final = (Kind.OVERTAKEN, Kind.TOMBSTONES, Kind.TRUNCATED)
+
+
+class Round(NamedTuple):
+    """What a round has done."""
+
+    survey: Survey
+    faults: list[Fault]
+    """Also those for which topics were stopped in earlier rounds."""
+    bytes: int
+    is_finished: bool
+    """The target has the groups' offsets and all else. Not so after a fault of the schemas."""
+
+
+@dataclass
+class Progress:
+    """How far a copier is; for people and for metrics."""
+
+    begun_ms: int
+    bytes: int = 0
+    rounds: int = 0
+    failed_rounds: int = 0
+    faults: int = 0
+    stopped_topics: int = 0
+    current_ms: int | None = None
+    """The target has all that the source had at this time."""
+    left: dict[tuple[str, int], int] = field(default_factory=dict)
+    """The offsets that the present round has not copied yet, by topic and partition."""
+
+    def lag_s(self, now_ms: int) -> float:
+        """What a loss of the source would cost now; before the first round, at least that."""
+        return max(0, now_ms - (self.current_ms or self.begun_ms)) / 1000
+
+
+@dataclass
+class _Task:
+    topic: Topic
+    start: int
+    end: int
+    reading: Position
+    """One chunk ahead of what is written."""
+    is_new: bool
+    """Nothing of the partition has been read, so it may as well begin later."""
+    anew: int = 0
+
+
+class Copier:
+    """Copies from one source to one target. It may be cancelled at any time."""
+
+    def __init__(
+        self,
+        source: Source,
+        target: Target,
+        *,
+        network: Network,
+        bytes_per_second: int | None = None,
+    ) -> None:
+        self.progress = Progress(network.wall_ms())
+        self.positions: dict[Place, Position] = {}
+        """What the target has."""
+        self.stopped: dict[str, Fault] = {}
+        """The topics that are not continued, by id."""
+        self._source = source
+        self._target = target
+        self._network = network
+        self._pace = Pace(network, bytes_per_second)
+        self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
+        self._faults: list[Fault] = []
+
+    async def follow(
+        self, interval_s: float, on_round: Callable[[Round | ClientError | CopyError], None]
+    ) -> None:
+        """Begin a round every `interval_s`, for ever. Raises the errors that do not pass."""
+        while True:
+            began_s = self._network.now_s()
+            try:
+                on_round(await self.round())
+            except (ClientError, Unavailable) as error:
+                if isinstance(error, ClientError) and not (error.retriable or error.unknown):
+                    raise
+                on_round(error)
+            await self._network.sleep(max(PAUSE_S, began_s + interval_s - self._network.now_s()))
+
+    async def round(self) -> Round:
+        """Copy all that the source has now. Raises ClientError and CopyError."""
+        try:
+            done = await self._round()
+        except (ClientError, CopyError):
+            self.progress.failed_rounds += 1
+            raise
+        self._faults = []
+        self.progress.rounds += 1
+        if done.is_finished and all(fault.is_copied_anew for fault in done.faults):
+            self.progress.current_ms = done.survey.taken_ms
+        return done
+
+    async def _round(self) -> Round:
+        before = self.progress.bytes
+        # If a round fails after it has begun a new copy, the next one has to report why.
+        self._faults = [fault for fault in self._faults if fault.is_copied_anew]
+        survey = await self._source.survey()
+        ids = {topic.id for topic in survey.topics}
+        # Whether the target refuses a whole topic is asked again in every round.
+        self.stopped = {
+            id: fault
+            for id, fault in self.stopped.items()
+            if id in ids and fault.partition is not None
+        }
+        self.positions = {p: at for p, at in self.positions.items() if p.topic_id in ids}
+        self._faults += self.stopped.values()
+        self.progress.left = {}
+        refused = await self._target.begin(survey, self.positions)
+        for topic in survey.topics:
+            if topic.id in refused and topic.id not in self.stopped:
+                self._report(topic, None, refused[topic.id])
+        topics = [t for t in survey.topics if t.id not in self.stopped and t.id not in refused]
+        tasks = {place: task for topic in topics for place, task in self._tasks(topic, survey)}
+        await self._copy({p: t for p, t in tasks.items() if t.topic.name == SCHEMAS}, survey)
+        has_schemas = all(f.is_copied_anew for f in self._faults if f.topic == SCHEMAS)
+        if has_schemas:
+            await self._copy({p: t for p, t in tasks.items() if t.topic.name != SCHEMAS}, survey)
+            await self._target.finish(survey, self.positions, self._faults)
+        self.progress.stopped_topics = len(self.stopped)
+        return Round(survey, self._faults, self.progress.bytes - before, has_schemas)
+
+    def _tasks(self, topic: Topic, survey: Survey) -> list[tuple[Place, _Task]]:
+        tasks = []
+        for place, span in topic.spans():
+            known = self.positions.get(place)
+            if span is None:
+                offset = known.offset if known else 0
+                text = f"it has no leader that answers, so offsets from {offset} on are not copied"
+                self._report(topic, place.partition, Cause(Kind.UNAVAILABLE, offset, -1, text))
+                continue
+            position = known or Position(span.start, span.start, self._network.wall_ms())
+            self.progress.left[topic.name, place.partition] = max(0, span.end - position.offset)
+            if known and known.offset == span.end:
+                self._caught_up(place, survey)
+            else:
+                is_new = known is None
+                tasks.append((place, _Task(topic, span.start, span.end, position, is_new)))
+        return tasks
+
+    def _caught_up(self, place: Place, survey: Survey) -> None:
+        position = self.positions[place]
+        self.positions[place] = position._replace(since_ms=max(position.since_ms, survey.taken_ms))
+
+    # --- records
+
+    async def _copy(self, tasks: dict[Place, _Task], survey: Survey) -> None:
+        """Write the chunks of one read while the next read is under way."""
+        chunks: dict[Place, Chunk] = {}
+        moved_s = self._network.now_s()
+        while tasks:
+            unread = (p for p, t in tasks.items() if p not in chunks or t.reading.offset < t.end)
+            reading = self._read({p: tasks[p] for p in islice(unread, READ_PARTITIONS)})
+            read, failed = await self._both(reading, self._write(chunks, tasks))
+            self._written(chunks, failed, tasks, survey)
+            is_idle = not chunks and not read
+            chunks = {
+                place: chunk
+                for place, result in read.items()
+                if place in tasks and (chunk := self._taken(place, result, tasks))
+            }
+            await self._pace.pay(sum([len(chunk.batches) for chunk in chunks.values()]))
+            if not is_idle:
+                moved_s = self._network.now_s()
+            elif self._network.now_s() < moved_s + STALL_S:
+                await self._network.sleep(PAUSE_S)
+            else:
+                self._give_up(tasks)
+
+    async def _both(self, one: Awaitable[T], other: Awaitable[Any]) -> tuple[T, Any]:
+        async def caught(work: Awaitable[Any]) -> Any:
+            try:
+                return await work
+            except (ClientError, CopyError) as error:
+                return error
+
+        first, second = await self._network.gather([caught(one), caught(other)])
+        for result in (first, second):
+            if isinstance(result, Exception):
+                raise result
+        return first, second
+
+    async def _read(self, tasks: Mapping[Place, _Task]) -> dict[Place, Chunk | Cause]:
+        found: dict[Place, Chunk | Cause] = {}
+        wanted = {}
+        for place, task in tasks.items():
+            if task.reading.offset == task.end:  # the target learns where an empty one begins
+                found[place] = Chunk(task.end, task.end, b"", task.reading.epoch)
+            else:
+                wanted[place] = Wanted(task.reading, task.end)
+        if wanted:
+            found |= await self._source.read(wanted, self._read_bytes)
+        return found
+
+    async def _write(
+        self, chunks: Mapping[Place, Chunk], tasks: Mapping[Place, _Task]
+    ) -> Mapping[Place, Cause]:
+        before = {p: tasks[p].reading._replace(offset=each.start) for p, each in chunks.items()}
+        return await self._target.write(chunks, before) if chunks else {}
+
+    def _written(
+        self,
+        chunks: Mapping[Place, Chunk],
+        failed: Mapping[Place, Cause],
+        tasks: dict[Place, _Task],
+        survey: Survey,
+    ) -> None:
+        for place, chunk in chunks.items():
+            task = tasks[place]
+            if place in failed:
+                self._report(tasks.pop(place).topic, place.partition, failed[place])
+                continue
+            self.positions[place] = task.reading
+            self.progress.bytes += len(chunk.batches)
+            self.progress.left[task.topic.name, place.partition] = max(0, task.end - chunk.end)
+            if chunk.end >= task.end:
+                self._caught_up(place, survey)
+                del tasks[place]
+
+    def _taken(self, place: Place, read: Chunk | Cause, tasks: dict[Place, _Task]) -> Chunk | None:
+        """The chunk, if it continues the copy."""
+        task = tasks[place]
+        if isinstance(read, Chunk):
+            cause = self._may_lack_tombstones(task, read)
+            if cause is None:
+                task.is_new = False
+                task.reading = task.reading._replace(
+                    offset=read.end, epoch=read.epoch, last_batch=None
+                )
+                return read
+            read = cause
+        if read.kind is Kind.OVERTAKEN:
+            task.start, task.end = read.end, max(task.end, read.end)
+        now_ms = self._network.wall_ms()
+        generation = task.reading.generation
+        if not (task.is_new and read.kind is Kind.OVERTAKEN):
+            is_cured = self._target.keeps_generations and read.kind in _CURED_BY_A_NEW_COPY
+            is_cured = is_cured and task.anew < ANEW_MAX
+            self._report(task.topic, place.partition, read, is_copied_anew=is_cured)
+            if not is_cured:
+                del tasks[place]
+                return None
+            task.anew, task.is_new, generation = task.anew + 1, True, max(now_ms, generation + 1)
+        task.reading = Position(task.start, task.start, now_ms, generation=generation)
+        return None
+
+    def _may_lack_tombstones(self, task: _Task, chunk: Chunk) -> Cause | None:
+        """A tombstone that the copier has never seen leaves a deleted key in the copy."""
+        kept_ms, position = task.topic.tombstones_ms, task.reading
+        if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
+            return None
+        behind_ms = self._network.wall_ms() - position.since_ms
+        if behind_ms < kept_ms:
+            return None
+        text = (
+            f"{offsets_text(chunk.start, chunk.end)} may have lost tombstones: they are compacted, "
+            f"and the copy is {behind_ms} ms behind, with delete.retention.ms={kept_ms}"
+        )
+        return Cause(Kind.TOMBSTONES, chunk.start, chunk.end, text)
+
+    def _give_up(self, tasks: dict[Place, _Task]) -> None:
+        for place in list(islice(tasks, READ_PARTITIONS)):
+            task = tasks.pop(place)
+            start = task.reading.offset
+            text = f"{offsets_text(start, task.end)} could not be read within {STALL_S:g} s"
+            cause = Cause(Kind.UNAVAILABLE, start, task.end, text)
+            self._report(task.topic, place.partition, cause)
+
+    def _report(
+        self, topic: Topic, partition: int | None, cause: Cause, *, is_copied_anew: bool = False
+    ) -> None:
+        fault = Fault(
+            topic=topic.name, partition=partition, is_copied_anew=is_copied_anew, **cause._asdict()
+        )
+        self._faults.append(fault)
+        self.progress.faults += 1
+        if cause.kind is not Kind.UNAVAILABLE and not self._target.keeps_generations:
+            self.stopped.setdefault(topic.id, fault)

@@ -1,0 +1,71 @@
+"""The metrics of a copier that follows its source."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from partitions.copy.copier import Progress
+from raftlog.metrics.exposition import Row, family
+from raftlog.metrics.metric import Kind, Metric, Section
+
+SECTION: Final = Section(
+    "Metrics",
+    (
+        Metric(
+            "quorate_copy_lag_seconds",
+            Kind.GAUGE,
+            (),
+            "The age of the last state of the source that is copied completely. Before the first "
+            "one, the time since the start.",
+        ),
+        Metric(
+            "quorate_copy_offsets_left",
+            Kind.GAUGE,
+            ("topic",),
+            "Offsets that the present round has not copied yet.",
+        ),
+        Metric("quorate_copy_bytes_total", Kind.COUNTER, (), "Bytes of batches that were copied."),
+        Metric("quorate_copy_rounds_total", Kind.COUNTER, (), "Rounds that have ended."),
+        Metric(
+            "quorate_copy_failed_rounds_total",
+            Kind.COUNTER,
+            (),
+            "Rounds that an error of the source or the target has cut short.",
+        ),
+        Metric(
+            "quorate_copy_faults_total",
+            Kind.COUNTER,
+            (),
+            "Times that a partition could not be continued. The log names the offsets.",
+        ),
+        Metric(
+            "quorate_copy_stopped_topics",
+            Kind.GAUGE,
+            (),
+            "Topics that a mirror does not continue.",
+        ),
+    ),
+)
+
+
+def exposition(progress: Progress, now_ms: int) -> bytes:
+    """The page for Prometheus."""
+    left: dict[str, int] = {}
+    for (topic, _), count in progress.left.items():
+        left[topic] = left.get(topic, 0) + count
+    rows: dict[str, list[Row]] = {
+        "lag_seconds": [((), progress.lag_s(now_ms))],
+        "offsets_left": [((topic,), count) for topic, count in sorted(left.items())],
+        "bytes_total": [((), progress.bytes)],
+        "rounds_total": [((), progress.rounds)],
+        "failed_rounds_total": [((), progress.failed_rounds)],
+        "faults_total": [((), progress.faults)],
+        "stopped_topics": [((), progress.stopped_topics)],
+    }
+    return "".join(
+        f"{line}\n"
+        for metric in SECTION.metrics
+        for line in family(
+            metric, rows[metric.name.removeprefix("quorate_copy_")], openmetrics=False
+        )
+    ).encode()

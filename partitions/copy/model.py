@@ -1,0 +1,277 @@
+"""What sources and targets exchange. The structs are also stored in backups, as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from enum import StrEnum
+from typing import Final, NamedTuple, Protocol, TypeVar
+
+from msgspec import Struct
+
+T = TypeVar("T")
+
+SCHEMAS: Final = "_schemas"
+"""The topic of the schema registry."""
+
+
+class CopyError(Exception):
+    """A copy cannot begin, or cannot go on. `str` gives a sentence."""
+
+
+class Refused(CopyError):
+    """The copy would overwrite something, or is impossible as it was asked for."""
+
+
+class Exists(Refused):
+    """The target has a topic of that name."""
+
+
+class Missing(Refused):
+    """There is no such backup, or no such topic in it."""
+
+
+class Unavailable(CopyError):
+    """The same may succeed later."""
+
+
+class Damaged(CopyError):
+    """An object of a backup is missing, or is not as it was written."""
+
+
+class Place(NamedTuple):
+    """A partition of the source."""
+
+    topic_id: str
+    partition: int
+
+
+class Span(Struct, frozen=True):
+    """The offsets of a partition: from `start` to before `end`."""
+
+    start: int
+    end: int
+
+
+class Topic(Struct, frozen=True, kw_only=True):
+    """A topic of the source."""
+
+    id: str
+    """32 hexadecimal digits."""
+    name: str
+    replication_factor: int
+    settings: dict[str, str]
+    """Those that are set for this topic."""
+    inherited: dict[str, str]
+    """The values of all others, which the topic has from the brokers."""
+    partitions: list[Span | None]
+    """None: its leader has not answered."""
+
+    @property
+    def effective(self) -> dict[str, str]:
+        """All settings that are in force."""
+        return self.inherited | self.settings
+
+    @property
+    def tombstones_ms(self) -> int | None:
+        """How long tombstones are kept; None if the topic is not compacted."""
+        effective = self.effective
+        if "compact" not in effective.get("cleanup.policy", ""):
+            return None
+        return int(effective.get("delete.retention.ms", 0))
+
+    def spans(self) -> Iterator[tuple[Place, Span | None]]:
+        """Each partition, with its offsets."""
+        for number, span in enumerate(self.partitions):
+            yield Place(self.id, number), span
+
+
+class Committed(Struct, frozen=True, omit_defaults=True):
+    """Where a group continues in a partition."""
+
+    topic_id: str
+    partition: int
+    offset: int
+    metadata: str | None = None
+    done: int = 0
+    """Of a share group: how many later records are done already."""
+
+
+class Group(Struct, frozen=True, omit_defaults=True):
+    """A group of any kind that has offsets or settings."""
+
+    name: str
+    is_share: bool = False
+    offsets: list[Committed] = []
+    settings: dict[str, str] = {}
+
+
+class Rule(Struct, frozen=True, order=True):
+    """An access rule, with Kafka's numbers."""
+
+    resource_type: int
+    resource_name: str
+    pattern_type: int
+    principal: str
+    host: str
+    operation: int
+    permission: int
+
+
+class Quota(Struct, frozen=True):
+    """One limit of one entity."""
+
+    entity: tuple[tuple[str, str | None], ...]
+    """Kinds and names, in order. None is the default of a kind."""
+    name: str
+    value: float
+
+
+class User(Struct, frozen=True):
+    """What checks a user's password with one mechanism of SCRAM."""
+
+    user: str
+    mechanism: int
+    iterations: int
+    salt: bytes
+    stored_key: bytes
+    server_key: bytes
+
+
+class Survey(Struct, frozen=True, kw_only=True):
+    """All that a source has at one time, except the records."""
+
+    cluster_id: str
+    taken_ms: int
+    """Every record that consumers could see at this time is below the ends of the partitions."""
+    topics: list[Topic]
+    groups: list[Group] = []
+    rules: list[Rule] = []
+    quotas: list[Quota] = []
+    settings: dict[str, str] = {}
+    """The dynamic defaults of all brokers."""
+    users: list[User] = []
+    omitted: list[str] = []
+    """A sentence for each thing that the source has, and that is not here."""
+
+
+class Position(NamedTuple):
+    """How far a partition is copied."""
+
+    first: int
+    """The offset at which this copy has begun."""
+    offset: int
+    """The next one to copy."""
+    since_ms: int
+    """No tombstone that the copy still needs was compacted before this time."""
+    epoch: int = -1
+    """The source's leader epoch of the batch before `offset`; -1 if that is not known."""
+    generation: int = 0
+    """Tells apart the copies of a partition that had to be copied anew."""
+    last_batch: tuple[int, int] | None = None
+    """In place of the epoch: the first offset and the `fingerprint` of the last copied batch."""
+
+
+class Wanted(NamedTuple):
+    """What is to be read of a partition."""
+
+    position: Position
+    end: int
+
+
+class Chunk(NamedTuple):
+    """The offsets from `start` to before `end` have exactly these batches."""
+
+    start: int
+    end: int
+    batches: bytes
+    epoch: int = -1
+    """As in the `Position` after it."""
+    is_compacted: bool = False
+    """The source has removed records between these offsets."""
+    times: tuple[int, int] = (-1, -1)
+    """The lowest and the highest of its batches' latest timestamps."""
+
+
+class Kind(StrEnum):
+    """Why a partition cannot be continued."""
+
+    OVERTAKEN = "overtaken"
+    TOMBSTONES = "tombstones"
+    TRUNCATED = "truncated"
+    RECREATED = "recreated"
+    EXISTS = "exists"
+    DAMAGED = "damaged"
+    UNAVAILABLE = "unavailable"
+
+
+class Cause(NamedTuple):
+    """Why the offsets from `start` to before `end` are not copied. The end is -1 if it is open."""
+
+    kind: Kind
+    start: int
+    end: int
+    text: str
+
+
+class Fault(Struct, frozen=True, kw_only=True):
+    """A `Cause`, with its topic. `str` gives a sentence."""
+
+    kind: Kind
+    topic: str
+    partition: int | None
+    """None: the whole topic."""
+    start: int
+    end: int
+    text: str
+    is_copied_anew: bool = False
+    """The partition is copied again, from the source's first offset."""
+
+    def __str__(self) -> str:
+        where = self.topic if self.partition is None else f"{self.topic}-{self.partition}"
+        anew = "; the partition is copied anew" if self.is_copied_anew else ""
+        return f"{where}: {self.text}{anew}"
+
+
+def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:
+    """The items in lists of at most this size, such as for one request."""
+    listed = list(items)
+    return [listed[at : at + size] for at in range(0, len(listed), size)]
+
+
+def offsets_text(start: int, end: int) -> str:
+    """A range in words, with its last offset in place of its end."""
+    return f"offset {start}" if end <= start + 1 else f"offsets {start} to {end - 1}"
+
+
+class Source(Protocol):
+    """What is copied. Its methods raise ClientError and CopyError."""
+
+    async def survey(self) -> Survey:
+        """What there is now."""
+
+    async def read(
+        self, wanted: Mapping[Place, Wanted], bytes_max: int
+    ) -> Mapping[Place, Chunk | Cause]:
+        """The next chunk of some of these partitions, the first ones by preference, with about
+        `bytes_max` in all. A position beyond its end gets an empty chunk, if the source has it."""
+
+
+class Target(Protocol):
+    """Where it is copied to. Its methods raise ClientError and CopyError."""
+
+    keeps_generations: bool
+    """A partition that cannot be continued can be copied anew, beside the copy so far."""
+
+    async def begin(self, survey: Survey, positions: dict[Place, Position]) -> Mapping[str, Cause]:
+        """Make room for the topics, and put into `positions` what is there and not yet known.
+        Returns why topics cannot be written, by their ids."""
+
+    async def write(
+        self, chunks: Mapping[Place, Chunk], positions: Mapping[Place, Position]
+    ) -> Mapping[Place, Cause]:
+        """Make chunks durable that begin at these positions. Returns why some are not."""
+
+    async def finish(
+        self, survey: Survey, positions: Mapping[Place, Position], faults: list[Fault]
+    ) -> None:
+        """The records up to `positions` are written: write all else."""

@@ -1,0 +1,90 @@
+"""The copier on simulated clusters. Each safety rule has a story, and a mutant that it catches."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+import textwrap
+
+import pytest
+
+from partitions.copy import batches
+from partitions.copy.backup import layout, plan, upkeep
+from partitions.copy.backup.restore import Restore
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.cluster import schemas, settings, survey
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.cluster.target import ClusterTarget
+from partitions.copy.copier import Copier
+from partitions.copy.model import CopyError
+from partitions.testing.logs import quiet_logs
+from tests.partitions.copy import stories
+from tests.partitions.copy.kit import Site
+from tests.partitions.copy.runs import run_seed
+from tests.soak import first
+
+
+def tell(story):
+    with quiet_logs():
+        site = Site(settings=stories.RULES_ON)
+        site.run(story(site))
+
+
+@pytest.mark.parametrize("story", stories.STORIES, ids=lambda story: story.__name__)
+def test_story(story):
+    tell(story)
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("seed", first(2, range(40)))
+def test_everything_fails_at_any_point(seed):
+    run_seed(seed)
+
+
+MUTANTS = [
+    (batches.chunk_of, "is_visible and", "not header.control and", "only_committed_records"),
+    (batches.chunk_of, "batch if is_inside", "batch if True", "a_time_cuts"),
+    (survey._spans, "committed=True", "committed=False", "only_committed_records"),
+    (
+        survey.survey,
+        "spans |= await _spans(client, schemas)",
+        "spans = await _spans(client, schemas) | await _spans(client, listed)",
+        "a_schema_registered",
+    ),
+    (ClusterSource._diverged, "ends[0] < position.offset", "False", "a_truncated_source_is"),
+    (ClusterSource._compared, "!= expected", "is None", "a_truncated_source_stops"),
+    (Copier._taken, "task.is_new and read.kind", "read.kind", "retention_that_overtakes"),
+    (Copier._may_lack_tombstones, "behind_ms < kept_ms", "True", "a_missed_tombstone"),
+    (BackupTarget._resumed, "if not chosen:", "if True:", "a_killed_backup"),
+    (BackupTarget.finish, "await self._repository.points(self.key)", "False", "a_writer_does"),
+    (BackupTarget._claim, "if keys != [own]:", "if False:", "another_clusters"),
+    (BackupTarget._file, "if is_secret:", "if False:", "all_else"),
+    (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),
+    (upkeep.prune, "each.modified_ms >= unclaimed_ms", "False", "prune_keeps"),
+    (upkeep.prune, "segment.end > min", "segment.start > min", "prune_keeps"),
+    (plan._partition, "missing and not choice.skips_damage", "False", "a_missing_object"),
+    (plan._partition, "end if before else start", "start", "a_time_cuts"),
+    (Restore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
+    (Restore._exceeded, "age_ms >= 0 and is_old", "False", "old_records"),
+    (Restore._history, "is_later and", "False and", "a_time_keeps"),
+    (Restore.prepare, "await self._make_plan(begun)", "pass", "an_interrupted_restore"),
+    (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
+    (settings.acts, "name in ACTING", "False", "inherited_settings"),
+    (settings.of_topic, "differing | ", "", "inherited_settings"),
+    (ClusterTarget.obstacle, "mark == self.mark(source, topic)", "mark", "a_mirror_follows"),
+    (ClusterTarget._offsets, "min(each.offset,", "max(each.offset,", "a_mirror_follows"),
+]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong, name", MUTANTS, ids=[each[0].__qualname__ for each in MUTANTS]
+)
+def test_mutant_is_caught(function, right, wrong, name, monkeypatch):
+    (story,) = [each for each in stories.STORIES if each.__name__.startswith(name)]
+    text, made = textwrap.dedent(inspect.getsource(function)), {}
+    assert right in text
+    exec(text.replace(right, wrong), vars(sys.modules[function.__module__]), made)
+    monkeypatch.setattr(function, "__code__", made[function.__name__].__code__)
+    with pytest.raises((AssertionError, ValueError, pytest.fail.Exception, CopyError)):
+        tell(story)
