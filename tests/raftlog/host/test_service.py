@@ -7,6 +7,7 @@ node leads. No test relies on a leadership to last, except where a node is alone
 from __future__ import annotations
 
 import errno
+import shutil
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -18,6 +19,7 @@ import trio.testing
 
 from raftlog import (
     ChangeRefused,
+    CorruptLog,
     DiskFailed,
     GroupOffline,
     LogPosition,
@@ -304,3 +306,16 @@ async def test_a_read_where_nobody_leads_says_so(tmp_path: Path) -> None:
         with pytest.raises(NotLeader, match="group 1 has no leader") as error:
             await node.group.read()
     assert error.value.leader is None
+
+
+async def test_a_node_on_an_old_copy_of_its_directory_ends_and_stays_out(tmp_path: Path) -> None:
+    base = format_nodes(tmp_path / "nodes", 2)
+    copy = shutil.copytree(base / "2", tmp_path / "copy")
+    first, second = Node(base / "1"), Node(base / "2")
+    async with running(first):
+        async with running(second):
+            await Adding().add([first, second])
+        for _ in ("a peer tells it", "it has the mark"):
+            with pytest.raises(CorruptLog, match="this directory is an old copy"):
+                await Node(copy).host.run()
+        assert first.host.mesh.connected() == []
