@@ -32,6 +32,7 @@ _ENDS = {
     "directory is lost, damaged or formatted differently; a restart does not help",
     ExitCode.UNAVAILABLE: "`cluster health` only: brokers respond, but a part of the cluster is "
     "unavailable",
+    ExitCode.DIFFERS: "a restore is complete, but something that it names is not as it was",
     ExitCode.INTERRUPTED: "Ctrl-C. `quorate dev` and `quorate broker start`, which run until "
     "then, exit with 0 instead",
     ExitCode.TERMINATED: "`SIGTERM`, likewise. A consumer of a group commits the printed records "

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from markdown_it import MarkdownIt
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-FILE_NAME = re.compile(r"`([\w/.]+\.(?:py|toml|properties|avsc|proto))`.*:$")
+FILE_NAME = re.compile(r"`([\w/.]+\.(?:py|toml|properties|avsc|proto|sh))`.*:$")
 LEFT_OUT = "[...]"
 
 
