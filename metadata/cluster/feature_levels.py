@@ -18,7 +18,7 @@ Until then, brokers only write what the release of the present level reads.
 | 8 | `format.version=5` in `meta.properties` |
 | | values of settings that have less effect than in Kafka, an empty `cleanup.policy` |
 | | the dynamic settings of the age of uploads, and of the scrub of the object store |
-| | `import.source`, and batches at given offsets |
+| | `import.source` and batches at given offsets, `remote.log.restore.into` |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level
 needs a new `directory_version`.

@@ -206,6 +206,7 @@ class TopicConfig:
     remote_log_delete_on_disable: bool
     remote_log_restore_from: str
     """The folder of the topic that this one is restored from, or empty."""
+    remote_log_restore_into: str
     remote_log_restore_offsets: str
     remote_storage_enable: bool
     retention_bytes: int
@@ -269,11 +270,15 @@ def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) 
     return d.default_value()
 
 
+_OF_ITS_ORIGIN = ("remote.log.restore.", "import.source")
+"""Tools that copy the settings of topics leave out those that are read-only."""
+
+
 def _topic_entry(name: str, overrides: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
     definition = every_topic_config()[name]
     own = Synonym(name, definition.shown(overrides[name]), ConfigSource.DYNAMIC_TOPIC)
     synonyms = [own, *_broker_synonyms(definition, layers)]
-    return _entry(name, definition, synonyms, read_only=False)
+    return _entry(name, definition, synonyms, read_only=name.startswith(_OF_ITS_ORIGIN))
 
 
 def _entry(name: str, d: ConfigDef, synonyms: list[Synonym], read_only: bool) -> ConfigEntry:

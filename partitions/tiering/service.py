@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.input.text import hint
+from metadata.settings import TopicConfig
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.tier_state import PartitionTiers
@@ -100,10 +101,13 @@ class Tiering:
 
     def _look_at_topic(self, image: MetadataImage, topic: Topic) -> Iterator[None]:
         count = len(topic.partitions)
-        facts = TopicFacts(topic.name, topic.topic_id, count, image.topic_config(topic.name))
+        facts: TopicFacts | None = None
         for number in range(count):
             replica = self._manager.replica(topic.topic_id, number)
             if replica is not None and self._manager.is_steady(replica):
+                if facts is None:
+                    settings = _retention(replica.config) | dict(image.topic_config(topic.name))
+                    facts = TopicFacts(topic.name, topic.topic_id, count, settings)
                 boundary_of(self._around.reactor).run(_PLACE, self._look_at, replica, facts)
                 yield
 
@@ -315,3 +319,9 @@ def _stop_of(leader: TierLeader) -> str:
         "happens after a forced recovery, on an old copy of the brokers' directories, and in a "
         f"clone. See {preview}"
     )
+
+
+def _retention(config: TopicConfig) -> dict[str, str]:
+    """For manifests, also if it is the cluster's default: a restore must not delete earlier."""
+    limits = {"retention.ms": config.retention_ms, "retention.bytes": config.retention_bytes}
+    return {name: str(limit if config.deletes else -1) for name, limit in limits.items()}

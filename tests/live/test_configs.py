@@ -163,6 +163,7 @@ def test_a_topic_with_every_setting_of_kafka(shared_cluster: Cluster) -> None:
         "compaction.requested.ms",
         "import.source",
         "remote.log.restore.from",
+        "remote.log.restore.into",
         "remote.log.restore.offsets",
     }
     assert set(client.describe()) == {*settings, *ours}

@@ -49,7 +49,7 @@ _TIME_MS_MAX = 253_402_300_799_000
     "--replication-factor",
     "-r",
     type=click.IntRange(min=1, max=32767),
-    help="Replicas of each partition. [default: the cluster's default.replication.factor]",
+    help="Replicas of each partition. [default: 3, or the cluster's default if that is more]",
 )
 @click.option(
     "--config",
@@ -81,6 +81,9 @@ def restore(
     another cluster's, below the same remote.log.storage.url. Its objects are copied inside the
     store, and never changed. Records that were not uploaded are not there: NEXT says where each
     partition ends, and where producers go on. It takes the right ALTER on the cluster.
+
+    The topic keeps the retention that it had. Schemas are not restored, but the ids in another
+    cluster's records are reserved in _schemas; it exits with 1 if other schemas have them already.
 
     Exits with 0 when all partitions are restored, with 1 when one cannot be, or begins empty for
     lack of its manifest, and with 4 when they are not after --wait. The brokers continue then, and
@@ -132,7 +135,8 @@ async def bring_back(
     output: str,
 ) -> None:
     """Restore, or go on waiting for that. Without `wait_s`, nothing is changed."""
-    from cli.kafka.tiering import restoring, stored
+    from cli.kafka.tiering import restoring, schema_ids, stored
+    from partitions.storage.remote.folders import cluster_prefix
 
     # Once it has begun, the store has a second topic of this name.
     begun = None if "/" in source and not name else await restoring.begun(client, name or source)
@@ -161,6 +165,9 @@ async def bring_back(
     emit_rows(output, rows, COLUMNS)
     if failure is not None:
         raise failure
+    own = cluster_prefix((await client.metadata([])).cluster_id or "")
+    if wait_s is not None and topic.folder.partition("/")[0] != own:
+        await schema_ids.reserve(client, name, topic.name, offsets)
     if empty := [number for number in range(len(offsets)) if number not in topic.partitions]:
         why = topic.problems[0] if topic.problems else "they are missing"
         raise Failed(

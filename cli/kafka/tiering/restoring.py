@@ -15,19 +15,28 @@ from cli.kafka.tiering.states import State, states
 from cli.kafka.tiering.stored import StoredTopic
 from cli.kafka.topics import partition_rows
 from cli.terminal.output import note
+from metadata.cluster.feature_levels import LEVEL_FEATURE, TIERING_UPKEEP
 from metadata.settings.definition import STORED_BYTES_MAX
-from metadata.settings.tiering import ENABLE, RESTORE_FROM, RESTORE_OFFSETS, restored_offsets
-from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, topics
+from metadata.settings.tiering import (
+    ENABLE,
+    RESTORE_FROM,
+    RESTORE_INTO,
+    RESTORE_OFFSETS,
+    restored_offsets,
+)
+from partitions import wire
+from partitions.client import ALL_ERRORS, ANY, Client, ClientError, TopicPartition, configs, topics
 from partitions.client.configs import ResourceType
 from partitions.errors import ErrorCode
 
 RETENTION: Final = "retention.ms"
+REPLICAS: Final = 3
 POLL_S: Final = 0.25
 PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
 """The command gives up when a problem has stopped all progress for this time."""
 _OF_THE_SOURCE: Final = (
-    *(RESTORE_FROM, RESTORE_OFFSETS, "remote.log.delete.on.disable", "import.source"),
+    *(RESTORE_FROM, RESTORE_INTO, RESTORE_OFFSETS, "remote.log.delete.on.disable", "import.source"),
     *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
 )
 """Settings that the new topic does not get."""
@@ -59,9 +68,12 @@ async def create(
     *,
     validate_only: bool,
 ) -> None:
-    """Create the topic with the source's own settings, and those `given`."""
+    """Create the topic with the source's settings, and those `given`."""
     settings = {key: value for key, value in source.settings.items() if key not in _OF_THE_SOURCE}
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
+    if RETENTION not in settings:  # earlier releases have not stored the cluster's default
+        note(f"quorate: the source's {RETENTION} is unknown, so the topic gets -1, and keeps all")
+    settings = {RETENTION: "-1", "retention.bytes": "-1"} | settings
     offsets = offsets_of(source)
     settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets])
     if (length := len(settings[RESTORE_OFFSETS])) > STORED_BYTES_MAX:
@@ -70,28 +82,44 @@ async def create(
             f"{len(offsets):,} partitions take {length:,} characters, and the limit is "
             f"{STORED_BYTES_MAX:,}. Nothing was changed"
         )
-    sizes = source.partition_count, replication_factor
     with doing(f"creating topic {name!r}"):
+        if replication_factor < 0:
+            replication_factor = await _replicas(client)
+        if await _has_level(client, TIERING_UPKEEP):
+            settings[RESTORE_INTO] = name
+        sizes = source.partition_count, replication_factor
         try:
             await topics.create(client, name, *sizes, settings, validate_only=validate_only)
         except ClientError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
             raise Failed(f"topic {name!r} exists: give another name with --as") from None
-    if RETENTION not in settings and not validate_only:
-        found = await configs.describe(
-            client, ResourceType.TOPIC, [name], [RETENTION], accept=ALL_ERRORS
-        )
-        settings |= {key: each.value for key, each in found.get(name, {}).items() if each.value}
-    _warn_of_retention(source, settings.get(RETENTION))
+    _warn_of_retention(source, int(settings[RETENTION]))
 
 
-def _warn_of_retention(source: StoredTopic, retention: str | None) -> None:
-    """`retention` is None if the cluster's default applies, and is not known."""
-    retention_ms = None if retention is None else int(retention)
-    if retention_ms is not None and retention_ms < 0:
+async def _replicas(client: Client) -> int:
+    """The source's number is not stored: the cluster's default, but three if there are brokers for
+    that. -1 leaves it to the cluster."""
+    brokers, key = await client.brokers(), "default.replication.factor"
+    node = min(brokers)
+    kind, wanted = ResourceType.BROKER, min(REPLICAS, len(brokers))
+    said = await configs.describe(client, kind, [str(node)], [key], brokers[node], ALL_ERRORS)
+    default = next((int(own[key].value or 1) for own in said.values() if key in own), 1)
+    return wanted if wanted > default else -1
+
+
+async def _has_level(client: Client, level: int) -> bool:
+    request = wire.api_versions.ApiVersionsRequest(
+        client_software_name="quorate", client_software_version="1"
+    )
+    features = (await client.request(ANY, request, version=3)).finalized_features
+    return any(f.name == LEVEL_FEATURE and f.max_version_level >= level for f in features)
+
+
+def _warn_of_retention(source: StoredTopic, retention_ms: int) -> None:
+    if retention_ms < 0:
         return
-    oldest_ms = 0 if retention_ms is None else time.time() * 1000 - retention_ms
+    oldest_ms = time.time() * 1000 - retention_ms
     count = sum([0 <= (each.newest_ms or -1) < oldest_ms for each in source.partitions.values()])
     if count:
         note(

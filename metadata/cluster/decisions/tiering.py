@@ -17,6 +17,7 @@ from metadata.settings.tiering import (
     ENABLE,
     MOVED_FROM,
     RESTORE_FROM,
+    RESTORE_INTO,
     RESTORE_OFFSETS,
     SCRUB_RATE,
     TIERING,
@@ -25,7 +26,7 @@ from metadata.settings.tiering import (
 )
 from metadata.settings.tiering.url import plain_url
 
-OF_A_RESTORE = (RESTORE_FROM, RESTORE_OFFSETS)
+OF_A_RESTORE = (RESTORE_FROM, RESTORE_OFFSETS, RESTORE_INTO)
 _OURS = frozenset([each.name for each in TIERING if not each.kafka])
 """Earlier releases do not know these names."""
 _NAMES_SHOWN = 5
@@ -45,7 +46,7 @@ def require_tiering_level(image: MetadataImage, changed: Mapping[str, str | None
     """Raise UNSUPPORTED_VERSION for settings that earlier releases cannot read."""
     if is_tiered(changed) or any(changed.get(name) is not None for name in _OURS):
         require_level(image, TIERED_STORAGE, "the settings of tiered storage")
-    for name in (UPLOAD_AGE, SCRUB_RATE):
+    for name in (UPLOAD_AGE, SCRUB_RATE, RESTORE_INTO):
         if changed.get(name) is not None:
             require_level(image, TIERING_UPKEEP, f"changes of {name}")
 
@@ -62,7 +63,7 @@ def tier_topic(
     The first tiered topic makes the URL in the controller's file that of the cluster, with the
     record that is returned. So no later edit of a file moves a broker to another store.
     """
-    _check_restore(before, after)
+    _check_restore(name, before, after)
     if not is_tiered(after):
         if is_tiered(before or {}) and not topic_config(after, broker).remote_log_delete_on_disable:
             raise _invalid(
@@ -91,7 +92,7 @@ def tier_topic(
     return [ConfigSet(ResourceType.BROKER, "", URL, url)]
 
 
-def _check_restore(before: Mapping[str, str] | None, after: Mapping[str, str]) -> None:
+def _check_restore(topic: str, before: Mapping[str, str] | None, after: Mapping[str, str]) -> None:
     """Every replica that is ever made of a partition begins at the same offset."""
     given = [after.get(name, "") for name in OF_A_RESTORE]
     if before is not None and given != [before.get(name, "") for name in OF_A_RESTORE]:
@@ -99,8 +100,13 @@ def _check_restore(before: Mapping[str, str] | None, after: Mapping[str, str]) -
             f"{RESTORE_FROM} and {RESTORE_OFFSETS} are given when a topic is created, by `quorate "
             "topic restore`, and never change"
         )
-    if before is None and any(given) and not (all(given) and is_tiered(after)):
+    if before is None and any(given) and not (all(given[:2]) and is_tiered(after)):
         raise _invalid(f"a restore needs {RESTORE_FROM}, {RESTORE_OFFSETS} and {ENABLE}=true")
+    if after.get(RESTORE_INTO, "") not in ("", topic):
+        raise _invalid(
+            f"the settings remote.log.restore.* belong to the restore of {after[RESTORE_INTO]}, "
+            "and would fill this topic with its records: leave them out"
+        )
 
 
 def _check_retention(config: TopicConfig) -> None:

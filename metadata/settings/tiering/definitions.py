@@ -22,6 +22,7 @@ UPLOADS_MAX, READS_MAX = 16, 64
 """Of a broker at the same time."""
 ENABLE = "remote.storage.enable"
 RESTORE_FROM = "remote.log.restore.from"
+RESTORE_INTO = "remote.log.restore.into"
 RESTORE_OFFSETS = "remote.log.restore.offsets"
 URL = "remote.log.storage.url"
 MOVED_FROM = "remote.log.storage.moved.from"
@@ -103,6 +104,17 @@ _OF_TOPICS = (
         "The folder below `remote.log.storage.url` whose records a new topic begins with "
         "(`quorate topic restore`). It can only be given when the topic is created, with the right "
         "ALTER on the cluster.",
+        dynamic=True,
+        kafka=False,
+    ),
+    ConfigDef(
+        RESTORE_INTO,
+        ConfigType.STRING,
+        "",
+        Scope.TOPIC,
+        Pattern("[a-zA-Z0-9._-]{0,249}", "a topic's name"),
+        "The topic that `remote.log.restore.from` is meant for. It keeps a tool that copies the "
+        "settings of a restored topic from restoring the records again.",
         dynamic=True,
         kafka=False,
     ),

@@ -7,12 +7,18 @@ from typing import Final
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
 from metadata.settings.errors import InvalidConfig
-from metadata.settings.tiering import ENABLE, MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS
+from metadata.settings.tiering import (
+    ENABLE,
+    MOVED_FROM,
+    RESTORE_FROM,
+    RESTORE_INTO,
+    RESTORE_OFFSETS,
+)
 from partitions.client import imports
 from partitions.copy.model import Topic
 
 OF_THE_PAST: Final = frozenset(
-    [imports.SOURCE, RESTORE_FROM, RESTORE_OFFSETS, "compaction.requested.ms"]
+    [imports.SOURCE, RESTORE_FROM, RESTORE_INTO, RESTORE_OFFSETS, "compaction.requested.ms"]
 )
 """They record how a topic got its records, and say nothing about a copy of it."""
 ACTING: Final = frozenset(

@@ -77,7 +77,7 @@ class TopicFacts(NamedTuple):
     topic_id: bytes
     partitions: int
     settings: Mapping[str, str]
-    """The topic's own. None of a topic's settings is a secret."""
+    """The topic's own, and its retention in force. None of a topic's settings is a secret."""
 
 
 class Manifest(NamedTuple):

@@ -14,6 +14,9 @@ from metadata.quorum.controller_operations import CREATE_ACLS
 from partitions.client import ClientError, configs
 from partitions.client.configs import ResourceType
 from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.registry import names, review
+from partitions.registry import topic as registry_topic
+from partitions.registry.records import SchemaValue, schema
 from partitions.storage.remote.object_store import ObjectStoreUnavailable
 from partitions.testing import SimCluster, broker
 from partitions.testing.object_store import Fate
@@ -39,15 +42,15 @@ def batch(number, **fields):
     return bytes(build_batch([Record(value=b"%600d" % number)], base_timestamp=EPOCH_MS, **fields))
 
 
-def lost_cluster(name):
+def lost_cluster(name, batch=batch, own=TIERED, settings=SETTINGS):
     """The objects that a cluster leaves: in partition 0 a segment for each record, of which the
     first are trimmed and the last is not uploaded; partition 1 is empty."""
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(broker, "CLUSTER_ID", name)
-        cluster = SimCluster(2, nodes=1, settings=SETTINGS)
+        cluster = SimCluster(2, nodes=1, settings=settings)
     cluster.start()
     client = cluster.client()
-    cluster.run(client.create_topic("t", 2, 1, TIERED))
+    cluster.run(client.create_topic("t", 2, 1, own))
     for number in range(RECORDS + 1):
         cluster.run(client.produce("t", 0, batch(number)))
     cluster.run(client.delete_records("t", 0, FIRST))
@@ -252,3 +255,39 @@ def test_config_get_tells_a_secret_from_a_missing_value(quorate, simulated):
     names = "remote.log.storage.secret.key", "remote.log.storage.region"
     said = quorate("config", "get", "--broker", "1", *names).out
     assert f"hidden (file: {names[0]})" in said and said.count("hidden") == 1
+
+
+def test_a_restore_keeps_retention_and_replicas_and_its_settings_stay_with_it(quorate, simulated):
+    own = {name: value for name, value in TIERED.items() if name != "retention.ms"}
+    lost = lost_cluster("lost", own=own, settings=SETTINGS | {"log.retention.ms": "-1"})
+    simulated.world.bucket.objects.update(lost)
+    assert quorate("topic", "restore", "t").code == ExitCode.OK
+    client = simulated.client()
+    entries = simulated.run(configs.describe(client, ResourceType.TOPIC, ["t"]))["t"]
+    assert (entries["retention.ms"].value, len(simulated.replicas("t", 0))) == ("-1", 3)
+    own = {name: entry for name, entry in entries.items() if entry.config_source == 1}
+    assert [name for name in own if "restore" in name] == [n for n in own if own[n].read_only] != []
+    with pytest.raises(ClientError, match="belong to the restore of t"):
+        simulated.run(client.create_topic("copy", 2, 1, {n: e.value for n, e in own.items()}))
+    assert not simulated.replicas("_schemas", 0), "these records have no schema"
+
+
+@pytest.mark.parametrize("subject", [None, "t-value", "refunds-value"])
+def test_the_schema_ids_of_restored_records_go_to_no_other_schema(quorate, simulated, subject):
+    def framed(number):
+        value = b"\0\0\0\0\7" + bytes(600)
+        return bytes(build_batch([Record(value=value)], base_timestamp=EPOCH_MS))
+
+    simulated.world.bucket.objects.update(lost_cluster("lost", framed))
+    client = simulated.client()
+    if subject:
+        simulated.run(registry_topic.prepare(client, "_schemas"))
+        known = [schema(subject, 1, SchemaValue(id=7, schema='"long"'))]
+        simulated.run(
+            client.produce("_schemas", 0, bytes(build_batch(known, base_timestamp=EPOCH_MS)))
+        )
+    result = quorate("topic", "restore", "t")
+    assert result.code == (ExitCode.FAILED if subject == "refunds-value" else ExitCode.OK), result
+    assert ("such as refunds-value" in result.err) == (subject == "refunds-value")
+    state = simulated.run(review.read(client, "_schemas", 5))
+    assert state.contexts[names.DEFAULT].max_id == (7 if subject else 1_000_007)
