@@ -66,6 +66,9 @@ COMMANDS = {
         "cli.commands.cluster", "cluster", "Cluster status; recovery from a lost majority."
     ),
     "backup": Entry("cli.commands.backup", "backup", "Back up a cluster; restore it, or topics."),
+    "mirror": Entry(
+        "cli.commands.mirror", "mirror", "Follow a Kafka or quorate; take over from it."
+    ),
     "profile": Entry("cli.commands.profile", "profile", "Keep addresses and logins under names."),
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
     "broker": Entry("cli.commands.broker", "broker", "Run, drain, empty or remove a broker."),
@@ -169,7 +172,7 @@ class LazyGroup(click.Group):
     epilog="Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 cluster unreachable, "
     "4 no response in time, 5 precondition on this machine not met (port taken, wrong directory), "
     "6 a part of the cluster is unavailable (cluster health), "
-    "7 done, but not all is as it was (backup restore).",
+    "7 done, but not all is as it was (backup restore, mirror promote).",
 )
 @click.option(
     "--version",

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 DESTRUCTIVE: Final = frozenset(
     (
         *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
-        *("reset-offsets", "abort", "decommission", "replace", "refill", "upgrade"),
+        *("reset-offsets", "abort", "decommission", "replace", "refill", "upgrade", "promote"),
     )
 )
 """The last words of commands that destroy something, or that cannot be undone."""

@@ -7,15 +7,18 @@ clients read these at the same time, and one more record when they have reached 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import partial
 from typing import NamedTuple
 
 from confluent_kafka.admin import ResourceType
 
+from cli.input.addresses import parse_addresses
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.quorate import Quorate
-from partitions.records import HEADER_BYTES, Codec, decompress, parse_header
+from partitions.client import Client as OwnClient
+from partitions.client import TopicPartition, imports, sockets
+from partitions.records import HEADER_BYTES, Codec, Record, build_batch, decompress, parse_header
 from tests.interop.old_clients import checks
 from tests.interop.old_clients.checks import LARGE_BYTES, latest
 from tests.interop.old_clients.clients import CODECS, Client
@@ -109,6 +112,33 @@ def marked(cluster: Cluster, topic: str, codec: str) -> list[Message]:
     return committed
 
 
+def imported(cluster: Cluster, topic: str, codec: str) -> list[Message]:
+    """The first offset is high, and there are gaps in batches, between them and at the end."""
+    cluster.create(topic, {imports.SOURCE: "a test", "segment.bytes": 1024}, 1)
+    start, time = 5 * 10**9, now_ms()
+    layout = ((3, 5, 9), (10,), (12, 13), (2**32, 2**32 + 1))
+    written = [
+        [Message(topic, 0, start + n, time, b"%d" % n, checks.value(600, n % 7)) for n in numbers]
+        for numbers in layout
+    ]
+    data = b"".join(
+        build_batch(
+            [Record(*each[2:]) for each in group],
+            base_timestamp=time,
+            base_offset=group[0].offset,
+            codec=Codec[codec.upper()],
+        )
+        for group in written
+    )
+    pieces = {TopicPartition(topic, 0): imports.Piece(0, data, start + 2**32 + 1000, start)}
+    addresses = parse_addresses(cluster.access.brokers, 9092)
+    with closing(OwnClient(sockets.Sockets("interop"), addresses)) as client:
+        (filled,) = sockets.run(imports.append(client, pieces)).values()
+        assert isinstance(filled, imports.Filled), filled
+        sockets.run(imports.open_topics(client, [topic]))
+    return [each for group in written for each in group]
+
+
 def dead_letters(cluster: Cluster, topic: str, codec: str) -> list[Message]:
     """Their timestamps are the broker's."""
     source = topic.removeprefix("dlq.")
@@ -147,6 +177,7 @@ PLACES = {
     "compacted batches": Place("compacted", compacted),
     "empty batches": Place("emptied", emptied),
     "markers": Place("marked", marked),
+    "gaps": Place("imported", imported),
     "dead letters": Place("dlq.failed", dead_letters),
 }
 COORDINATORS = "coordinators' records"

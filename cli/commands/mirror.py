@@ -1,0 +1,233 @@
+"""`quorate mirror`: keep this cluster a copy of another one, and take over from it."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.commands.backup.options import rate_option
+from cli.errors import Differs, Failed, Invalid, TimedOut
+from cli.input import destination
+from cli.input.addresses import AddressText
+from cli.input.paths import UserPath
+from cli.input.values import Seconds
+from cli.shared_options import (
+    Command,
+    complete_profiles,
+    output_option,
+    passed_as,
+    target_options,
+    wait_option,
+)
+from cli.target import Target
+from cli.terminal.output import echo, emit_json, emit_rows, note
+
+if TYPE_CHECKING:
+    from cli.copying.mirrors import Document, Pair
+    from raftlog.addresses import Address
+
+COLUMNS = {
+    "topic": "TOPIC",
+    "partition": "PARTITION",
+    "source_end": "SOURCE",
+    "end": "COPY",
+    "lag": "LAG",
+    "state": "STATE",
+}
+SHOWN_MAX = 20
+"""Sentences about partitions and groups. The JSON has all."""
+
+
+@click.group()
+def mirror() -> None:
+    """Keep this cluster a copy of a Kafka or quorate, with its offsets; take over from it."""
+
+
+def pair_options(command: Command) -> Command:
+    """Add the options of both clusters and of the topics, passed on as one Pair."""
+
+    def pair(given: dict[str, Any]) -> Pair:
+        from cli.copying.mirrors import Pair
+
+        target, source = given.pop("target"), None
+        named = given.pop("source"), given.pop("from_profile"), given.pop("from_config")
+        if named != (None, None, None):
+            found = destination.other_cluster(*named, "--from")
+            for warning in found.warnings:
+                note(f"quorate: warning: {warning}")
+            source = Target(found.addresses, target.timeout_s, tuple(found.settings.items()))
+        topics, excluded = given.pop("topics"), given.pop("excluded")
+        return Pair(source=source, target=target, topics=topics, excluded=excluded)
+
+    options = [
+        click.option("--from", "source", metavar="HOST:PORT,...", help="The source's addresses."),
+        click.option(
+            "--from-profile",
+            metavar="NAME",
+            shell_complete=complete_profiles,
+            help="The source's address and login, from `quorate profile`.",
+        ),
+        click.option(
+            "--from-config",
+            type=UserPath(dir_okay=False),
+            help="A client's file with the source's login. This cluster's is never sent there.",
+        ),
+        click.option(
+            "--topic",
+            "-t",
+            "topics",
+            metavar="PATTERN",
+            multiple=True,
+            help="Only these topics, such as 'shop.*' as in a shell. May be repeated. "
+            "[default: all]",
+        ),
+        click.option(
+            "--exclude",
+            "excluded",
+            metavar="PATTERN",
+            multiple=True,
+            help="Not these topics. May be repeated.",
+        ),
+    ]
+    return target_options(passed_as("pair", pair, options, command))
+
+
+@mirror.command(epilog="Example: quorate mirror run --from kafka1:9092")
+@click.option(
+    "--interval",
+    "interval_s",
+    type=Seconds(min=0.1, max=3600),
+    default=1.0,
+    show_default=True,
+    help="How often it looks for new records, topics and offsets of groups.",
+)
+@click.option(
+    "--replication-factor",
+    "-r",
+    type=click.IntRange(min=1, max=32767),
+    help="Replicas of each new topic's partitions. [default: as in the source]",
+)
+@click.option(
+    "--with-setting",
+    "acting",
+    metavar="NAME",
+    multiple=True,
+    help="Also copy a setting that acts, such as remote.storage.enable. May be repeated.",
+)
+@click.option(
+    "--metrics", type=AddressText(port=9645), help="Serve /metrics at this address, without TLS."
+)
+@rate_option
+@output_option
+@pair_options
+def run(
+    interval_s: float,
+    replication_factor: int | None,
+    acting: tuple[str, ...],
+    metrics: Address | None,
+    rate: int | None,
+    output: str,
+    pair: Pair,
+) -> None:
+    """Copy a running Kafka or quorate into this cluster, and keep following it.
+
+    Records keep their offsets. Topics with their settings, schemas, offsets of groups, access rules
+    and quotas are copied too. The copies refuse producers until `quorate mirror promote`. The
+    source is only read, and a topic that this cluster has already is never written to.
+
+    It runs until Ctrl-C or until all topics are promoted, and goes on where it was after any
+    interruption. With --output json it prints a line for each round.
+    """
+    from cli.copying import mirrors, running
+
+    if pair.source is None:
+        raise Invalid("give the source's address with --from")
+    running.run(
+        partial(
+            mirrors.follow,
+            pair,
+            interval_s=interval_s,
+            replication_factor=replication_factor,
+            acting=acting,
+            bytes_per_second=rate,
+            metrics=metrics,
+            on_round=emit_json if output == "json" else partial(_show_changes, []),
+            on_notice=lambda text: note(f"quorate: {text}"),
+        )
+    )
+
+
+def _show_changes(shown: list[str], done: Document) -> None:
+    line = f"mirroring {done['topics']} topic(s) and {done['groups']} group(s)"
+    if [line] != shown:
+        shown[:] = [line]
+        echo(f"{done['time']}  {line}")
+
+
+@mirror.command(epilog="Example: quorate mirror status --from kafka1:9092")
+@output_option
+@pair_options
+def status(output: str, pair: Pair) -> None:
+    """Show how far each mirrored partition is behind its source.
+
+    SOURCE and COPY are the next offsets. Without --from, only this cluster is asked. Exits with 1
+    if a topic is stopped, and says why.
+    """
+    from cli.copying import mirrors, running
+
+    found = running.run(partial(mirrors.partitions, pair))
+    emit_rows(output, [each._asdict() for each in found], COLUMNS)
+    stopped = {each.topic: each.reason for each in found if each.reason}
+    for topic, reason in stopped.items():
+        note(f"quorate: {topic}: {reason}")
+    if stopped:
+        raise Failed(f"{len(stopped)} topic(s) are stopped", "delete a copy to begin it again")
+
+
+@mirror.command(epilog="Example: quorate mirror promote --from kafka1:9092")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Copy what can be copied, and open the topics even if the source is dead or in use.",
+)
+@click.option("--dry-run", is_flag=True, help="Only compare.")
+@wait_option("How long to wait for the source's clients to stop.")
+@output_option
+@pair_options
+def promote(force: bool, dry_run: bool, wait_s: float, output: str, pair: Pair) -> None:
+    """Copy the rest, compare, and open the mirrored topics for producers. This is final.
+
+    Stop the source's producers and consumers first. It waits until the source stands still, without
+    open transactions and members of groups. Then it compares the ends and last records of all
+    partitions, and the offsets of all groups.
+
+    Exits with 0 if they are equal and open. Nothing is opened with 1, if a topic is stopped or a
+    dry run finds a difference, and with 4 after --wait. With --force it exits with 7 if something
+    may be missing, which it names.
+    """
+    from cli.copying import mirrors, running
+
+    if pair.source is None and not force:
+        raise Invalid("give the source's address with --from", "if it is lost, use --force")
+    done = running.run(partial(mirrors.promote, pair, wait_s=wait_s, force=force, dry_run=dry_run))
+    rows = [
+        each._asdict() | ({"state": "open"} if done.is_open else {}) for each in done.partitions
+    ]
+    if output == "json":
+        emit_json({**done._asdict(), "partitions": rows, "dry_run": dry_run})
+    else:
+        emit_rows(output, rows, COLUMNS)
+    more = len(done.obstacles) - SHOWN_MAX
+    for text in [*done.notices, *done.obstacles[:SHOWN_MAX], *[f"and {more} more"] * (more > 0)]:
+        note(f"quorate: {text}")
+    if not done.obstacles:
+        return
+    if done.is_open:
+        raise Differs("the topics are open, but may lack what is named above")
+    if dry_run or done.is_stopped:
+        raise Failed(
+            "the copy is not equal to its source, and nothing was opened", "--force opens it"
+        )
+    raise TimedOut(f"the copy is not final after {wait_s:g} s, and nothing was opened")

@@ -1,0 +1,230 @@
+"""Ends a mirror: copies the rest, compares both clusters, and opens the topics for producers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Final, NamedTuple
+
+from partitions.client import (
+    Client,
+    ClientError,
+    TopicPartition,
+    imports,
+    offsets,
+    records,
+    results,
+)
+from partitions.client.groups import descriptions, progress
+from partitions.copy.batches import chunk_of, whole
+from partitions.copy.mirror import marks
+from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.status import Partition, State, Status, status
+from partitions.copy.model import CopyError, Missing, Survey, pages
+from partitions.errors import ErrorCode, KafkaError
+from partitions.records import Record, iter_records, split_batches
+
+QUIET_S: Final = 2.0
+"""The source counts as stopped when nothing in it has moved for this time."""
+TAIL_OFFSETS: Final = 2
+"""The last offsets of a partition whose records are compared. The very last may be a marker's."""
+_WITHOUT_MEMBERS: Final = ("empty", "dead")
+_AT_ONCE: Final = 20
+
+
+class Outcome(NamedTuple):
+    """What a promotion has found."""
+
+    partitions: list[Partition]
+    obstacles: list[str]
+    """A sentence for each way in which the copy is not, or may not be, the source's last state."""
+    is_open: bool = False
+    notices: tuple[str, ...] = ()
+    """What else is not as in the source, such as settings that were left out."""
+
+    @property
+    def is_stopped(self) -> bool:
+        """Would waiting not help?"""
+        return any(each.state is State.STOPPED for each in self.partitions)
+
+
+class Promotion:
+    """Of the mirrored topics that are `wanted`. A mirror that still runs does no harm."""
+
+    def __init__(
+        self, source: Client | None, target: Client, wanted: Callable[[str], bool]
+    ) -> None:
+        self._source = source
+        self._target = target
+        self._wanted = wanted
+        self._network = target.network
+        self.waits_for = ""
+        """The first obstacle, for a line of progress."""
+
+    async def run(self, wait_s: float, *, force: bool = False, dry_run: bool = False) -> Outcome:
+        """Open the topics once nothing stands against it, within `wait_s`; with `force`, after one
+        attempt in any case. A `dry_run` only compares. Raises ClientError and CopyError."""
+        names = {name for name in await marks.mirrored(self._target) if self._wanted(name)}
+        if not names:
+            raise Missing("this cluster has no such mirrored topics: they may be promoted already")
+        try:
+            outcome = await self._wait(names, 0 if force or dry_run else wait_s, dry_run)
+        except (ClientError, CopyError) as error:
+            if not force:
+                raise
+            outcome = await self._without_source(names, f"the source cannot be compared: {error}")
+        if dry_run or (outcome.obstacles and not force):
+            return outcome
+        await imports.open_topics(self._target, names)
+        return outcome._replace(is_open=True)
+
+    async def _wait(self, names: Collection[str], wait_s: float, dry_run: bool) -> Outcome:
+        source = self._source
+        if source is None:
+            raise CopyError("its address is not given")
+        mirror = Mirror(source, self._target, wanted=names.__contains__)
+        give_up_s = self._network.now_s() + wait_s
+        others = await self._others(source, names)
+        while True:
+            before = await status(self._target, source, names.__contains__)
+            is_ours = any(each.state is not State.STOPPED for each in before.partitions)
+            done = await mirror.round() if is_ours and not dry_run else None
+            await self._network.sleep(QUIET_S)
+            now = await status(self._target, source, names.__contains__)
+            obstacles = await self._obstacles(source, before, now)
+            notices = (*others, *(done.survey.omitted if done else ()), *mirror.target.differences)
+            outcome = Outcome(now.partitions, obstacles, notices=notices)
+            if not obstacles or outcome.is_stopped or self._network.now_s() >= give_up_s:
+                return outcome
+            self.waits_for = obstacles[0]
+
+    async def _others(self, source: Client, names: Collection[str]) -> list[str]:
+        here = {topic.name for topic in (await self._target.metadata()).topics}
+        there = [t.name or "" for t in (await source.metadata()).topics if not t.is_internal]
+        lacking = sorted([name for name in there if name not in here and self._wanted(name)])
+        text = f"{len(lacking)} topic(s) of the source were never mirrored, such as"
+        return [f"{text} {lacking[0]}"] if lacking else []
+
+    async def _without_source(self, names: Collection[str], why: str) -> Outcome:
+        found = (await status(self._target, None, names.__contains__)).partitions
+        lost = [
+            f"{each.topic}-{each.partition}: "
+            + (
+                "its end is unknown"
+                if each.end is None
+                else f"offsets from {each.end} on may be missing"
+            )
+            for each in found
+        ]
+        groups = "groups continue at their last mirrored offsets, and may read records again"
+        return Outcome(found, [why, *lost, groups])
+
+    # --- comparing
+
+    async def _obstacles(self, source: Client, before: Status, now: Status) -> list[str]:
+        assert before.survey is not None and now.survey is not None
+        earlier = {each[:2]: each.source_end for each in before.partitions}
+        found = [
+            f"{each.topic}-{each.partition}: {text}"
+            for each in now.partitions
+            if (text := _unfinished(each, earlier.get(each[:2])))
+        ]
+        current = [each for each in now.partitions if each.state is State.CURRENT]
+        found += await _open_transactions(source, current)
+        found += await self._of_groups(source, now.survey)
+        for some in pages(current, _AT_ONCE) if not found else ():
+            works = {each: self._tail(source, now.survey, each) for each in some}
+            found += filter(None, results(await self._target.gather(works)).values())
+        return list(dict.fromkeys(found))
+
+    async def _of_groups(self, source: Client, there: Survey) -> list[str]:
+        """Members in the source may have read more than they have committed."""
+        listed, failures = await descriptions.list_groups(source)
+        if failures:
+            raise next(iter(failures.values()))
+        active = {each.group for each in listed if each.state.lower() not in _WITHOUT_MEMBERS}
+        topics, found = {topic.id: topic for topic in there.topics}, []
+        for group in [each for each in there.groups if each.offsets]:
+            if group.name in active:
+                found.append(f"group {group.name} still has members in the source")
+                continue
+            kind = descriptions.Kind.SHARE if group.is_share else descriptions.Kind.CLASSIC
+            own = await progress.positions(self._target, group.name, kind)
+            for each in group.offsets:
+                topic = topics[each.topic_id]
+                place, span = (
+                    TopicPartition(topic.name, each.partition),
+                    topic.partitions[each.partition],
+                )
+                wanted = min(each.offset, span.end if span else each.offset)
+                if place not in own or own[place].offset != wanted:
+                    here = f"offset {own[place].offset}" if place in own else "no offset"
+                    found.append(
+                        f"group {group.name} has {here} in {topic.name}-{each.partition}, and "
+                        f"{each.offset} in the source; it must have no members here"
+                    )
+        return found
+
+    async def _tail(self, source: Client, there: Survey, partition: Partition) -> str | None:
+        """Equal ends do not show equal records: a source may have lost some, and got others."""
+        place, end = TopicPartition(*partition[:2]), partition.end or 0
+        (topic,) = [each for each in there.topics if each.name == place.topic]
+        span = topic.partitions[place.partition]
+        start = max(end - TAIL_OFFSETS, span.start if span else end)
+        theirs = await _records(source, place, start, end)
+        ours = await _records(self._target, place, start, end)
+        if theirs is None or ours is None:
+            return None
+        # Each cluster compacts by itself.
+        is_compacted = topic.tombstones_ms is not None
+        compared = theirs.keys() & ours.keys() if is_compacted else theirs.keys() | ours.keys()
+        differing = [each for each in sorted(compared) if theirs.get(each) != ours.get(each)]
+        name = f"{place.topic}-{place.partition}"
+        return f"{name}: the record at offset {differing[0]} differs" if differing else None
+
+
+def _unfinished(partition: Partition, earlier_end: int | None) -> str | None:
+    if partition.state is State.STOPPED:
+        return partition.reason
+    if partition.state is State.UNKNOWN:
+        return "a leader does not answer"
+    if partition.source_end != earlier_end:
+        return f"producers still write to the source; the copy ends at offset {partition.end}"
+    if partition.state is State.BEHIND:
+        return f"offsets from {partition.end} to {(partition.source_end or 0) - 1} are not copied"
+    return None
+
+
+async def _open_transactions(source: Client, partitions: list[Partition]) -> list[str]:
+    """They hold back all records after their first."""
+    stable = {TopicPartition(*each[:2]): each.source_end or 0 for each in partitions}
+    ends = results(await offsets.list_offsets(source, dict.fromkeys(stable, offsets.LATEST)))
+    return [
+        f"{place.topic}-{place.partition}: the source has an open transaction, or new records, "
+        f"from offset {stable[place]} on"
+        for place, end in sorted(ends.items())
+        if end.offset > stable[place]
+    ]
+
+
+async def _records(
+    client: Client, place: TopicPartition, start: int, end: int
+) -> dict[int, Record] | None:
+    """Those that consumers see between two offsets; None if they are deleted, or unreadable."""
+    found: dict[int, Record] = {}
+    try:
+        while start < end:
+            part = await records.fetch(client, place, start, committed=True)
+            aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
+            chunk = chunk_of(whole(part.records or b""), start, end, aborted)
+            for _, batch in split_batches(chunk.batches):
+                found |= {each.offset: each for each in iter_records(batch, errors="replace")}
+            if chunk.end == start:
+                return None
+            start = chunk.end
+    except KafkaError:
+        return None
+    except ClientError as error:
+        if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise
+        return None
+    return found

@@ -1,0 +1,159 @@
+"""Mirrors between two simulated clusters: their status, their stops, and their promotion."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.client import ClientError, TopicPartition, imports, offsets, topics
+from partitions.copy.mirror import marks, promotion
+from partitions.copy.mirror.following import Mirror, NothingToMirror
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.mirror.status import status
+from partitions.copy.model import Missing
+from partitions.records import Record, build_batch
+from tests.partitions.copy.kit import SECOND_US, Site, committed, values, visible
+
+PLACE = TopicPartition("t", 0)
+
+
+def everything(name):
+    return True
+
+
+class Pair(Site):
+    """Topic `t` has the offsets 1 to 3, and group `g` is at 2. The mirror has made one round."""
+
+    def __init__(self):
+        super().__init__()
+        self.run(self.topic("t"))
+        self.run(self.write("t", b"a", b"b", b"c", b"d"))
+        self.run(self.old.delete_records("t", 0, 1))
+        self.commit(2)
+        self.mirror = self.new_mirror()
+        self.run(self.mirror.round())
+
+    def clients(self):
+        process = self.process()
+        return process.client(self.source), process.client(self.target)
+
+    def new_mirror(self):
+        return Mirror(*self.clients())
+
+    def commit(self, offset, client=None):
+        self.run(offsets.commit(client or self.old, "g", {PLACE: offset}))
+
+    def status(self):
+        source, target = self.clients()
+        return self.run(status(target, source, everything)).partitions
+
+    def promote(self, wait_s=0, **options):
+        return self.run(Promotion(*self.clients(), everything).run(wait_s, **options))
+
+    def is_open(self):
+        return not self.run(imports.sources(self.new, ["t"]))
+
+
+def test_a_promotion_copies_the_rest_and_ends_the_mirror():
+    pair = Pair()
+    pair.run(pair.write("t", b"e"))
+    pair.run(topics.grow(pair.old, "t", 2))
+    pair.commit(4)
+    assert [each[1:6] for each in pair.status()] == [
+        (0, "behind", 4, 5, 1),
+        (1, "current", 0, 0, 0),
+    ]
+    assert pair.promote(dry_run=True).obstacles and not pair.is_open()
+    done = pair.promote()
+    assert (done.obstacles, done.is_open) == ([], True)
+    assert pair.run(visible(pair.new, "t")) == pair.run(visible(pair.old, "t"))
+    assert pair.run(committed(pair.new, "g")) == {PLACE: 4}
+    assert pair.run(pair.write("t", b"f", client=pair.new)) == 5
+    with pytest.raises(NothingToMirror):
+        pair.run(pair.mirror.round())
+    with pytest.raises(Missing):
+        pair.promote()
+
+
+def test_a_promotion_waits_for_producers_and_transactions():
+    pair = Pair()
+
+    async def produce():
+        for _ in range(8):
+            await pair.write("t", b"more")
+            await pair.sleep(SECOND_US)
+
+    pair.source.spawn(produce())
+    assert "producers still write" in pair.promote().obstacles[0] and not pair.is_open()
+    producer = pair.source.transactional_producer("tx", version=1)
+    pair.run(producer.start())
+    pair.run(producer.add([("t", 0)]))
+    identity = {"producer_id": producer.identity[0], "producer_epoch": producer.identity[1]}
+    pair.run(
+        pair.write("t", b"late", client=producer, transactional=True, base_sequence=0, **identity)
+    )
+    assert "open transaction" in pair.promote(15).obstacles[0] and not pair.is_open()
+    pair.run(producer.end(commits=True))
+    assert pair.promote(15).is_open
+    found = pair.run(values(pair.new, "t"))
+    assert found == pair.run(values(pair.old, "t")) and len(found) == 12
+
+
+def test_a_round_that_a_promotion_overtakes_leaves_groups_alone():
+    pair = Pair()
+    pair.commit(3)
+    pair.run(pair.write("t", b"e"))
+    process = pair.process()
+
+    async def take_over():
+        await offsets.commit(pair.old, "g", {PLACE: 5})
+        assert (await Promotion(*pair.clients(), everything).run(0)).is_open
+
+    process.before["FETCH"] = take_over
+    pair.run(Mirror(process.client(pair.source), process.client(pair.target)).round())
+    assert pair.is_open() and pair.run(committed(pair.new, "g")) == {PLACE: 5}
+
+
+def test_a_stop_outlasts_the_process_and_ends_with_the_copy():
+    pair = Pair()
+    pair.run(pair.write("t", b"e", b"f"))
+    pair.run(pair.old.delete_records("t", 0, 5))
+    for mirror in (pair.mirror, pair.new_mirror()):
+        assert "deleted offset 4 before" in str(pair.run(mirror.round()).faults[0])
+    assert "offset 4" in pair.run(marks.mirrored(pair.new))["t"].stopped
+    assert pair.status()[0].state == "stopped"
+    assert pair.promote(600).is_stopped and not pair.is_open()
+    pair.run(topics.delete(pair.new, "t"))
+    assert pair.run(pair.mirror.round()).faults == []
+    assert pair.run(values(pair.new, "t")) == [b"f"]
+
+
+def test_a_source_that_was_made_anew_is_only_left_by_force():
+    pair = Pair()
+    pair.run(topics.delete(pair.old, "t"))
+    assert "no such topic" in pair.status()[0].reason
+    pair.run(pair.topic("t"))
+    pair.run(pair.write("t", b"w", b"x", b"y", b"z"))
+    assert "made anew" in pair.promote(600).obstacles[0] and not pair.is_open()
+    assert pair.promote(force=True).is_open
+    assert pair.run(values(pair.new, "t")) == [b"b", b"c", b"d"]
+
+
+def test_a_dead_source_is_only_left_by_force_which_names_the_offsets():
+    pair = Pair()
+    for broker in pair.source.running():
+        broker.kill()
+    with pytest.raises(ClientError):
+        pair.promote()
+    assert not pair.is_open()
+    assert "t-0: offsets from 4 on may be missing" in pair.promote(force=True).obstacles
+    assert pair.is_open() and pair.run(committed(pair.new, "g")) == {PLACE: 2}
+
+
+@pytest.mark.parametrize("compared", [promotion.TAIL_OFFSETS, 0], ids=["real", "mutant"])
+def test_equal_ends_with_other_records_are_not_promoted(compared, monkeypatch):
+    monkeypatch.setattr(promotion, "TAIL_OFFSETS", compared)
+    pair = Pair()
+    pair.run(pair.write("t", b"e"))
+    other = build_batch([Record(value=b"other")], base_timestamp=pair.now_ms(), base_offset=4)
+    pair.run(imports.append(pair.new, {PLACE: imports.Piece(4, other, 5)}))
+    assert pair.promote().obstacles == ["t-0: the record at offset 4 differs"] * bool(compared)
