@@ -22,9 +22,18 @@ from jepsen.simulated.mistakes import kept_down, until
 from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
 from metadata.cluster.image import MetadataImage, Partition
 from partitions import wire
-from partitions.client import CONTROLLER, ClientError, TopicPartition, compaction, configs, topics
+from partitions.client import (
+    CONTROLLER,
+    ClientError,
+    TopicPartition,
+    compaction,
+    configs,
+    imports,
+    results,
+    topics,
+)
 from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
+from partitions.records import Record, build_batch, stamp
 from partitions.testing.client import SimClient
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
@@ -89,6 +98,8 @@ OWN_CONFIGS: Final = (
     {"segment.bytes": "1024", "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"},
     tiering.CONFIGS,
 )
+IMPORTED: Final = "imported"
+"""A topic that is filled at given offsets."""
 PARTITIONS_MAX: Final = 3
 GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 UNPLACED: Final = (ErrorCode.INVALID_REPLICA_ASSIGNMENT, ErrorCode.INVALID_REPLICATION_FACTOR)
@@ -161,6 +172,7 @@ class _Operators:
             "add partitions": (1, self._grow, (*UNPLACED, ErrorCode.INVALID_PARTITIONS)),
             "delete records": (1, self._trim, (ErrorCode.POLICY_VIOLATION,)),
             "compact": (1, self._compact, (ErrorCode.POLICY_VIOLATION,)),
+            "import": (2, self._import, (*UNPLACED, *in_use, ErrorCode.OFFSET_OUT_OF_RANGE)),
             "delete": (1, self._delete, ()),
         }
         """By name: its weight, the function, and the refusals that fit it."""
@@ -422,6 +434,22 @@ class _Operators:
             if "compact" in self._image.topic_config(name).get("cleanup.policy", ""):
                 return await compaction.request(client, name) > 0
         return False
+
+    async def _import(self, client: SimClient) -> bool:
+        """Add a batch after a gap, and maybe move the start. Or open and delete the topic."""
+        random, place = self._random, TopicPartition(IMPORTED, 0)
+        if self._image.topic(IMPORTED) is None:
+            own = {imports.SOURCE: "an operator", "segment.bytes": "1024"}
+            await client.create_topic(IMPORTED, 1, random.randint(self._least, 3), own)
+        elif random.random() < 0.1:
+            await imports.open_topics(client, [IMPORTED])
+            await client.delete_topic(IMPORTED)
+            return True
+        end = await client.list_offsets(IMPORTED, 0)
+        base, batch = end + random.choice((0, 5, 2**32)), bytearray(self._batch(700))
+        stamp(batch, base, 0)
+        piece = imports.Piece(end, batch, base + 1, random.choice((0, end)))
+        return bool(results(await imports.append(client, {place: piece})))
 
     async def _delete(self, client: SimClient) -> bool:
         names = self._own()
