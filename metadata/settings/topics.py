@@ -114,7 +114,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "",
         Scope.TOPIC,
-        Pattern(".{0,1000}", "a line of up to 1000 characters"),
+        Pattern(r"[^\x00-\x1f]{0,1000}", "a line of up to 1000 characters"),
         "What this topic is being filled from (`quorate backup restore`, `quorate mirror run`). "
         "While it is set, producers are refused and retention deletes nothing. It can only be "
         "given when the topic is created. Removing it opens the topic for good.",

@@ -189,8 +189,8 @@ MEANINGS: dict[E, Meaning] = {
     E.POLICY_VIOLATION: Meaning(
         "A limit is exceeded: 10,000 partitions per request, 200,000 in the cluster, 10,000 "
         "quotas, or groups or committed offsets of one partition of `__consumer_offsets`. Or "
-        "records of a topic with `cleanup.policy=compact` should be deleted. Or a producer writes to "
-        "a topic that a restore or a mirror is filling.",
+        "records of a topic with `cleanup.policy=compact` should be deleted. Or a producer "
+        "writes to a topic that a restore or a mirror is filling.",
         "The message says which; see [differences.md](differences.md).",
     ),
     E.OUT_OF_ORDER_SEQUENCE_NUMBER: Meaning(

@@ -21,7 +21,7 @@ class Mark(NamedTuple):
     """Why it is not continued."""
 
     def __str__(self) -> str:
-        reason = " ".join((self.stopped or "").split())[:_REASON_CHARACTERS_MAX]
+        reason = re.sub(r"[\x00-\x20]+", " ", self.stopped or "")[:_REASON_CHARACTERS_MAX]
         return f"{self.cluster_id}/{self.topic_id}" + (f" stopped: {reason}" if reason else "")
 
 

@@ -137,7 +137,7 @@ def test_a_restore_warns_of_records_that_retention_deletes_at_once(ask, quorate,
 
 def test_a_missing_object_stops_a_restore_until_it_is_given_up(ask, quorate, simulated, lost):
     del simulated.world.bucket.objects[min(key for key in lost if f"/{8:020d}-" in key)]
-    result = quorate("topic", "restore", "t", "--wait", "2")
+    result = quorate("topic", "restore", "t", "-r", "1", "--wait", "2")
     assert result.code == ExitCode.FAILED and "for the offsets before 9" in result.err
     assert "offsets before 9" in quorate("topic", "describe", "t").err
     assert read(simulated, "t", FIRST, 8) == [(n, n) for n in range(FIRST, 8)]

@@ -32,6 +32,7 @@ OURS = (
     "broker.workers",
     "compaction.",
     "follower.catch.up.",
+    "import.",
     "log.read.",
     "log.dirs.free.",
     "log.dirs.sync.",

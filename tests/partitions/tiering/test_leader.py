@@ -44,7 +44,8 @@ def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> No
         assert await rig.offsets() == [*range(6)]
         found = await stored_manifest(rig.cluster, f"{rig.folder}/0")
         assert isinstance(found, Manifest)
-        assert (found.topic, found.partitions, found.settings, found.end) == (TOPIC, 1, ON, 5)
+        own = ON | {"retention.ms": "604800000", "retention.bytes": "-1"}
+        assert (found.topic, found.partitions, found.settings, found.end) == (TOPIC, 1, own, 5)
 
         broker = rig.cluster.leader(TOPIC, 0)
         assert broker is not None

@@ -1,0 +1,47 @@
+"""`quorate mirror` between two running clusters."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from cli.exits import ExitCode
+from tests.live.conftest import COMMAND_S, ROOT
+from tests.live.waiting import wait_for
+
+TOPIC = "mirrored"
+
+
+@pytest.mark.guard
+def test_a_killed_mirror_goes_on_and_a_group_continues_after_the_promotion(
+    common_cluster, common_quorate, cluster, quorate
+):
+    source = "--from", common_cluster.bootstrap
+    consume = "consume", TOPIC, "--group", TOPIC, "--until-end"
+    run = [sys.executable, "-m", "cli.main", "mirror", "run", *source, "-b", cluster.bootstrap]
+    run += ["--topic", "mirror*", "--exclude", "_schemas"]
+
+    def copied():
+        rows = json.loads(quorate.succeeds("mirror", "status", *source, "-o", "json"))
+        return [(row["end"], row["lag"]) for row in rows]
+
+    common_quorate.succeeds("topic", "create", TOPIC, "-p", "1", "-r", "3")
+    common_quorate.succeeds("produce", TOPIC, stdin=b"a\nb\n")
+    assert common_quorate.succeeds(*consume) == "a\nb\n"
+    for end in (3, 4):
+        with subprocess.Popen(run, cwd=ROOT, stdout=subprocess.DEVNULL) as mirror:
+            try:
+                common_quorate.succeeds("produce", TOPIC, stdin=b"%d\n" % end)
+                wait_for(lambda end=end: copied() == [(end, 0)], COMMAND_S, "the copy")
+                if end == 4:
+                    assert quorate("produce", TOPIC, stdin=b"early\n").code == ExitCode.FAILED
+                    assert quorate("mirror", "promote").code == ExitCode.USAGE
+                    assert "open" in quorate.succeeds("mirror", "promote", *source)
+                    assert mirror.wait(COMMAND_S) == ExitCode.OK
+            finally:
+                mirror.kill()
+    quorate.succeeds("produce", TOPIC, stdin=b"new\n")
+    assert quorate.succeeds(*consume) == "3\n4\nnew\n"
