@@ -107,9 +107,15 @@ def topic_on(
     admin.create_topics([new])[topic].result(30)
 
 
-def led_topic_on(bootstrap: str, name: str, partitions: int, replicas: int = 3) -> None:
+def led_topic_on(
+    bootstrap: str,
+    name: str,
+    partitions: int,
+    replicas: int = 3,
+    config: Mapping[str, str] | None = None,
+) -> None:
     """Create a topic, and wait until each partition has a leader."""
-    topic_on(bootstrap, name, partitions, replicas)
+    topic_on(bootstrap, name, partitions, replicas, config)
     admin = AdminClient({"bootstrap.servers": bootstrap})
     end = time.monotonic() + START_S
     while time.monotonic() < end:

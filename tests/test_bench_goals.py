@@ -8,6 +8,7 @@ from contextlib import closing, nullcontext
 import pytest
 
 from bench.goals import builds, report
+from bench.goals.brokers import KAFKA, SYNCING_KAFKA
 from bench.goals.report import Side
 from bench.goals.rows import ROWS, Line, Row
 from bench.goals.run import Options, Run
@@ -17,20 +18,45 @@ from jepsen.clients.client import Unsuitable
 
 def cells(name, figure, **rounds):
     sides = {side: Side(rounds=[{figure: each} for each in all_]) for side, all_ in rounds.items()}
-    return report.lines(name, sides)[0].strip("| ").split(" | ")[1:]
+    return report.lines(name, sides)[0][2:-2].split(" | ")[1:]
 
 
 def test_a_rate_has_to_reach_its_goal_and_a_time_has_to_stay_below_it():
-    rates = {"compiled": [1, 180, 999], "plain": [150], "Kafka": [100], "floor": [360]}
+    rates = {"compiled": [1, 180, 999], "plain": [140], "Kafka": [100], "floor": [360]}
     assert cells("produce-100", "per_second", **rates) == [
-        *("Kafka: 100/s", "180/s", "1.80 x", "150/s", "1.50 x"),
-        *("at least 1.7 x", "yes, **no**", "360/s", "2.00 x, 2.40 x"),
+        *("Kafka: 100/s", "180/s", "1.80 x", "140/s", "1.40 x"),
+        *("at least 1.5 x", "yes, **no**", "360/s", "2.00 x, 2.57 x", "", ""),
     ]
     times = {"compiled": [800], "plain": [1000], "Kafka": [2000], "floor": [400]}
+    times |= {SYNCING_KAFKA: [4000], builds.RELEASE: [1100]}
     assert cells("latency", "p50_us", **times) == [
         *("Kafka: 2.00 ms", "800 us", "0.40 x", "1.00 ms", "0.50 x"),
-        *("at most 0.45 x", "yes, **no**", "400 us", "2.00 x, 2.50 x"),
+        *("at most 0.8 x b1acba00", "yes, **no**", "400 us", "2.00 x, 2.50 x"),
+        *("4.00 ms; 0.20 x, 0.25 x", "1.10 ms; 0.73 x, 0.91 x"),
     ]
+
+
+def test_the_kafka_that_syncs_is_the_same_one_and_is_warmed_with_its_own_load(
+    monkeypatch, tmp_path
+):
+    starts, turns = [], []
+
+    def start(side, directory):
+        starts.append(side)
+        return nullcontext(System(directory))
+
+    def load(turn):
+        turns.append(turn.side)
+        return {"per_second": 500}
+
+    row = Row(start, KAFKA, load, None, (Line("", "per_second", 1),), (SYNCING_KAFKA,))
+    monkeypatch.setitem(ROWS, "only", row)
+    monkeypatch.setattr(Run, "_heat", lambda self, key: None)
+    options = Options((), peers=True, rounds=1, round_s=1, warm_up_s=1)
+    with closing(Run(["only"], options, tmp_path)) as run:
+        run.measure("only")
+    assert starts == [KAFKA]
+    assert turns == [KAFKA] * 3 + [SYNCING_KAFKA] * 3 + [KAFKA] * 2 + [SYNCING_KAFKA] * 2
 
 
 def test_a_failure_and_a_missing_peer_are_named_and_lose_nothing_else(monkeypatch, tmp_path):

@@ -7,19 +7,22 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 from bench import kafka, reference
 from bench.cluster import START_S, client, delete_topics, led_topic_on, pss_mib, running
-from bench.goals.builds import COMPILED, build
+from bench.goals.builds import COMPILED, RELEASE, build
 from bench.goals.systems import System, Turn
 from bench.rounds import Figures
 
 KAFKA = "Kafka"
+SYNCING_KAFKA = "Kafka, flush.messages=1"
+"""The same brokers, with topics that are as durable as ours."""
 PARTITIONS, MOCK_PARTITIONS = 6, 4
 SMALL, LARGE = 100, 1024
 PRODUCERS = 4
@@ -41,23 +44,29 @@ def start(side: str, directory: Path) -> Iterator[System]:
         return
     environment = build(side, directory.parent).environment
     with running(directory, "--no-restart", environment=environment) as ours:
-        if bool(float(ours.metrics(1).get("quorate_compiled", 0))) != (side == COMPILED):
+        if bool(float(ours.metrics(1).get("quorate_compiled", 0))) != (side in (COMPILED, RELEASE)):
             raise SystemExit(f"the brokers do not run the {side} build")
         yield System(directory, ours.pids, ours.bootstrap)
 
 
-def _load(turn: Turn, partitions: int, **options: Any) -> Figures:
-    """On a new topic. Its files are gone afterwards, so that the kernel never writes them while
-    another side is measured."""
+def on_new_topic(turn: Turn, partitions: int, load: Callable[[str], Figures]) -> Figures:
+    """`load` gets the topic's name. Its files are gone afterwards, so that the kernel never writes
+    them while another side is measured."""
     system, topic = turn.system, f"round-{next(_numbers)}-only"
-    led_topic_on(system.address, topic, partitions)
+    config = {"flush.messages": "1"} if turn.side == SYNCING_KAFKA else {}
+    led_topic_on(system.address, topic, partitions, config=config)
     try:
         with turn.timed():
-            found = _client(turn.seconds, partitions, topic, bootstrap=system.address, **options)
+            found = load(topic)
         return found | {"pss_mib": sum(map(pss_mib, system.pids))}
     finally:
         delete_topics(system.address, [topic])
         _wait_until_gone(system.directory, topic)
+
+
+def _load(turn: Turn, partitions: int, **options: Any) -> Figures:
+    load = partial(_client, turn.seconds, partitions, bootstrap=turn.system.address, **options)
+    return on_new_topic(turn, partitions, load)
 
 
 def _wait_until_gone(directory: Path, topic: str) -> None:

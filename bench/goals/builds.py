@@ -12,14 +12,18 @@ from pathlib import Path
 from typing import NamedTuple
 
 from jepsen.clients.client import Unsuitable
-from tests.releases import ROOT, check_out
+from jepsen.systems.kafka_jars import CACHE
+from tests.releases import ROOT, check_out, last_release
 
 COMPILED, PLAIN = "compiled", "plain"
 EARLIER = "322b3de"
-"""The last commit before the work on these goals."""
+"""The last commit without a compiled build."""
+RELEASE = "b1acba00"
+"""The code of `tests.releases.last_release`. It is measured in its compiled build."""
 VARIABLE = "QUORATE_COMPILED"
 """It chooses the build. Brokers of a commit without a compiler refuse to start if it is set."""
-_COMPILER = ROOT / "packaging/compiler/build.py"
+_COMPILER_PATH = "packaging/compiler/build.py"
+_COMPILER = ROOT / _COMPILER_PATH
 _ONLY_COMPILED = {VARIABLE: "1"}
 """Nothing falls back to plain Python then."""
 _RUN_COMPILED = """
@@ -48,21 +52,30 @@ def build(name: str, directory: Path) -> Build:
     if name == COMPILED:
         if not _COMPILER.exists():
             raise Unsuitable("this commit has no compiled build")
-        if not _compile():
+        if not _compile(_COMPILER):
             raise Unsuitable("there is no compiled build: `make compiled` says why")
         return Build({**os.environ, **_ONLY_COMPILED}, (sys.executable, "-c", _RUN_COMPILED))
+    if name == RELEASE:
+        code = last_release(CACHE / "quorate" / RELEASE)  # its build stays there for the next run
+        if not _compile(code / _COMPILER_PATH):
+            raise Unsuitable(f"release {RELEASE} cannot be compiled here")
+        return Build(neutral | _of(code) | _ONLY_COMPILED, (sys.executable, "-c", _RUN_COMPILED))
     try:
         code = check_out(name, directory / name)
     except (OSError, subprocess.CalledProcessError) as error:
         raise Unsuitable(f"commit {name} needs git, and a clone with its history") from error
-    search = os.pathsep.join([str(code), str(ROOT)])  # `bench` is always today's
-    return Build({**neutral, "PYTHONPATH": search, "PYTHONSAFEPATH": "1"})
+    return Build(neutral | _of(code))
+
+
+def _of(code: Path) -> dict[str, str]:
+    """The variables with which Python imports this code. `bench` is always today's."""
+    return {"PYTHONPATH": os.pathsep.join([str(code), str(ROOT)]), "PYTHONSAFEPATH": "1"}
 
 
 @cache
-def _compile() -> bool:
+def _compile(compiler: Path) -> bool:
     """It does nothing if the build is current."""
-    command = [sys.executable, str(_COMPILER)]
+    command = [sys.executable, str(compiler)]
     return not subprocess.run(command, env=os.environ | _ONLY_COMPILED, check=False).returncode
 
 

@@ -9,13 +9,14 @@ from pathlib import Path
 from statistics import median
 
 from bench.goals.builds import COMPILED, PLAIN
-from bench.goals.rows import FLOOR, ROWS, Line
+from bench.goals.rows import FLOOR, OTHERS, ROWS, Line
 from bench.rounds import Figures, is_rate, medians
 
 BUILDS = (COMPILED, PLAIN)
 COLUMNS = (
     *("Measurement", "Peer", "Compiled", "Ratio", "Plain", "Ratio"),
     *("Goal", "Met", "Floor", "Distance"),
+    *OTHERS,
 )
 UNKNOWN = "n/a"
 PARTS = {
@@ -87,8 +88,9 @@ def _cells(line: Line, peer: str, found: dict[str, float | None]) -> Iterator[st
         yield from ("", "")
     else:
         goal = f"at {'least' if is_rate(figure) else 'most'} {line.goal:g} x"
-        yield goal + (" real time" if line.is_absolute else "")
-        judged = ours if line.is_absolute else [_ratio(each, theirs) for each in ours]
+        yield f"{goal} {'real time' if line.is_absolute else line.against}".rstrip()
+        base = found.get(line.against or peer)
+        judged = ours if line.is_absolute else [_ratio(each, base) for each in ours]
         yield ", ".join(_verdict(each, line.goal, figure) for each in judged)
     if floor is None:
         yield from ("", "")
@@ -96,6 +98,10 @@ def _cells(line: Line, peer: str, found: dict[str, float | None]) -> Iterator[st
         yield shown(figure, floor)
         far = (_ratio(floor, each) if is_rate(figure) else _ratio(each, floor) for each in ours)
         yield ", ".join(map(_times, far))
+    for name in OTHERS:
+        other = found.get(name)
+        ratios = ", ".join(_times(_ratio(each, other)) for each in ours)
+        yield f"{shown(figure, other)}; {ratios}" if name in found else ""
 
 
 def _verdict(value: float | None, goal: float, figure: str) -> str:

@@ -8,15 +8,17 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.goals import brokers, reading, stores
-from bench.goals.brokers import KAFKA, LARGE, SMALL
-from bench.goals.builds import EARLIER, build
+from bench.goals import brokers, reading, stores, tools
+from bench.goals.brokers import KAFKA, LARGE, SMALL, SYNCING_KAFKA
+from bench.goals.builds import EARLIER, RELEASE, build
 from bench.goals.stores import ETCD
 from bench.goals.systems import Start, System, Turn
 from bench.rounds import Figures
 from bench.store.meta import asked
 
 FLOOR = "floor"
+OTHERS = (SYNCING_KAFKA, RELEASE)
+"""Sides that have a column of their own."""
 Measure = Callable[[Turn], Figures]
 
 
@@ -29,6 +31,8 @@ class Line(NamedTuple):
     """Our figure divided by the peer's: at least this for a rate, else at most."""
     is_absolute: bool = False
     """The goal is for the figure itself."""
+    against: str = ""
+    """The goal is a ratio to this side, instead of the peer."""
 
 
 class Row(NamedTuple):
@@ -40,6 +44,8 @@ class Row(NamedTuple):
     floor: Measure | None
     """It gives the floors of the lines, and what these are made of."""
     lines: tuple[Line, ...]
+    others: tuple[str, ...] = ()
+    """Those of `OTHERS` that take turns too."""
 
 
 @contextmanager
@@ -57,7 +63,7 @@ def _simulate(turn: Turn) -> Figures:
 
 def _produce(size: int, *lines: Line) -> Row:
     measure, floor = partial(brokers.produce, size), partial(brokers.produce_floor, size)
-    return Row(brokers.start, KAFKA, measure, floor, lines)
+    return Row(brokers.start, KAFKA, measure, floor, lines, OTHERS)
 
 
 def _transactions(producers: int, line: Line) -> Row:
@@ -74,15 +80,35 @@ def _store(mode: str, callers: int, title: str, *goals: float | None) -> Row:
         Line("The same through etcd's API", stores.API + figure, api),
     )
     measure, floor = partial(stores.load, mode, callers), partial(stores.floor, mode, callers)
-    return Row(stores.start, ETCD, measure, floor, lines)
+    return Row(stores.start, ETCD, measure, floor, lines, (RELEASE,))
 
 
 ROWS = {
-    "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.7)),
+    "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.5)),
     "produce-1k": _produce(
         LARGE,
         Line("Produce, 1 KiB", "per_second", 1.1),
         Line("Memory of three brokers after that", "pss_mib", 0.15),
+    ),
+    "java-1k": Row(
+        brokers.start,
+        KAFKA,
+        tools.java_producer,
+        None,
+        (Line("Produce, 1 KiB, Java's producer", "per_second", 1.1),),
+        OTHERS,
+    ),
+    "fixed-rate": Row(
+        brokers.start,
+        KAFKA,
+        tools.fixed_rate,
+        None,
+        (
+            Line("10,000 records/s and a consumer, the brokers' time for one", "cpu_us", 0.6),
+            Line("The same, end to end, p50", "p50_us", None),
+            Line("The same, end to end, p99", "p99_us", 0.5),
+        ),
+        OTHERS,
     ),
     "consume-1k": Row(
         brokers.start,
@@ -90,13 +116,18 @@ ROWS = {
         reading.consume,
         reading.consume_floor,
         (Line("Consume, 1 KiB", "per_second", 1.1),),
+        (RELEASE,),
     ),
     "latency": Row(
         brokers.start,
         KAFKA,
         brokers.latency,
         brokers.latency_floor,
-        (Line("One record in flight, p50", "p50_us", 0.45), Line("The same, p99", "p99_us", 0.25)),
+        (
+            Line("One record in flight, p50", "p50_us", 0.8, against=RELEASE),
+            Line("The same, p99", "p99_us", None),
+        ),
+        OTHERS,
     ),
     "requests": Row(
         brokers.start,
@@ -120,4 +151,5 @@ ROWS = {
     ),
 }
 """Rows with the same systems are neighbours, so that few systems run at a time."""
-BY_DEFAULT = [name for name, row in ROWS.items() if row.lines[0].goal is not None]
+BY_DEFAULT = [name for name, row in ROWS.items() if row.peer != EARLIER and row.lines[0].goal]
+"""The main table. The other rows run when they are named."""

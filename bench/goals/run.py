@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 import click
 
 from bench.goals import brokers, builds, report
-from bench.goals.brokers import KAFKA
+from bench.goals.brokers import KAFKA, SYNCING_KAFKA
 from bench.goals.report import BUILDS, Results, Side
 from bench.goals.rows import BY_DEFAULT, FLOOR, ROWS, Measure, Row
 from bench.goals.systems import Key, Systems
@@ -28,6 +28,8 @@ from jepsen.clients.client import Unsuitable
 SHORT = 0.4
 """The length of floors' rounds and of our own warm-up, as a share of a round."""
 JVM_ROUNDS_MAX = 6
+ROUND_FACTOR = 4
+"""No load is meant to take longer than so many rounds."""
 OVERDUE_S = 90
 """A round that takes so much longer than it should is ended."""
 Command = Callable[..., None]
@@ -70,8 +72,10 @@ class Run:
             self._note(f"a system has not stopped properly:\n{traceback.format_exc()}")
 
     def _keys(self, row: Row) -> dict[str, Key | None]:
-        sides = [*self._options.builds, *([row.peer] if self._options.peers else [])]
-        keys: dict[str, Key | None] = {side: (row.start, side) for side in sides}
+        sides = [*self._options.builds, *([row.peer, *row.others] if self._options.peers else [])]
+        keys: dict[str, Key | None] = {
+            side: (row.start, KAFKA if side == SYNCING_KAFKA else side) for side in sides
+        }
         return keys | ({FLOOR: None} if row.floor else {})
 
     def measure(self, name: str) -> None:
@@ -83,27 +87,27 @@ class Run:
         for side, key in keys.items():
             if key is not None:
                 with self._guarded(name, side):
-                    self._prepare(row, key, sides[side])
+                    self._prepare(row, key, side, sides[side])
         order = list(keys)
         for number in range(options.rounds):
             for side in order[number % len(order) :] + order[: number % len(order)]:
                 if not (sides[side].missing or sides[side].failure):
                     with self._guarded(name, side):
-                        self._lead_in(row, keys[side])
-                        sides[side].rounds.append(found := self._counted(row, keys[side]))
+                        self._lead_in(row, keys[side], side)
+                        sides[side].rounds.append(found := self._counted(row, keys[side], side))
                         self._tell(f"{name}, round {number + 1}, {side}", row, found)
 
-    def _lead_in(self, row: Row, key: Key | None) -> None:
+    def _lead_in(self, row: Row, key: Key | None, side: str) -> None:
         """After the turns of the others, Kafka's first round may have half its rate."""
         if key is not None and key[1] == KAFKA and self._options.warm_up_s:
-            self._round(row.measure, key, self._options.round_s, False)
+            self._round(row.measure, key, side, self._options.round_s, waits=False)
 
-    def _counted(self, row: Row, key: Key | None) -> Figures:
+    def _counted(self, row: Row, key: Key | None, side: str) -> Figures:
         if key is None and row.floor is not None:
-            return self._round(row.floor, None, SHORT * self._options.round_s)
-        return self._round(row.measure, key, self._options.round_s)
+            return self._round(row.floor, None, side, SHORT * self._options.round_s)
+        return self._round(row.measure, key, side, self._options.round_s)
 
-    def _prepare(self, row: Row, key: Key, side: Side) -> None:
+    def _prepare(self, row: Row, key: Key, side: str, results: Side) -> None:
         """A JVM repeats the load until it gets no faster. For the others, once is enough."""
         name, options = key[1], self._options
         if key not in self._systems:
@@ -114,10 +118,10 @@ class Run:
         if not options.warm_up_s:
             return
         if name != KAFKA:
-            side.warming = [self._round(row.measure, key, SHORT * options.round_s)]
+            results.warming = [self._round(row.measure, key, side, SHORT * options.round_s)]
             return
-        side.warming = warm_up(partial(self._counted, row, key), JVM_ROUNDS_MAX)
-        side.still_rising = not is_warm(side.warming)
+        results.warming = warm_up(partial(self._counted, row, key, side), JVM_ROUNDS_MAX)
+        results.still_rising = not is_warm(results.warming)
 
     def _heat(self, key: Key) -> None:
         """A new JVM gets all its loads in turn, so that its compiler has seen every path. Code is
@@ -129,11 +133,14 @@ class Run:
                 return
             share = 10 if row.measure is brokers.requests else 30
             seconds = min(left_s, self._options.warm_up_s / share)
-            self._tell(f"warming up {KAFKA}", row, self._round(row.measure, key, seconds, False))
+            found = self._round(row.measure, key, KAFKA, seconds, waits=False)
+            self._tell(f"warming up {KAFKA}", row, found)
 
-    def _round(self, load: Measure, key: Key | None, seconds: float, waits: bool = True) -> Figures:
-        turn = self._systems.turn(key, seconds, waits)
-        signal.alarm(round(2 * seconds) + OVERDUE_S)
+    def _round(
+        self, load: Measure, key: Key | None, side: str, seconds: float, *, waits: bool = True
+    ) -> Figures:
+        turn = self._systems.turn(key, seconds, waits, side)
+        signal.alarm(round(ROUND_FACTOR * seconds) + OVERDUE_S)
         try:
             return load(turn) | turn.figures
         except Overdue:
@@ -171,7 +178,7 @@ def _option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command
 @click.command(epilog='Example: make bench ROWS="put gets" BUILDS=plain ROUNDS=3')
 @click.argument("rows", nargs=-1, type=click.Choice(list(ROWS)), envvar="ROWS")
 @_option("builds", "Ours.", type=click.Choice(BUILDS), multiple=True, default=BUILDS)
-@_option("peers", "Measure Kafka, etcd and the earlier commit.", type=bool, default=True)
+@_option("peers", "Measure Kafka, etcd and the earlier commits.", type=bool, default=True)
 @_option("rounds", "Rounds for each median.", type=click.IntRange(1), default=5)
 @_option("round-s", "The length of a round.", type=click.FloatRange(0.1, 60), default=2.0)
 @_option(
@@ -187,11 +194,11 @@ def _option(name: str, meaning: str, **more: Any) -> Callable[[Command], Command
     default="build/bench",
 )
 def main(rows: tuple[str, ...], results: Path, **given: Any) -> None:
-    """Both builds beside their peers and their floors. Without ROWS, all rows that have a goal.
+    """Both builds beside their peers and their floors. Without ROWS, the main table.
 
-    It needs Linux, and the machine for itself. The peers need Java and Maven, Go, and git's
-    history; one that is missing is named below the table. Data goes to TMPDIR. The exit code is 1
-    if a side has failed; goals that are missed do not change it.
+    It needs Linux, and the machine for itself. The peers need Java and Maven, Go, a C compiler and
+    git's history; one that is missing is named below the table. Data goes to TMPDIR. The exit code
+    is 1 if a side has failed; goals that are missed do not change it.
     """
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     signal.signal(signal.SIGALRM, _overdue)

@@ -53,6 +53,8 @@ class Turn:
     """The processes of the other sides."""
     waits: bool = True
     """For the systems to become idle."""
+    side: str = ""
+    """Two sides may share a system."""
     figures: Figures = field(default_factory=dict)
     """What `timed` has seen."""
 
@@ -102,12 +104,12 @@ class Systems:
                 raise
             self._running[key] = system, stack.pop_all()
 
-    def turn(self, key: Key | None, seconds: float, waits: bool) -> Turn:
+    def turn(self, key: Key | None, seconds: float, waits: bool, side: str) -> Turn:
         """For one that runs, or for the floor."""
         system = System(self.directory) if key is None else self._running[key][0]
         others = [each for each, _ in self._running.values() if each is not system]
         pids = [pid for each in others if each.is_alive() for pid in each.pids]
-        return Turn(system, seconds, pids, waits)
+        return Turn(system, seconds, pids, waits, side)
 
     def stop(self, key: Key | None) -> None:
         """If it runs."""
