@@ -5,7 +5,8 @@ figure what the same machine does without us. Machines are noisy: compare ratios
 run more than once.
 
 - `run`: all parts; `python -m bench.run --help` lists them.
-- `goals`: the table beside Apache Kafka, etcd and an earlier commit, for both builds.
+- `goals`: the table beside Apache Kafka, etcd and the last release, for both builds.
+- `counts`: calls, passes, messages, system calls and copies for one operation.
 - `start`: how soon a new cluster serves.
 - `cluster` and `kafka`: three brokers of ours, and of Apache Kafka.
 - `large`: terabytes, old data on slow disks, and starts with many partitions.

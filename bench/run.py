@@ -1,12 +1,13 @@
 """The benchmarks: `make bench PARTS="part ..."`, or `python -m bench.run [part ...]`.
 
-Without a part, these run in turn. goals: the table beside Apache Kafka, etcd and an earlier commit
+Without a part, these run in turn. goals: the table beside Apache Kafka, etcd and the last release
 (`python -m bench.goals --help`; with ROWS, nothing else runs); start, compaction, validation, idle,
 groups, connections, sessions; members, commits, load and assignments of groups; storm, which
 starves the machine for up to four minutes; compaction-load: what compaction costs producers;
 registry (SUBJECTS).
 
-These only run when they are named. produce, consume, latency, kafka and transactions: some rows of
+These only run when they are named. counts: what brokers do for one operation, without timing
+(`python -m bench.counts --help`); produce, consume, latency, kafka and transactions: some rows of
 goals; queues: share groups beside those of Apache Kafka and RabbitMQ's queues; meta: watchers of
 the embeddable store and of etcd (needs Go); store-memory: members of a full store (QUOTA_MIB,
 VALUE_BYTES); syncobj: programs for PySyncObj on both engines; histories and cycles: how fast runs
@@ -39,6 +40,7 @@ from bench.cluster import BenchCluster, client, delete_topics, running
 from bench.commands import bench_commands
 from bench.compaction import bench_compaction, bench_compaction_load
 from bench.copying import bench_copy
+from bench.counts.run import bench_counts
 from bench.fetches import bench_sessions
 from bench.frames import frame
 from bench.goals.run import bench_goals
@@ -180,6 +182,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "latency": partial(bench_goals, "latency"),
     "kafka": partial(bench_goals, "produce-100", "produce-1k", "consume-1k", "latency"),
     "transactions": partial(bench_goals, "transactions", "transaction"),
+    "counts": bench_counts,
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,

@@ -1,0 +1,42 @@
+"""What three brokers do for one batch does not grow unnoticed.
+
+These are counts and no times: `python -m bench.counts --brokers simulated --top 40` prints them,
+and the functions that have the most. Lower a limit when its count has fallen.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from bench.counts import live, simulated
+from bench.counts.loads import LOADS
+from bench.counts.tally import COPY_BYTES_MIN
+
+MARGIN = 1.1
+TURNS = {"record": 24, "read": 24, "batches": 8, "mib": 6}
+FIGURES = ("calls", "passes", "messages", "sends", "writes", "syncs")
+MEASURED = {
+    "record": (740, 8, 4, 4, 9, 3),
+    "read": (900, 8, 4, 4, 9, 3),
+    "batches": (840, 7, 4, 3.7, 8.3, 2.5),
+    "mib": (840, 8, 4, 4.2, 9, 6),
+}
+REPLICAS = 3
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("name", LOADS)
+def test_a_batch_takes_no_more_work_than_it_did(name: str) -> None:
+    counts = simulated.count(name, TURNS[name])
+    for figure, measured in zip(FIGURES, MEASURED[name], strict=True):
+        assert measured / 2 < counts[figure] <= MARGIN * measured, (figure, counts[figure])
+    size = LOADS[name].records * LOADS[name].record_bytes
+    if size > COPY_BYTES_MIN:
+        assert round(counts["copied_bytes"] / size) == REPLICAS  # out of the receive buffers
+
+
+@pytest.mark.live
+@pytest.mark.soak
+def test_real_brokers_are_counted_too() -> None:
+    (counts,) = live.count(["record"])
+    assert min(counts[figure] for figure in (*FIGURES, "system_calls")) > 0
