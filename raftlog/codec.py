@@ -237,14 +237,15 @@ def _read_append_request(view: memoryview) -> tuple[int, Message]:
         payload_at = next_at
     if payload_at != end:
         raise PeerFault(f"{end - payload_at} bytes after an append's last payload")
-    return group, AppendRequest(term, previous, previous_term, commit, tuple(entries))
+    request = (term, previous, previous_term, commit, tuple(entries))
+    return group, _new_tuple(AppendRequest, request)
 
 
 def _read_append_reply(view: memoryview) -> tuple[int, Message]:
     group, (term, accepted, index, hint_index, hint_term) = _exact(view, _APPEND_REPLY_BODY)
     if hint_term > MAX_TERM:
         _bad_term(hint_term)
-    return group, AppendReply(term, _flag(accepted), index, hint_index, hint_term)
+    return group, _new_tuple(AppendReply, (term, _flag(accepted), index, hint_index, hint_term))
 
 
 def _read_heartbeat(view: memoryview) -> tuple[int, Message]:

@@ -33,8 +33,8 @@ class Deadlines(Generic[T]):
         self._on_due = on_due
         self._late_us = late_us
         self._heap: list[tuple[int, int, T]] = []
-        self._due: dict[T, int] = {}
-        """The time of each item's entry in the heap; other entries are stale."""
+        self.due: dict[T, int] = {}
+        """The time of each item's entry in the heap; other entries are stale. Read only."""
         self._sequence = 0
         self._timer: Timer | None = None
         self._timer_us = 0
@@ -43,29 +43,31 @@ class Deadlines(Generic[T]):
 
     def __len__(self) -> int:
         """The number of items with a deadline."""
-        return len(self._due)
+        return len(self.due)
 
     def set(self, item: T, deadline_us: int | None) -> None:
         """Set a deadline; None: there is none, but `on_due` may still be called."""
-        due_us = self._due.get(item)
+        due_us = self.due.get(item)
         if deadline_us is None or (due_us is not None and due_us <= deadline_us):
             return
-        self._due[item] = deadline_us
+        self.due[item] = deadline_us
         self._sequence += 1
         heappush(self._heap, (deadline_us, self._sequence, item))
         self._arm()
 
     def forget(self, item: T) -> bool:
         """Remove an item's deadline. Returns False if it had none."""
-        had_one = self._due.pop(item, None) is not None
-        if len(self._heap) > STALE_MAX + 2 * len(self._due):
-            self._heap = [entry for entry in self._heap if self._due.get(entry[2]) == entry[0]]
+        had_one = self.due.pop(item, None) is not None
+        if not self.due:
+            self.clear()
+        elif len(self._heap) > STALE_MAX + 2 * len(self.due):
+            self._heap = [entry for entry in self._heap if self.due.get(entry[2]) == entry[0]]
             heapify(self._heap)
         return had_one
 
     def clear(self) -> None:
         self._heap.clear()
-        self._due.clear()
+        self.due.clear()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -88,8 +90,8 @@ class Deadlines(Generic[T]):
         self._fired_us = now_us
         while self._heap and self._heap[0][0] <= passed_us:
             due_us, _, item = heappop(self._heap)
-            if self._due.get(item) == due_us:
-                del self._due[item]
+            if self.due.get(item) == due_us:
+                del self.due[item]
                 self._on_due(item, passed_us)
         if self._heap:
             self._arm()

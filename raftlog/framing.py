@@ -26,8 +26,12 @@ def frame_bytes(prefix: Buffer, offset: int = 0, *, max_frame_bytes: int = MAX_F
     """The frame size in the 4-byte prefix at `offset`; PeerFault if it is not allowed."""
     length: int = PREFIX.unpack_from(prefix, offset)[0]
     if not HEADER_BYTES <= length <= max_frame_bytes:
-        raise PeerFault(f"frame of {length} bytes; allowed are {HEADER_BYTES}..{max_frame_bytes}")
+        raise _not_allowed(length, max_frame_bytes)
     return length
+
+
+def _not_allowed(length: int, max_frame_bytes: int) -> PeerFault:
+    return PeerFault(f"frame of {length} bytes; allowed are {HEADER_BYTES}..{max_frame_bytes}")
 
 
 def take_frames(
@@ -39,8 +43,10 @@ def take_frames(
     """
     position, end = 0, len(view)
     while end - position >= PREFIX_BYTES:
-        after = position + PREFIX_BYTES
-        after += frame_bytes(view, position, max_frame_bytes=max_frame_bytes)
+        length: int = PREFIX.unpack_from(view, position)[0]
+        if not HEADER_BYTES <= length <= max_frame_bytes:
+            raise _not_allowed(length, max_frame_bytes)
+        after = position + PREFIX_BYTES + length
         if after > end:
             return position, after - position
         take(view[position + PREFIX_BYTES : after])

@@ -94,3 +94,5 @@ class Ready:
     configuration: Configuration | None = None
     """The configuration in force, set if it has changed; not necessarily committed."""
     paused: Sequence[PausedRead] = ()
+    has_news: bool = True
+    """False if `snapshot_wanted`, `reads`, `soft_state`, `configuration` and `paused` are empty."""

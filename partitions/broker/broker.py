@@ -434,9 +434,10 @@ class Broker:
         self.draining.disconnected(replica.node)
         self.rpc.disconnected(replica.node)
 
-    def receive(self, replica: ReplicaId, frame: memoryview) -> None:
-        """A frame from another broker. Raises PeerFault."""
-        self.engine.receive(replica, frame)
+    @property
+    def receive(self) -> Callable[[ReplicaId, memoryview], None]:
+        """What takes the frames of other brokers, and raises PeerFault."""
+        return self.engine.receive
 
     # --- the end
 

@@ -617,9 +617,10 @@ class PartitionReplica:
     def committed(self, index: int, offset: int) -> None:
         """Move the high watermark and carry out committed trims."""
         self.high_watermark = max(offset, self.high_watermark)
-        before = self.log.snapshot()
+        before = self.log.snapshot() if self.log.states.controls.first_index else None
         self.log.committed(index, offset)
-        self._note_snapshot(before)
+        if before is not None:
+            self._note_snapshot(before)
         self._watchers.wake()
 
     def _note_snapshot(self, before: SnapshotMeta) -> None:

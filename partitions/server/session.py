@@ -223,7 +223,7 @@ class Session:
             # a time.
             and (not self._slots or self._room.unanswered_bytes < self._room.unanswered_max)
             and (not self.unsent_bytes or not self._responses.is_short(self.address))
-            and not self._responses.is_full(self.address)
+            and not (self._responses.used and self._responses.is_full(self.address))
         )
 
     def consume(self, data: memoryview) -> tuple[int, int]:
@@ -255,8 +255,9 @@ class Session:
             self._consuming = False
         if used < end and not self._granted and not self.wants_read:
             self._keep(end - used)
-        if self.close_reason is None and self._responses.is_full(self.address):
-            self._unwatch = self._unwatch or self._responses.watch(self._room_again, self.address)
+        responses = self._responses
+        if self.close_reason is None and responses.used and responses.is_full(self.address):
+            self._unwatch = self._unwatch or responses.watch(self._room_again, self.address)
         return used, needed
 
     def _next(self, data: memoryview, at: int) -> tuple[int, int]:

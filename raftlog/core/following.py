@@ -104,7 +104,9 @@ def may_answer(replica: Replica, state: Follower) -> bool:
 
 
 def answer(replica: Replica, state: Follower) -> None:
-    """Acknowledge entries, or chunks of a snapshot."""
+    """Acknowledge entries, or chunks of a snapshot, if `may_answer`."""
+    if not may_answer(replica, state):
+        return
     if state.ack_due:
         ack(replica, state)
     if state.incoming is not None and state.incoming.reply_due:

@@ -26,21 +26,18 @@ _MEMBER = struct.Struct(">IB")
 class Membership:
     """The configurations of one log, from its snapshot's on, newest last."""
 
-    __slots__ = ("_history", "active")
+    __slots__ = ("_history", "active", "index")
 
     def __init__(self, base: Configuration, later: Sequence[tuple[int, Configuration]]) -> None:
         self._history: list[tuple[int, Configuration]] = [(0, base), *later]
         self.active = self._history[-1][1]
+        self.index = self._history[-1][0]
+        """Index of the entry with the active configuration; 0 if no entry of the log has it."""
 
     def append(self, index: int, configuration: Configuration) -> None:
         """The entry at `index` holds `configuration`, which is now in force."""
         self._history.append((index, configuration))
-        self.active = configuration
-
-    @property
-    def index(self) -> int:
-        """Index of the entry with the active configuration; 0 if no entry of the log has it."""
-        return self._history[-1][0]
+        self.index, self.active = index, configuration
 
     @property
     def previous(self) -> Configuration:
@@ -58,13 +55,13 @@ class Membership:
         """The log was cut at `first`: fall back to the configuration before it."""
         while len(self._history) > 1 and self._history[-1][0] >= first:
             self._history.pop()
-        self.active = self._history[-1][1]
+        self.index, self.active = self._history[-1]
 
     def compact(self, index: int, configuration: Configuration) -> None:
         """The log up to `index` became a snapshot that holds `configuration`."""
         later = [item for item in self._history[1:] if item[0] > index]
         self._history = [(0, configuration), *later]
-        self.active = self._history[-1][1]
+        self.index, self.active = self._history[-1]
 
 
 def voters_of(configuration: Configuration) -> tuple[ReplicaId, ...]:

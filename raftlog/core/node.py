@@ -212,14 +212,11 @@ class Node:
             election.vote_durable(replica)
         if last > replica.log.stable:
             replica.log.stable_to(last)
-            self._log_durable()
-
-    def _log_durable(self) -> None:
-        state = self._replica.state
-        if type(state) is Leader:
-            replication.own_durable(self._replica, state)
-        elif type(state) is Follower:
-            following.own_durable(self._replica, state)
+            state = replica.state
+            if type(state) is Leader:
+                replication.own_durable(replica, state)
+            elif type(state) is Follower:
+                following.own_durable(replica, state)
 
     def resume(self, follower: ReplicaId | None) -> None:
         """The read of a `PausedRead` has ended or failed: try again. Harmless if it is outdated."""
@@ -348,21 +345,29 @@ class Node:
     def delegate_commit(self, replica: ReplicaId) -> int:
         """Leader: until it is uncovered, the host tells `replica` every new commit index. Returns
         the one to tell now, or 0. The host asks again after each commit, and while `is_behind`."""
-        progress = self.progress.get(replica)
+        leader = self._replica.state
+        progress = leader.peers.get(replica) if type(leader) is Leader else None
         if progress is None or not progress.covered:
             return 0
         return heartbeats.delegate(self._replica, progress)
 
     def is_behind(self, replica: ReplicaId) -> bool:
         """Leader: `replica` has not acknowledged all committed entries."""
-        progress = self.progress.get(replica)
+        leader = self._replica.state
+        progress = leader.peers.get(replica) if type(leader) is Leader else None
         return progress is not None and progress.match < self._replica.log.commit
 
     def commit_arrived(self, replica: ReplicaId, commit: int) -> None:
         """Leader: `replica` has taken this result of `delegate_commit`."""
-        progress = self.progress.get(replica)
+        leader = self._replica.state
+        progress = leader.peers.get(replica) if type(leader) is Leader else None
         if progress is not None and progress.delegated and commit > progress.known_commit:
             progress.known_commit = commit
+
+    def follows(self, leader: ReplicaId, term: int) -> bool:
+        """Is this replica a follower of `leader` in `term`?"""
+        replica = self._replica
+        return replica.term == term and replica.role is Role.FOLLOWER and replica.leader == leader
 
     def learn_commit(self, commit: int) -> None:
         """Follower: the result of `delegate_commit` at the leader of this term. It has no effect
@@ -421,7 +426,9 @@ class Node:
         state = replica.state
         if type(state) is Leader:
             return state.send_due or (replica.confirmed and bool(state.reads.contexts))
-        return type(state) is Follower and following.may_answer(replica, state)
+        if type(state) is Follower and (state.ack_due or state.incoming is not None):
+            return following.may_answer(replica, state)
+        return False
 
     def ready(self) -> Ready:
         """Take the decisions since the last call; `raftlog.ready` tells how to carry them out."""
@@ -432,34 +439,35 @@ class Node:
                 replication.broadcast(replica, state)
             if state.reads.contexts and replica.confirmed:
                 reads.begin_round(replica, state)
-        elif type(state) is Follower and following.may_answer(replica, state):
+        elif type(state) is Follower and (state.ack_due or state.incoming is not None):
             following.answer(replica, state)
         invariants.check(replica)
         log = replica.log
         self._reported_commit = log.commit
         replica.number += 1
-        ready = Ready(
-            replica.number,
-            False,
-            replica.outbox,
-            None,
-            log.truncate_from,
-            log.take(),
-            replica.install,
-            replica.wanted,
-            log.commit,
-            replica.reads,
-            self._soft_state() if replica.soft_dirty else None,
+        ready = Ready(replica.number, False, replica.outbox, None, log.truncate_from)
+        ready.commit, replica.outbox = log.commit, []
+        if log.handed < log.last_index:
+            ready.entries = log.take()
+        if ready.entries or replica.hard_dirty or log.truncate_from or replica.install is not None:
+            self._note_write(ready)
+        ready.has_news = replica.membership.active is not self._reported_configuration or bool(
+            replica.soft_dirty or replica.wanted or replica.reads or replica.paused
         )
-        replica.outbox = []
-        replica.wanted = []
-        replica.reads = []
-        if replica.paused:
-            ready.paused, replica.paused = replica.paused, ()
+        if ready.has_news:
+            self._note_news(ready)
+        return ready
+
+    def _note_news(self, ready: Ready) -> None:
+        """Hand over what few Readies have."""
+        replica = self._replica
+        ready.snapshot_wanted, replica.wanted = replica.wanted, []
+        ready.reads, replica.reads = replica.reads, []
+        ready.paused, replica.paused = replica.paused, ()
+        if replica.soft_dirty:
+            ready.soft_state = self._soft_state()
         if replica.membership.active is not self._reported_configuration:
             ready.configuration = self._reported_configuration = replica.membership.active
-        self._note_write(ready)
-        return ready
 
     def _note_write(self, ready: Ready) -> None:
         """Record which entries `stored(ready.number)` will confirm as durable."""
@@ -468,12 +476,10 @@ class Node:
             ready.hard_state = HardState(replica.term, replica.vote)
             replica.hard_dirty = False
             replica.hard_number = ready.number
-        install = replica.install
-        if ready.entries or ready.hard_state or ready.truncate_from or install is not None:
-            ready.must_store = True
-            replica.log.truncate_from = 0
-            replica.install = None
-            replica.writes.append(Write(ready.number, replica.log.handed, install))
+        ready.must_store = True
+        ready.snapshot, replica.install = replica.install, None
+        replica.log.truncate_from = 0
+        replica.writes.append(Write(ready.number, replica.log.handed, ready.snapshot))
 
     def _soft_state(self) -> SoftState | None:
         replica = self._replica

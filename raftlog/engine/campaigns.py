@@ -39,7 +39,7 @@ class Campaigns:
         self._quick_us = (timing.election_min_us + timing.election_max_us) // 2
         self._timeout_us = 2 * timing.election_max_us
         """After this time a campaign no longer counts towards the limit."""
-        self._under_way: dict[int, int] = {}
+        self.under_way: dict[int, int] = {}
         """Group id -> when its campaign began."""
         self._waiting: OrderedDict[int, Group] = OrderedDict()
         self._hopeless: set[int] = set()
@@ -54,11 +54,11 @@ class Campaigns:
             return True
         if not self._reaches_majority(group):
             return self._admit_hopeless(group)
-        if len(self._under_way) >= self._room:
+        if len(self.under_way) >= self._room:
             self._waiting[group.id] = group
             return False
         self._waiting.pop(group.id, None)
-        self._under_way[group.id] = now_us
+        self.under_way[group.id] = now_us
         return True
 
     def _admit_hopeless(self, group: Group) -> bool:
@@ -75,12 +75,9 @@ class Campaigns:
         groups, self._cut_off = list(self._cut_off.values()), {}
         return groups
 
-    def __contains__(self, group: Group) -> bool:
-        return group.id in self._under_way
-
     def update(self, group: Group, now_us: int) -> None:
         """A campaigning group's state changed: release its slot if the campaign has ended."""
-        node, took_us = group.node, now_us - self._under_way[group.id]
+        node, took_us = group.node, now_us - self.under_way[group.id]
         if node.role is not Role.FOLLOWER and not node.confirmed and took_us < self._timeout_us:
             return
         if took_us < self._quick_us:
@@ -97,7 +94,7 @@ class Campaigns:
     def _release(self, group: Group, now_us: int) -> None:
         """The campaign has ended or is not needed: start the next ones in the queue."""
         self._waiting.pop(group.id, None)
-        self._under_way.pop(group.id, None)
-        while self._waiting and len(self._under_way) < self._room:
+        self.under_way.pop(group.id, None)
+        while self._waiting and len(self.under_way) < self._room:
             _, following = self._waiting.popitem(last=False)
             self._begin(following, now_us)

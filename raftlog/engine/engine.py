@@ -35,6 +35,8 @@ from raftlog.storage import GroupLog
 from raftlog.types import METADATA_GROUP, Buffer, HardState, ReplicaId, Role
 from raftlog.wal.wal import Wal
 
+Decided = tuple[Group, Ready]
+
 
 class Engine:
     """All groups of one data directory. Every method runs on the reactor's loop thread."""
@@ -124,7 +126,7 @@ class Engine:
             timing=timing,
             groups=self.groups,
             reachability=self.reachability,
-            touch=self._touch,
+            touch=Group.mark_dirty,
             request_flush=self.request_flush,
         )
         self._offline = OfflineGroups(
@@ -237,6 +239,8 @@ class Engine:
             kind = frames.kind(frame)
             if kind == frames.RAFT:
                 self._receive_raft(replica, frame)
+            elif kind == frames.ROUND:
+                self.links.heard_round(replica, frame)
             elif kind == frames.APP:
                 self.on_app_frame(replica, frames.body(frame))
             else:
@@ -258,7 +262,10 @@ class Engine:
             group.pause.queues_writes or self._snapshot_transfer.must_wait(group, message)
         ):
             return
-        self._guard(group, group.node.receive, self.reactor.now_us(), replica, message)
+        try:
+            group.node.receive(self.reactor.now_us(), replica, message)
+        except CorruptLog as error:
+            self.take_offline(group, str(error))
         if not group.dirty:
             self._mark(group)
 
@@ -310,10 +317,6 @@ class Engine:
         self._guard(group, group.node.tick, now_us)
         group.mark_dirty()
 
-    def _touch(self, group: Group) -> None:
-        self._schedule.update(group)
-        group.mark_dirty()
-
     def request_flush(self) -> None:
         """Schedule `flush` for the end of this pass."""
         if not self._scheduled and not self._failed:
@@ -322,7 +325,7 @@ class Engine:
 
     def _flush_soon(self) -> None:
         self._scheduled = False
-        if self._has_work():
+        if self._dirty or self._durable_callbacks or self.links.outgoing:
             self.flush()
         self._turns = self.links.beats
 
@@ -331,9 +334,6 @@ class Engine:
         """The last heartbeat interval in which the engine checked for work. It rises with every
         interval while the loop is healthy."""
         return self._turns
-
-    def _has_work(self) -> bool:
-        return bool(self._dirty or self._durable_callbacks or self.links.pending)
 
     def flush(self) -> None:
         """Carry out what the dirty groups decided.
@@ -346,62 +346,80 @@ class Engine:
             return
         self._passes += 1
         before, self._scheduled = self._scheduled, True  # later work is checked for below
-        self._reads.begin_pass()
-        decided = self._take_readies()
-        self._write_round(decided)
-        self.links.flush()
-        self._sync.finish()
+        if self._reads.used_bytes:
+            self._reads.begin_pass()
+        decided, storing = self._take_readies()
+        # Most passes only send or apply. The first one lets the recycler see the log.
+        if storing or self._durable_callbacks or self.wal.has_staged or self._passes == 1:
+            self._store(storing)
+        elif self.links.outgoing:
+            self.links.flush()
         for group, ready in decided:
-            if ready.must_store and not group.pause.queues_writes:
-                self._guard(group, self._write_log, group, ready)
-        for group, ready in decided:
-            self._guard(group, self._notify, group, ready)
+            if ready.commit > group.commit or ready.has_news:
+                self._guard(group, self._notify, group, ready)
             self._schedule.update(group)
         heard, self._heard = self._heard, []
         for group in heard:
             self._guard(group, group.wake)
-        self.links.flush()
-        self._recycler.check()
+        if self.links.outgoing:
+            self.links.flush()
         self._scheduled = before
-        if self._has_work():
+        if self._dirty or self._durable_callbacks or self.links.outgoing:
             self.request_flush()
 
-    def _take_readies(self) -> list[tuple[Group, Ready]]:
+    def _take_readies(self) -> tuple[list[Decided], list[Decided]]:
+        """The Readies of the dirty groups, and those of them that must be stored."""
         dirty, self._dirty = self._dirty, []
-        decided = []
-        now_us = self.reactor.now_us()
+        decided: list[Decided] = []
+        storing: list[Decided] = []
         for group in dirty:
             group.dirty = False
             if self.groups.get(group.id) is not group:
                 if group.new_reads:  # they came after its removal
                     self.reactor.call_soon(group.abandon)
                 continue
-            if group.listeners:
-                self._heard.append(group)
-            if group.new_reads:
-                group.start_reads(self.reactor.now_us())
+            if group.listeners or group.new_reads:
+                self._take_requests(group)
             # The timer would tick in a pass of its own.
-            if group.node.is_waking and not self._guard(group, group.node.tick, now_us):
+            node = group.node
+            if node.is_waking and not self._guard(group, node.tick, self.reactor.now_us()):
                 continue
-            if not group.node.has_ready():
+            if not node.has_ready():
                 self._schedule.update(group)
                 continue
             try:
-                ready = group.node.ready()
+                ready = node.ready()
             except CorruptLog as error:  # `ready` may read entries for followers
                 self.take_offline(group, str(error))
                 continue
             for replica, message in ready.messages:
                 self.links.send_message(group.id, replica, message)
             decided.append((group, ready))
-        return decided
-
-    def _write_round(self, decided: list[tuple[Group, Ready]]) -> None:
-        readies = []
-        for group, ready in decided:
             if ready.must_store:
-                self._guard(group, self._stage, group, ready)
-                readies.append((group, ready.number))
+                storing.append((group, ready))
+        return decided, storing
+
+    def _take_requests(self, group: Group) -> None:
+        if group.listeners:
+            self._heard.append(group)
+        if group.new_reads:
+            group.start_reads(self.reactor.now_us())
+
+    def _store(self, storing: list[Decided]) -> None:
+        self._write_round(storing)
+        if self.links.outgoing:
+            self.links.flush()
+        self._sync.finish()
+        for group, ready in storing:
+            if not group.pause.queues_writes:
+                self._guard(group, self._write_log, group, ready)
+        self._recycler.check()
+
+    def _write_round(self, storing: list[Decided]) -> None:
+        readies = []
+        for group, ready in storing:
+            self._guard(group, self._stage, group, ready)
+            readies.append((group, ready.number))
         callbacks, self._durable_callbacks = self._durable_callbacks, []
         self._sync.write(readies, callbacks)
         self._sync.begin()
@@ -476,7 +494,8 @@ class Engine:
             pause = group.pause
             if not pause.is_running and pause.number <= number:
                 pause.change(Event.STORED)
-            group.mark_dirty()
+            if not group.dirty:
+                self._mark(group)
 
     # --- effects of a Ready on the application and the peers
 

@@ -36,9 +36,13 @@ class Schedule:
         """Schedule the group's deadline after an event of the group, perhaps its last one."""
         if group.closed or group.offline:
             return
-        if group in self._campaigns:
+        if group.id in self._campaigns.under_way:
             self._campaigns.update(group, self._reactor.now_us())
-        self._deadlines.set(group, group.node.deadline)
+        deadline_us = group.node.deadline
+        if deadline_us is not None:
+            self._deadlines.set(group, deadline_us)
+        elif group in self._deadlines.due:
+            self._deadlines.forget(group)  # or the loop would wake for it in vain
 
     def forget(self, group: Group) -> None:
         """Remove a group that is gone."""

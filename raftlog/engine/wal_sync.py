@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
 
 from raftlog.engine.callbacks import GuardedReactor
@@ -22,6 +23,7 @@ INLINE_BYTES_MAX = 4096
 """A larger round is always synced by the thread."""
 INLINE_BELOW_US = 500
 """A disk that syncs faster than this blocks the loop for less than a thread would cost."""
+_NUMBER = attrgetter("number")
 
 
 class Round(NamedTuple):
@@ -62,18 +64,18 @@ class WalSync:
 
     def write(self, readies: list[tuple[Group, int]], callbacks: list[Callable[[], None]]) -> None:
         """Write what is staged. `begin` or `finish` must follow in the same pass."""
-        used = self._wal.part_used_bytes
+        is_fast = self._average_us < self._inline_below_us
+        used = self._wal.part_used_bytes if is_fast else 0
         number = self._wal.write_round()
         if number == 0 and not callbacks and not readies:
             return
         self.rounds += 1
         self._written.append(Round(number, readies, callbacks))
-        size = self._wal.part_used_bytes - used
         self._inline = (
-            not self._syncing
+            is_fast
+            and not self._syncing
             and not self._wal.references.groups
-            and 0 <= size <= INLINE_BYTES_MAX
-            and self._average_us < self._inline_below_us
+            and 0 <= self._wal.part_used_bytes - used <= INLINE_BYTES_MAX
             and not self._reactor.background_jobs
         )
 
@@ -112,6 +114,7 @@ class WalSync:
             self._failed(error)
             return
         rounds, self._syncing = self._syncing, []
-        self._wal.synced(max(round_.number for round_ in rounds))
-        self.begin()
+        self._wal.synced(max(map(_NUMBER, rounds)))
+        if self._written:
+            self.begin()
         self._durable(rounds)

@@ -3,7 +3,8 @@
 Trio wakes a task for each readable socket, and each would end a pass of its own: a round of the
 write-ahead log, a sync, and a send to each peer. Here the sockets stay registered with one
 `ReadWatch`, whose descriptor is all that trio waits for. What they have received at the same time
-shares a pass, and a busy loop reads again without a task switch.
+shares a pass, and a busy loop reads again without a task switch. `direct_wait` spares that switch
+between passes too.
 """
 
 from __future__ import annotations
@@ -14,10 +15,12 @@ from contextvars import copy_context
 from functools import partial
 from typing import Final
 
+from trio.abc import Instrument
 from trio.lowlevel import (
     Abort,
     RunVar,
     Task,
+    add_instrument,
     current_task,
     reschedule,
     spawn_system_task,
@@ -25,6 +28,7 @@ from trio.lowlevel import (
     wait_task_rescheduled,
 )
 
+from raftlog.host.direct_wait import DirectWait, descriptor_of_trio
 from raftlog.system.readiness import ReadWatch
 
 SHARED_MAX: Final = 32
@@ -56,6 +60,18 @@ class Poller:
         """True within a callback whose pass others may join."""
         self.shared_bytes = 0
         """What the callbacks of this pass have received; they add to it."""
+        self._direct: DirectWait | None = None
+        self._task = spawn_system_task(self._run, name="poller", context=copy_context())
+
+    def wait_directly(self, watch: Instrument) -> bool:
+        """From now on, use a `DirectWait` that reports to `watch`. Returns False if that is not
+        possible here."""
+        own, of_trio = self._watch.descriptor, descriptor_of_trio(self._task)
+        if own is None or of_trio is None:
+            return False
+        self._direct = DirectWait(self._task, own, of_trio, watch)
+        add_instrument(self._direct)
+        return True
 
     async def serve(self, descriptor: int, read: Callable[[], bool]) -> None:
         """Call `read` whenever the descriptor is readable, until it returns False or raises."""
@@ -73,8 +89,10 @@ class Poller:
                 raise reader.error
 
     def after_input(self, end: Callable[[], None]) -> None:
-        """While `is_sharing`: call `end`, which must not raise, once at the end of the pass."""
-        if end not in self._ends:
+        """Call `end`, which must not raise, once at the end of the pass, or now outside of one."""
+        if not self.is_sharing:
+            end()
+        elif end not in self._ends:
             self._ends.append(end)
 
     def _abort(self, descriptor: int, _raise_cancel: object) -> Abort:
@@ -85,15 +103,17 @@ class Poller:
         if self._readers.pop(descriptor, None) is not None:
             self._watch.remove(descriptor)
 
-    async def run(self) -> None:
+    async def _run(self) -> None:
         """Serve until the loop ends."""
         descriptor = self._watch.descriptor
         try:
             while descriptor is not None:
                 await wait_readable(descriptor)
                 until = time.monotonic() + TURN_S
-                while self._read_all() and time.monotonic() < until:
-                    pass
+                while self._read_all():
+                    has_input = self._direct is not None and self._direct.wait()
+                    if not has_input and time.monotonic() >= until:
+                        break
         finally:
             self._readers.clear()
             self._watch.close()
@@ -108,7 +128,8 @@ class Poller:
                 goes_on = False
             if self.shared_bytes >= SHARED_BYTES:
                 self._end_pass()
-        self._end_pass()
+        if self._ends or self.shared_bytes:
+            self._end_pass()
         return goes_on
 
     def _read(self, descriptor: int, reader: _Reader) -> bool:
@@ -143,5 +164,4 @@ def current() -> Poller:
     except LookupError:
         poller = Poller()
         _CURRENT.set(poller)
-        spawn_system_task(poller.run, name="poller", context=copy_context())
         return poller

@@ -104,13 +104,6 @@ class _Lane:
                 self.results.append((done, None))
             self.event.set()
 
-    def deliver(self) -> None:
-        """Run the `done` callbacks on the loop, when the descriptor is readable."""
-        self.event.clear()
-        while self.results:
-            done, error = self.results.popleft()
-            done(error)
-
 
 class _Readers:
     """A thread for each job that runs at the same time. They report through a lane.
@@ -165,6 +158,10 @@ class _Readers:
             self._jobs.put(None)
 
 
+def _at_once(end: Callable[[], None]) -> None:
+    end()
+
+
 class TrioReactor:
     """Time, deferral and storage threads for one process. Use `run` in a nursery."""
 
@@ -185,7 +182,7 @@ class TrioReactor:
         self._armed_us = 0
         self._lanes = (_Lane("storage"), _Lane("storage-background"))
         self._readers = _Readers(self._lanes[1])
-        self._poller: poller.Poller | None = None
+        self._after_input: Callable[[Callable[[], None]], None] = _at_once
 
     def now_us(self) -> int:
         """Monotonic microseconds."""
@@ -221,7 +218,7 @@ class TrioReactor:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. Exceptions of callbacks are raised here, whichever task ran them."""
-        self._poller = poller.current()
+        self._after_input = poller.current().after_input
         with self._lanes[0].running(), self._lanes[1].running(), closing(self._readers):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._run_soon)
@@ -241,25 +238,24 @@ class TrioReactor:
             return handle(view)
         finally:
             self._in_pass = False
-            self._end_input()
+            self._after_input(self.finish_pass)
 
     def _deliver(self, lane: _Lane) -> bool:
+        """Run the `done` callbacks of a lane whose descriptor is readable."""
         self._in_pass = True
         try:
-            lane.deliver()
+            lane.event.clear()
+            while lane.results:
+                done, error = lane.results.popleft()
+                done(error)
         finally:
             self._in_pass = False
-        self._end_input()
+        if self._soon:
+            self._after_input(self.finish_pass)
         return True
 
     async def _run_lane(self, lane: _Lane) -> None:
         await poller.current().serve(lane.event.descriptor, partial(self._deliver, lane))
-
-    def _end_input(self) -> None:
-        if self._poller is not None and self._poller.is_sharing:
-            self._poller.after_input(self.finish_pass)
-        else:
-            self.finish_pass()
 
     def finish_pass(self) -> None:
         """Run the callbacks deferred with `call_soon` now. Does nothing within such a callback.
@@ -271,7 +267,12 @@ class TrioReactor:
             return
         self._running_soon = True
         try:
-            self._run_rounds()
+            for _ in range(ROUNDS_PER_PASS):
+                if not self._soon:
+                    break
+                callbacks, self._soon = self._soon, []
+                for callback in callbacks:
+                    callback()
         except BaseException as error:
             self._failure = error
             self._soon_wake.set()
@@ -279,14 +280,6 @@ class TrioReactor:
         self._running_soon = False
         if self._soon:
             self._soon_wake.set()
-
-    def _run_rounds(self) -> None:
-        for _ in range(ROUNDS_PER_PASS):
-            if not self._soon:
-                break
-            callbacks, self._soon = self._soon, []
-            for callback in callbacks:
-                callback()
 
     async def _run_soon(self) -> None:
         while True:

@@ -184,7 +184,8 @@ class Stream:
             if left <= 0:
                 raise BlockingIOError
             batch = out if len(out) <= VECTORS_MAX else list(islice(out, VECTORS_MAX))
-            if sum(map(len, batch)) > 2 * SEND_BYTES:
+            size = sum(map(len, batch))
+            if size > 2 * SEND_BYTES:
                 batch = _first(batch, SEND_BYTES)
             try:
                 sent = self._sock.sendmsg(batch)
@@ -194,7 +195,10 @@ class Stream:
                 self.close()
                 return
             left -= sent
-            self._drop(sent)
+            if sent == size and batch is out:
+                out.clear()
+            else:
+                self._drop(sent)
             if self._on_sent is not None:
                 self._on_sent(sent)
 
@@ -269,26 +273,53 @@ class Stream:
 
     def _take(self, polling: poller.Poller, consume: Consume) -> bool:
         """Receive once, and handle that. Returns False if the stream's task has to go on."""
-        into = self._received[polling.shared_bytes :]  # the pass may still use the bytes before
+        rest = self._rest
+        if rest is None:
+            into = self._received[polling.shared_bytes :]  # the pass may still use the bytes before
+            size = self._ahead.read_bytes
+        elif self._repeats:
+            return False
+        else:
+            into, size = rest[0][rest[1] : rest[2]], 0
         try:
-            count = self._sock.recv_into(into, self._ahead.read_bytes)
+            count = self._sock.recv_into(into, size)
         except BlockingIOError:
             return True  # a part of a TLS record
         except OSError:
             count = 0
         if not count:
-            self._is_at_end = True
+            self._is_at_end, self._rest = True, None
             return False
         if polling.is_sharing:
             polling.shared_bytes += count
+        if rest is not None:
+            return self._complete(polling, consume, rest[0], rest[1] + count, rest[2])
         consumed, needed = consume(into[:count])
         if consumed < count:
-            rest = into[consumed:count]
-            held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
-            self._rest = held, len(rest), needed
-            self.kept_bytes = len(rest)
-            return False
+            return self._keep(into[consumed:count], needed)
         return not self._repeats and (self._tls is None or not self._tls.buffered)
+
+    def _keep(self, rest: memoryview, needed: int) -> bool:
+        """Keep what was not consumed. Returns True if it only needs more bytes of the socket."""
+        held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
+        self._rest = held, len(rest), needed
+        self.kept_bytes = len(rest)
+        return len(rest) < needed and not self._repeats and self._tls is None
+
+    def _complete(
+        self, polling: poller.Poller, consume: Consume, held: memoryview, have: int, needed: int
+    ) -> bool:
+        """Like `_take`, after more of a frame was received into `held`."""
+        if have < needed:
+            if have == len(held):
+                held = self._carry(held, 0, have, needed)
+            self._rest, self.kept_bytes = (held, have, needed), have
+            return True
+        self._rest, self.kept_bytes = None, 0
+        consumed, needed = consume(held[:have])
+        goes_on = self._keep(held[consumed:have], needed) if consumed < have else not self._repeats
+        polling.after_input(partial(self._pool.give_back, held))
+        return goes_on
 
     async def _read_rest(self, consume: Consume, held: memoryview, have: int, needed: int) -> bool:
         """Add to `held` until its frame is complete and handled; False at the end of the stream."""

@@ -85,7 +85,8 @@ class ReferencedFiles:
 
     def written(self, number: int) -> None:
         """The staged records are in round `number`, or in those just before it."""
-        self._written.extend([(number, *each) for each in self._staged])
+        for group, file in self._staged:
+            self._written.append((number, group, file))
         self._staged.clear()
         self.written_bytes += self.staged_bytes
         self.staged_bytes = 0

@@ -448,6 +448,11 @@ class Wal:
 
     # Writing --------------------------------------------------------------------------
 
+    @property
+    def has_staged(self) -> bool:
+        """Would `write_round` write anything?"""
+        return bool(self._rows) or self._owed
+
     def write_round(self) -> int:
         """Write everything staged. Returns the round's number, or 0 if nothing was staged.
 
@@ -523,7 +528,8 @@ class Wal:
         """The part for a round of `size`; a new part's header goes in front of `vectors`."""
         if not self._sealed:
             part = self._contents.parts[-1]
-            if self.part_used_bytes + size + self.references.staged_bytes <= self._part_bytes:
+            used = part.end + part.referenced_bytes
+            if used + size + self.references.staged_bytes <= self._part_bytes:
                 return part
         spare = self._spares.take(PART_HEADER_BYTES + size)
         try:
@@ -589,7 +595,10 @@ class Wal:
         return self._sync_job(self._last_round)
 
     def _sync_job(self, claim: int) -> Callable[[], None]:
-        parts = [part for part in self._contents.parts if part.last_round > self._durable]
+        parts = []
+        for part in self._contents.parts:
+            if part.last_round > self._durable:
+                parts.append(part)
         return partial(self._sync, claim, self._last_round, parts, self.references.jobs())
 
     def _sync(
@@ -617,7 +626,8 @@ class Wal:
         durable = max(completed, default=self._durable)
         if durable > self._durable:
             self._durable = durable
-            self._contents.durable(durable)
+            if self._contents.pending:
+                self._contents.durable(durable)
             self.references.durable(durable)
             while self._unsynced and self._unsynced[0][0] <= durable:
                 self._unsynced.popleft()

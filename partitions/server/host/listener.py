@@ -23,7 +23,7 @@ from raftlog.boundary import boundary_of
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
 from raftlog.host.accepting import accept
-from raftlog.host.stream import Consume
+from raftlog.host.stream import RunPass
 
 HANGUP_CHECK_S = 0.25
 """The interval of `Hangups` on systems that report no closed connections."""
@@ -35,12 +35,9 @@ class Pump:
     def __init__(self, reactor: TrioReactor) -> None:
         self._reactor = reactor
         self._ready: list[Connection] = []
-
-    def run_pass(self, handle: Consume, view: memoryview) -> tuple[int, int]:
-        """Handle the received bytes and flush the engine at once: writes go to the disk and to
-        peers without a task switch. That saves a sixth of the latency with one request in flight.
-        """
-        return self._reactor.run_pass(handle, view)
+        self.run_pass: RunPass = reactor.run_pass
+        """Handles received bytes and flushes the engine at once: writes go to the disk and to peers
+        without a task switch. That saves a sixth of the latency with one request in flight."""
 
     def add(self, connection: Connection) -> None:
         """Write `connection`'s output at the end of this pass."""
@@ -149,7 +146,7 @@ class Connection:
     def _on_sent(self, size: int) -> None:
         self.session.sent(size)
         self._connections.sent(self)
-        if self.session.wants_read:
+        if self.stream.paused and self.session.wants_read:
             self._resume()
 
     def _pause(self) -> None:
@@ -158,9 +155,8 @@ class Connection:
             self._hangups.watch(self._descriptor, self._hung_up)
 
     def _resume(self) -> None:
-        if self.stream.paused:
-            self._hangups.forget(self._descriptor)
-            self.stream.resume()
+        self._hangups.forget(self._descriptor)
+        self.stream.resume()
 
     def _hung_up(self) -> None:
         try:
@@ -222,7 +218,7 @@ class Connection:
             self.stream.write(output)
         if session.close_reason is not None:
             self.stream.close()
-        elif session.wants_read:
+        elif self.stream.paused and session.wants_read:
             self._resume()
 
     def pump_guarded(self) -> None:

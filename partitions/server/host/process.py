@@ -61,8 +61,9 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock, Properties, read_properties
 from raftlog.engine.references import PARALLEL_SYNCS
 from raftlog.errors import Misconfigured
-from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor
+from raftlog.host import Complaints, Mesh, PeerAddress, TrioReactor, poller
 from raftlog.host.faults import keep_running
+from raftlog.host.heap import AfterLoad
 from raftlog.host.loop_watch import LoopWatch
 from raftlog.host.parallel import ParallelJobs
 from raftlog.host.peer_listener import listen, make_mesh
@@ -191,6 +192,7 @@ class _Process:
                 nursery.start_soon(keep_running, boundary, "certificates", self._tls.follow_files)
                 follow = partial(descriptors.follow, partial(_descriptor_needs, broker))
                 nursery.start_soon(keep_running, boundary, "descriptors", follow)
+                nursery.start_soon(keep_running, boundary, "heap", AfterLoad().run)
                 if sockets.admin is not None:
                     admin = _admin_port(sockets.admin, sources, lines, self._tls.admin, boundary)
                     nursery.start_soon(admin.run)
@@ -350,8 +352,13 @@ def _sources(
     broker: Broker, counters: RequestCounters, front: Callable[[], ConnectionStatistics]
 ) -> Sources:
     watch = LoopWatch()
-    broker.when_ready(watch.start)
+    broker.when_ready(partial(_watch_loop, watch))
     return sources_of(broker, counters, front, watch.statistics)
+
+
+def _watch_loop(watch: LoopWatch) -> None:
+    watch.start()
+    poller.current().wait_directly(watch)
 
 
 def _admin_port(

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from partitions.records import BatchHeader
+from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import TierControl
 from partitions.storage.states.controls import Clock, PendingControls, Trim
@@ -49,6 +50,9 @@ class LogStates:
 
     def batch_appended(self, header: BatchHeader, batch: Buffer) -> AbortedTransaction | None:
         """The log wrote a batch. Returns the transaction that it aborts."""
+        if not header.attributes & (CONTROL | TRANSACTIONAL):
+            self.producers.appended(header, header.base_offset, 0)
+            return None
         marker = marker_of(header, batch) if header.control else None
         self.producers.appended(
             header, header.base_offset, 0 if marker is None else marker.coordinator_epoch

@@ -48,12 +48,13 @@ class CommitNotices:
         for group_id in list(islice(self._due, COMMITS_MAX)):
             del self._due[group_id]
             group = groups.get(group_id)
-            if group is None or self._leads.terms.get(group_id) != group.node.term:
+            term = self._leads.terms.get(group_id)
+            if group is None or term is None or term != group.node.term:
                 continue
             node = group.node
             commit = node.delegate_commit(self._replica)
             if commit:
-                self._sent.append((group_id, node.term, commit))
+                self._sent.append((group_id, term, commit))
             if node.is_behind(self._replica):
                 self._due[group_id] = None
         return self._sent

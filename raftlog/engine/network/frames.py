@@ -42,11 +42,11 @@ def encode_round(number: int) -> bytes:
     return _ROUND.pack(2 + _ROUND_BODY.size, VERSION, ROUND, number)
 
 
-def decode_round(body: memoryview) -> int:
-    """The number in the body of such a frame; PeerFault if it has another length."""
-    if len(body) != _ROUND_BODY.size:
+def decode_round(frame: memoryview) -> int:
+    """The number in such a frame (without its length); PeerFault if it has another size."""
+    if len(frame) != 2 + _ROUND_BODY.size:
         raise PeerFault("the number of a round does not fill its frame")
-    number: int = _ROUND_BODY.unpack(body)[0]
+    number: int = _ROUND_BODY.unpack_from(frame, 2)[0]
     return number
 
 

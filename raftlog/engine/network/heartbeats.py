@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Sequence
+from itertools import starmap
 from typing import NamedTuple
 
 from raftlog.errors import PeerFault
@@ -100,11 +101,11 @@ def encode_heartbeat(beat: PeerHeartbeat) -> bytes:
     sequence, fresh, count, digest, added, removed, commits = beat
     flags = (_FRESH if fresh else 0) | (_HAS_COMMITS if commits else 0)
     parts = [_HEAD.pack(sequence, flags, count, digest, len(added), len(removed))]
-    parts.extend(_PAIR.pack(group, term) for group, term in added)
+    parts.extend(starmap(_PAIR.pack, added))
     parts.extend(map(_GROUP.pack, removed))
     if commits:
         parts.append(_COUNT.pack(len(commits)))
-        parts.extend([_COMMIT.pack(group, term, commit) for group, term, commit in commits])
+        parts.extend(starmap(_COMMIT.pack, commits))
     return b"".join(parts)
 
 

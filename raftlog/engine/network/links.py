@@ -67,7 +67,8 @@ class Links:
         self._request_flush = request_flush
         self._reach = reachability
         self._peers = reachability.peers
-        self._outgoing: dict[tuple[int, bool], list[Buffer]] = {}
+        self.outgoing: dict[tuple[int, bool], list[Buffer]] = {}
+        """What the next `flush` sends, by node and whether it is bulk."""
         self._waiting: dict[int, list[Buffer]] = {}
         """Control frames that leave with the next one to their node, at the latest a heartbeat."""
         self._stopped = False
@@ -135,7 +136,7 @@ class Links:
     def stop(self) -> None:
         """Stop sending and drop the queued output."""
         self._stopped = True
-        self._outgoing.clear()
+        self.outgoing.clear()
 
     # --- output
 
@@ -172,7 +173,7 @@ class Links:
 
     def _hold(self, node: int, buffers: list[Buffer]) -> None:
         peer = self._peers.get(node)
-        if peer is None or not peer.up or (node, False) in self._outgoing:
+        if peer is None or not peer.up or (node, False) in self.outgoing:
             self._queue(node, buffers, bulk=False)
         else:
             self._waiting.setdefault(node, []).extend(buffers)
@@ -181,26 +182,20 @@ class Links:
     def _queue(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
         if self._stopped:
             return
-        queue = self._outgoing.get((node, bulk))
+        if not self.outgoing:
+            self._request_flush()
+        queue = self.outgoing.get((node, bulk))
         if queue is not None:
             queue += buffers
         elif bulk or node not in self._waiting:
-            self._outgoing[(node, bulk)] = buffers
+            self.outgoing[(node, bulk)] = buffers
         else:
-            self._outgoing[(node, bulk)] = self._waiting.pop(node) + buffers
+            self.outgoing[(node, bulk)] = self._waiting.pop(node) + buffers
         self.sent += 1
-        self._request_flush()
-
-    @property
-    def pending(self) -> bool:
-        """True if any output is queued."""
-        return bool(self._outgoing)
 
     def flush(self) -> None:
         """Hand what is queued to the transport."""
-        if not self._outgoing:
-            return
-        outgoing, self._outgoing = self._outgoing, {}
+        outgoing, self.outgoing = self.outgoing, {}
         durable = self.durable_round
         for (node, bulk), buffers in outgoing.items():
             if not bulk and self._told_rounds.get(node, durable) < durable:
@@ -249,13 +244,16 @@ class Links:
         stopped = peer.unheard <= STOPPED_FACTOR * self._reach.unheard_max
         return not (stopped and self._transport.answers(peer.replica.node))
 
+    def heard_round(self, replica: ReplicaId, frame: memoryview) -> None:
+        """Handle a frame of the type ROUND, which comes with most acknowledgements."""
+        peer = self._peers.get(replica.node)
+        if peer is not None and peer.replica == replica:
+            self.heard_rounds[replica.node] = frames.decode_round(frame)
+
     def receive(self, replica: ReplicaId, kind: int, body: memoryview) -> None:
         """Handle a frame that concerns the connection as a whole."""
         peer = self._peers.get(replica.node)
         if peer is None or peer.replica != replica:
-            return
-        if kind == frames.ROUND:
-            self.heard_rounds[replica.node] = frames.decode_round(body)
             return
         if kind == frames.TWIN:
             self.on_twin(replica, bytes(body))

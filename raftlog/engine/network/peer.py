@@ -189,7 +189,7 @@ class Peer:
                 woken.append(groups[group_id])
         for group_id, term in beat.added:
             group = groups.get(group_id)
-            if group is not None and self._holds(group, term):
+            if group is not None and group.node.follows(self.replica, term):
                 self.follows.add(group_id, term)
                 group.node.set_covered(True, now)
             else:
@@ -210,7 +210,7 @@ class Peer:
         node = group.node
         if commit <= node.commit:
             return False
-        if self._holds(group, term):
+        if node.follows(self.replica, term):
             try:
                 node.learn_commit(commit)
             except CorruptLog as error:
@@ -219,10 +219,6 @@ class Peer:
         if node.commit < commit:
             self.stopped_following(group, now)
         return True
-
-    def _holds(self, group: Group, term: int) -> bool:
-        node = group.node
-        return node.term == term and node.role is Role.FOLLOWER and node.leader == self.replica
 
     def uncover_followed(self, groups: dict[int, Group], now: int) -> list[Group]:
         """The peer no longer covers its groups: they run their own election timers again."""

@@ -37,7 +37,7 @@ class LogReads:
     def __init__(self, reactor: GuardedReactor, retry_us: int) -> None:
         self._reactor = reactor
         self._retry_us = retry_us
-        self._used_bytes = 0
+        self.used_bytes = 0
         self._waiting: deque[tuple[int, ReadDone]] = deque()
         self._first: set[int] = set()
         """Groups that were resumed in this turn and have not read yet: they keep their place."""
@@ -45,16 +45,16 @@ class LogReads:
     def begin_pass(self) -> None:
         """While groups wait, only their turn allows more."""
         if not self._waiting:
-            self._used_bytes = 0
+            self.used_bytes = 0
 
     def check_turn(self, group: int) -> None:
         """Raises WouldBlock if the group may not read now."""
-        if self._used_bytes >= TURN_BYTES and group != METADATA_GROUP:
+        if self.used_bytes >= TURN_BYTES and group != METADATA_GROUP:
             raise WouldBlock(lambda callback, urgent: self._queue(group, callback))
 
     def count(self, group: int, size: int) -> None:
         """The group has read `size` bytes."""
-        self._used_bytes += size
+        self.used_bytes += size
         self._first.discard(group)
 
     def _queue(self, group: int, callback: ReadDone) -> None:
@@ -73,7 +73,7 @@ class LogReads:
     def _turn(self) -> None:
         waiting = self._waiting
         resumed = [waiting.popleft() for _ in range(min(RESUMED_PER_TURN, len(waiting)))]
-        self._used_bytes, self._first = 0, {group for group, _ in resumed}
+        self.used_bytes, self._first = 0, {group for group, _ in resumed}
         if waiting:
             self._next_turn()
         for _, callback in resumed:

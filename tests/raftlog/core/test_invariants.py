@@ -33,7 +33,7 @@ ALL = Configuration((rid("A"), rid("B"), rid("C")))
         ("A", "log.commit_offset", 9, "high watermark"),
         ("B", "log.last_term", 9, "future term"),
         ("A", "log.uncommitted_bytes", 9, "miscounted"),
-        ("B", "membership._history", [(9, ALL)], "entry that is gone"),
+        ("B", "membership.index", 9, "entry that is gone"),
         ("B", "held", [(rid("A"), m.TimeoutNow(1))], "messages are held"),
         ("A", "vote", rid("B"), "not voted for itself"),
         ("A", "log.last_term", 0, "end with its own entry"),

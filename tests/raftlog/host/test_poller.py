@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import select
 import socket
-from contextlib import ExitStack
+import threading
+from collections.abc import AsyncIterator
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 
 import pytest
 import trio
 import trio.testing
 
-from raftlog.host import Stream, TrioReactor, poller
+from raftlog.host import Stream, TrioReactor, direct_wait, poller
+from raftlog.host.stream import Consume
 from tests.raftlog.host.test_stream import until
 
 SENT = [b"aaa", b"bbb", b"ccc"]
+needs_epoll = pytest.mark.skipif(not hasattr(select, "epoll"), reason="sharing needs epoll")
 
 
 async def passes() -> list[list[bytes]]:
@@ -49,7 +53,7 @@ async def passes() -> list[list[bytes]]:
     return seen
 
 
-@pytest.mark.skipif(not hasattr(select, "epoll"), reason="sharing needs epoll")
+@needs_epoll
 @pytest.mark.parametrize(("limit", "sizes"), [(100, [3]), (4, [2, 1])])
 async def test_they_share_it_up_to_a_limit_of_bytes(
     limit: int, sizes: list[int], monkeypatch: pytest.MonkeyPatch
@@ -90,3 +94,85 @@ async def test_a_socket_that_is_always_readable_lets_other_tasks_run() -> None:
             theirs.send(b"a")
             await until(lambda: len(reads) > 1)
             nursery.cancel_scope.cancel()
+
+
+class Turns(trio.abc.Instrument):
+    """Counts trio's own looks for input."""
+
+    number = 0
+
+    def before_io_wait(self, timeout: float) -> None:
+        self.number += 1
+
+
+@asynccontextmanager
+async def waiting_directly(consume: Consume) -> AsyncIterator[socket.socket]:
+    """The other end of a stream. The poller would stay for an hour if nothing ended its wait."""
+    mine, theirs = socket.socketpair()
+    with theirs, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(direct_wait, "STAY_MAX_S", 3600)
+        patch.setattr(poller, "TURN_S", 0)
+        assert poller.current().wait_directly(Turns()), "has trio moved its epoll?"
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(Stream(mine, max_pending_bytes=100).run, consume)
+            await trio.testing.wait_all_tasks_blocked()
+            yield theirs
+            nursery.cancel_scope.cancel()
+
+
+@needs_epoll
+async def test_passes_follow_each_other_without_trio_until_one_wakes_a_task() -> None:
+    turns, seen, done = Turns(), [], trio.Event()
+
+    def consume(view: memoryview) -> tuple[int, int]:
+        seen.append(turns.number)
+        if len(seen) < 50:
+            theirs.send(b"a")
+        else:
+            done.set()
+        return len(view), 0
+
+    trio.lowlevel.add_instrument(turns)
+    async with waiting_directly(consume) as theirs:
+        theirs.send(b"a")
+        await done.wait()
+    assert len(seen) == 50 and len(set(seen)) == 1
+
+
+@needs_epoll
+async def test_a_deadline_of_trio_ends_the_direct_wait() -> None:
+    seen = []
+    async with waiting_directly(lambda view: (seen.append(1) or len(view), 0)) as theirs:
+        theirs.send(b"a")
+        await trio.sleep(0.02)
+        await until(lambda: bool(seen))
+
+
+@needs_epoll
+async def test_so_does_a_descriptor_of_trio() -> None:
+    one, other = socket.socketpair()
+    with one, other:
+        async with waiting_directly(lambda view: (other.send(view), 0)) as theirs:
+            theirs.send(b"a")
+            await trio.lowlevel.wait_readable(one)
+        assert one.recv(1) == b"a"
+
+
+@needs_epoll
+async def test_a_frame_that_arrives_in_pieces_takes_no_turn_of_trio() -> None:
+    frame = bytes(range(256)) * 1000
+    turns, seen, done = Turns(), [], trio.Event()
+
+    def consume(view: memoryview) -> tuple[int, int]:
+        seen.append((turns.number, bytes(view)))
+        if len(view) < len(frame):
+            threading.Thread(target=theirs.sendall, args=(frame[len(view) :],)).start()
+            return 0, len(frame)
+        done.set()
+        return len(view), 0
+
+    trio.lowlevel.add_instrument(turns)
+    async with waiting_directly(consume) as theirs:
+        theirs.send(frame[:10])
+        await done.wait()
+    assert seen == [(seen[0][0], frame[:10]), (seen[0][0], frame)]

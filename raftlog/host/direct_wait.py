@@ -1,0 +1,62 @@
+"""Lets the poller wait for its next input by itself, for as long as trio has nothing to do.
+
+A turn of trio's scheduler costs as much as a small pass, and each message or completed sync would
+take one. So a process that owns its loop, as a broker does, stays in the poller between passes. It
+returns to trio as soon as a task is woken, one of trio's own descriptors is ready, or trio's next
+deadline has come. No task waits longer than it would otherwise.
+
+Trio does not publish the descriptor on which it waits. If a release of trio has it elsewhere, the
+poller returns to trio after each pass, which is only slower.
+"""
+
+from __future__ import annotations
+
+import select
+from time import monotonic
+from typing import Final
+
+import trio
+from trio.lowlevel import Task
+
+STAY_MAX_S: Final = 0.2
+"""A deadline that a callback gives to a cancel scope is noticed after this time at the latest."""
+
+
+class DirectWait(trio.abc.Instrument):
+    """Knows from trio's hooks until when no other task has anything to do."""
+
+    def __init__(self, task: Task, own: int, of_trio: int, watch: trio.abc.Instrument) -> None:
+        """`task` is the poller's, and `own` its descriptor. `watch` is told of each wait, as trio
+        tells it of its own."""
+        self._task = task
+        self._only_own = [(own, select.POLLIN)]
+        self._poll = select.poll()
+        for descriptor in (own, of_trio):
+            self._poll.register(descriptor, select.POLLIN)
+        self._watch = watch
+        self._until = 0.0
+
+    def before_io_wait(self, timeout: float) -> None:
+        self._until = monotonic() + min(timeout, STAY_MAX_S)
+
+    def task_scheduled(self, task: Task) -> None:
+        if task is not self._task:
+            self._until = 0.0  # also after it has run: it may have set an earlier deadline
+
+    def wait(self) -> bool:
+        """Block until the poller has input. Returns False if it is trio's turn instead."""
+        left_s = self._until - monotonic()
+        if left_s <= 0:
+            return False
+        self._watch.before_io_wait(left_s)
+        ready = self._poll.poll(1000 * left_s)
+        self._watch.after_io_wait(left_s)
+        return ready == self._only_own
+
+
+def descriptor_of_trio(task: Task) -> int | None:
+    """The epoll of the loop that runs `task`: it is readable when trio has an event."""
+    try:
+        return int(getattr(task._runner.io_manager, "_epoll").fileno())  # noqa: B009
+    except AttributeError:
+        return None
