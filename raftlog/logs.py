@@ -14,6 +14,7 @@ import structlog
 
 from raftlog.seams import Reactor
 
+WARNING_US = 60_000_000
 WINDOW_US = 10_000_000
 KEYS_MAX = 1000
 """Causes counted individually per window; further ones are counted as one."""
@@ -41,6 +42,22 @@ class _Logger:
 def get_logger() -> Any:
     """The logger for a module's `log` variable."""
     return _Logger()
+
+
+class WarningLimit:
+    """Lets a failure that goes on be logged once a minute."""
+
+    def __init__(self, reactor: Reactor) -> None:
+        self._reactor = reactor
+        self._quiet_until_us = 0
+
+    def may(self) -> bool:
+        """May the warning be written now? If so, it counts as written."""
+        now_us = self._reactor.now_us()
+        if now_us < self._quiet_until_us:
+            return False
+        self._quiet_until_us = now_us + WARNING_US
+        return True
 
 
 class LineLimit:

@@ -20,15 +20,13 @@ from partitions.storage.remote.object_store import (
     ObjectStoreUnavailable,
 )
 from raftlog.boundary import boundary_of
-from raftlog.logs import get_logger
+from raftlog.logs import WarningLimit, get_logger
 from raftlog.seams import Reactor, Timer
 
 log = get_logger()
 
 FIRST_PAUSE_US: Final = 1_000_000
 DOUBLINGS_MAX: Final = 10
-WARNING_US: Final = 60_000_000
-"""The log has at most one line about failures in this time, and one when they have ended."""
 AT_ONCE: Final = 4
 """Jobs of one kind, unless a setting says how many."""
 
@@ -247,8 +245,7 @@ class Queues:
         self.scrubs = Scheduler(
             reactor, "remote scrub", self, lambda: 1, lambda: limits().scrub_bytes_per_second
         )
-        self._reactor = reactor
-        self._quiet_until_us = 0
+        self._warnings = WarningLimit(reactor)
         self._has_warned = False
 
     async def remove(self, store: ObjectStore, keys: Sequence[str]) -> None:
@@ -266,9 +263,8 @@ class Queues:
     def failed(self, job: Job) -> None:
         """A turn has failed."""
         self.counters.failed_turns += 1
-        now_us = self._reactor.now_us()
-        if now_us >= self._quiet_until_us:
-            self._quiet_until_us, self._has_warned = now_us + WARNING_US, True
+        if self._warnings.may():
+            self._has_warned = True
             log.warning(
                 "tiered storage fails; local data is kept, and the work is repeated",
                 work=job.name,

@@ -6,4 +6,6 @@ again. So nobody keeps a position while the log may be truncated, compacted or d
 code stays synchronous. `FileCache.nowait` is the way in.
 
 An operation always makes progress: while it waits again, it holds the blocks that it has used.
+`waits` has that mechanism, which the reader of the object store uses too. `budget` limits the bytes
+that both serve in one pass of the event loop.
 """

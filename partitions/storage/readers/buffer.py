@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterator
 
-from raftlog.errors import CorruptLog, ReadDone
+from partitions.storage.readers.waits import Awaited, Eviction
+from raftlog.errors import CorruptLog
 
 STREAMS_MAX = 8192
 """Ends of blocks that are remembered, to notice who reads on."""
@@ -19,26 +20,23 @@ MARKS_MAX = 1024
 """Every so many chunks are remembered, and so many of them, to notice what is read twice."""
 
 
-class Block:
+class Block(Awaited):
     """Chunks `first` to `stop` - 1 of a file: queued, then read by a thread, then finished."""
 
     __slots__ = (
-        "asked_us",
         "data",
         "error",
         "first",
-        "holders",
         "is_dropped",
         "path",
         "position",
         "run",
         "size",
         "stop",
-        "waits",
-        "waking",
     )
 
     def __init__(self, path: str, first: int, stop: int, chunk_bytes: int, run: int) -> None:
+        super().__init__()
         self.path = path
         self.first = first
         self.stop = stop
@@ -49,38 +47,23 @@ class Block:
         """Chunks that came from the disk right before it."""
         self.data: bytes | None = None
         self.error: CorruptLog | None = None
-        self.waits: dict[Wait, None] = {}
-        self.holders = 0
-        """Operations that need it when they are done again."""
-        self.waking = 0
-        """Those of them that are being done again now."""
-        self.asked_us = 0
-        """When it was last asked for, or finished."""
         self.is_dropped = False
 
+    @property
+    def name(self) -> str:
+        return self.path
 
-class Wait:
-    """An operation that waits for a block."""
-
-    __slots__ = ("block", "callback", "held", "until_us")
-
-    def __init__(self, block: Block, held: list[Block], callback: ReadDone, until_us: int) -> None:
-        self.block = block
-        self.held = held
-        self.callback = callback
-        self.until_us = until_us
+    @property
+    def memory_bytes(self) -> int:
+        return self.size
 
 
-class ReadBuffer:
-    """Blocks by file and chunk. Those that were read to their end are evicted first."""
+class ReadBuffer(Eviction[Block]):
+    """Blocks by file and chunk."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.files: dict[str, dict[int, Block]] = {}
-        self.size = 0
-        """Bytes of the blocks that are running or finished."""
-        self._unread: dict[Block, None] = {}
-        self._spent: dict[Block, None] = {}
-        """The finished blocks, least recently used first."""
         self._ends: OrderedDict[tuple[str, int], int] = OrderedDict()
         self._marks: OrderedDict[tuple[str, int], None] = OrderedDict()
 
@@ -110,13 +93,7 @@ class ReadBuffer:
 
     def use(self, block: Block, now_us: int, *, to_end: bool) -> None:
         """A read was served from a finished block."""
-        block.asked_us = now_us
-        if to_end or block in self._spent:
-            self._unread.pop(block, None)
-            self._spent.pop(block, None)
-            self._spent[block] = None
-        else:
-            self._unread[block] = self._unread.pop(block)
+        self._use(block, now_us, is_spent=to_end or block in self._spent)
 
     def was_read_before(self, block: Block) -> bool:
         """Did the same bytes come from the disk not long ago? Notes that they do now."""
@@ -128,20 +105,6 @@ class ReadBuffer:
             self._marks.popitem(last=False)
         return found
 
-    def shrink(self, size: int, *, unread_too: bool) -> bool:
-        """Evict blocks that nobody holds, down to `size` bytes; False if that is not enough."""
-        for blocks in (self._spent, self._unread) if unread_too else (self._spent,):
-            left, evicted = self.size, []
-            for block in blocks:
-                if left <= size:
-                    break
-                if not block.holders:
-                    evicted.append(block)
-                    left -= block.size
-            for block in evicted:
-                self.remove(block)
-        return self.size <= size
-
     def finished(self) -> Iterator[Block]:
         """A copy of all finished blocks."""
         return iter([*self._spent, *self._unread])
@@ -150,8 +113,7 @@ class ReadBuffer:
         """Forget a block. The bytes of a running one count until its thread is done."""
         block.is_dropped = True
         if block in self._spent or block in self._unread:
-            self._spent.pop(block, None)
-            self._unread.pop(block, None)
+            self._unlist(block)
             self.size -= block.size
             block.data = None
         chunks = self.files.get(block.path, {})

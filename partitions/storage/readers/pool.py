@@ -7,17 +7,18 @@ is never closed under it. Everything but `_Job` runs on the event loop.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
 from partitions.storage.readers.budget import ReadBudget
-from partitions.storage.readers.buffer import Block, ReadBuffer, Wait
+from partitions.storage.readers.buffer import Block, ReadBuffer
+from partitions.storage.readers.waits import Waits
 from raftlog.disk.cold_reads import TRANSIENT
-from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
-from raftlog.logs import get_logger
+from raftlog.errors import CorruptLog, ReadDone, WouldBlock
+from raftlog.logs import WarningLimit, get_logger
 from raftlog.seams import File, FileSystem, Reactor
 
 log = get_logger()
@@ -32,10 +33,6 @@ HELD_BYTES_MAX = 256 * 1024 * 1024
 """What one operation may hold: more than the largest batch."""
 IDLE_US = 10_000_000
 """A block that is not used for this time is freed."""
-SWEEP_US = 250_000
-FAILURE_US = 100_000
-"""A failure is reported after this time, so that nobody repeats a read in a tight loop."""
-WARNING_US = 60_000_000
 
 
 class ReadLimits(NamedTuple):
@@ -101,11 +98,16 @@ class ReadPool:
         self._queues: tuple[dict[Block, None], dict[Block, None]] = {}, {}
         """Of clients, and the urgent one."""
         self._urgent_is_next = True
-        self._waits: dict[Wait, None] = {}
-        self._woken = 0
-        """Waits that have ended, and still hold their blocks."""
-        self._quiet_until_us = 0
-        self._sweeps = False
+        self._waits = Waits(
+            reactor,
+            self.budget,
+            from_disk=True,
+            timeout_us=lambda: self.limits.timeout_us,
+            on_failure=self._failed,
+            on_release=self._start,
+            on_sweep=self._sweep,
+        )
+        self._warnings = WarningLimit(reactor)
 
     @property
     def queued(self) -> int:
@@ -185,13 +187,13 @@ class ReadPool:
 
     def refusal(self, text: str) -> WouldBlock:
         """The error for an operation that cannot read now, and should be tried again."""
-        return WouldBlock(lambda callback, urgent: self._fail_later(callback, text))
+        return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     def drop(self, path: str) -> None:
         """A file was truncated, replaced or removed. Those who wait for it begin again."""
         for block in dict.fromkeys(self.buffer.files.get(path, {}).values()):
             self._remove(block)
-            self._wake(block)
+            self._waits.wake(block)
 
     def _remove(self, block: Block) -> None:
         self.buffer.remove(block)
@@ -207,76 +209,30 @@ class ReadPool:
         clients, others = self._queues
         if block is None or block.data is not None:
             if self.queued >= QUEUED_MAX:
-                self._fail_later(callback, f"{QUEUED_MAX} reads wait for the disk")
+                self._waits.fail_later(callback, f"{QUEUED_MAX} reads wait for the disk")
                 return
             block = self.buffer.add(path, first, stop, self._chunk_bytes)
             clients[block] = None
         if (urgent or held) and block in clients:
             others[block] = clients.pop(block)
-        block.asked_us = now_us = self._reactor.now_us()
-        wait = Wait(block, [*held, block], callback, now_us + self.limits.timeout_us)
-        for each in wait.held:
-            each.holders += 1
-        self._waits[wait] = block.waits[wait] = None
+        block.asked_us = self._reactor.now_us()
+        self._waits.add(block, [*held, block], callback)
         if block.error is not None:
-            self._wake(block)
-        self._sweep_later()
+            self._waits.wake(block)
+        self._waits.sweep_later()
         self._start()
 
-    def _wake(self, block: Block, failure: str = "") -> None:
-        for wait in list(block.waits):
-            self._end(wait, failure)
-
-    def _end(self, wait: Wait, failure: str) -> None:
-        del self._waits[wait], wait.block.waits[wait]
-        if failure:
-            for block in wait.held:
-                block.holders -= 1
-            self._fail_later(wait.callback, failure)
-        else:
-            self._woken += 1
-            self.budget.later(partial(self._call, wait), from_disk=True)
-
-    def _call(self, wait: Wait) -> None:
-        """The operation is done again in the callback, or in a call that this defers."""
-        for block in wait.held:
-            block.waking += 1
-        wait.callback(None)
-        self._reactor.call_soon(partial(self._release, wait.held))
-
-    def _release(self, held: Sequence[Block]) -> None:
-        self._woken -= 1
-        for block in held:
-            block.waking -= 1
-            block.holders -= 1
-        self._start()
-
-    def _fail_later(self, callback: ReadDone, text: str) -> None:
+    def _failed(self, text: str) -> None:
         self.counters.failures += 1
-        now_us = self._reactor.now_us()
-        if now_us >= self._quiet_until_us:
-            self._quiet_until_us = now_us + WARNING_US
+        if self._warnings.may():
             log.warning("reads are slow or fail, and are repeated", reason=text, queued=self.queued)
-        later = partial(self.budget.later, partial(callback, ReadFailed(text)))
-        self._reactor.call_at(now_us + FAILURE_US, later)
 
-    def _sweep_later(self) -> None:
-        if not self._sweeps:
-            self._sweeps = True
-            self._reactor.call_at(self._reactor.now_us() + SWEEP_US, self._sweep)
-
-    def _sweep(self) -> None:
-        """End waits that are too long. Their blocks keep their place for clients that retry."""
-        self._sweeps, now_us = False, self._reactor.now_us()
-        late_ms = self.limits.timeout_us // 1000
-        while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
-            self._end(wait, f"{wait.block.path} was not read within {late_ms} ms")
+    def _sweep(self, now_us: int) -> bool:
         for block in self.buffer.finished():
             if not block.holders and block.asked_us < now_us - IDLE_US:
                 self.buffer.remove(block)
         self._start()
-        if self._waits or self.buffer.files or self.buffer.size:
-            self._sweep_later()
+        return bool(self.buffer.files or self.buffer.size)
 
     # --- the threads
 
@@ -291,7 +247,7 @@ class ReadPool:
                 continue
             room = self.limits.buffer_bytes - block.size
             if not self.buffer.shrink(room, unread_too=True):
-                if self.running or self._woken:
+                if self.running or self._waits.woken:
                     return
                 if others and self.buffer.size:  # operations that hold memory have to end
                     is_over = self.buffer.size > self.limits.buffer_bytes  # due to the last one
@@ -338,7 +294,7 @@ class ReadPool:
         if block.is_dropped or (error is not None and not (is_damage and block.waits)):
             self.buffer.size -= block.size
             self._remove(block)
-            self._wake(block, text)
+            self._waits.wake(block, text)
         else:
             if is_damage:
                 block.error = CorruptLog(f"{text}. This replica must not vote")
@@ -346,5 +302,5 @@ class ReadPool:
                 block.data = job.data
                 self.on_opened(block.path)
             self.buffer.finish(block, len(job.data), was_cold=job.was_cold)
-            self._wake(block)
+            self._waits.wake(block)
         self._start()

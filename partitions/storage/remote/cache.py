@@ -6,13 +6,12 @@ becomes wrong.
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable
 from itertools import takewhile
 
+from partitions.storage.readers.waits import Awaited, Eviction
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
 from partitions.storage.remote.segments import RemoteSegment
-from raftlog.errors import ReadDone
 
 INDEX = -1
 """In place of a chunk's number."""
@@ -20,14 +19,12 @@ PIECE_BYTES = 1024
 """What a piece counts, apart from its content."""
 
 
-class Piece:
+class Piece(Awaited):
     """Queued, then requested, then finished: with its content, or with a failure."""
 
     __slots__ = (
-        "asked_us",
         "data",
         "failure",
-        "holders",
         "index",
         "is_checked",
         "length",
@@ -35,11 +32,10 @@ class Piece:
         "position",
         "run",
         "segment",
-        "waits",
-        "waking",
     )
 
     def __init__(self, segment: RemoteSegment, number: int, now_us: int) -> None:
+        super().__init__(now_us)
         self.segment = segment
         self.number = number
         self.position = max(0, number) * CHUNK_BYTES
@@ -52,51 +48,29 @@ class Piece:
         """Was the chunk compared with its index? It may arrive before that."""
         self.run = 0
         """Chunks that were read in sequence before it."""
-        self.asked_us = now_us
-        self.waits: dict[Wait, None] = {}
-        self.holders = 0
-        """Operations that need it when they are done again."""
-        self.waking = 0
-        """Those of them that are being done again now."""
 
     @property
-    def key(self) -> str:
-        """Of its object."""
+    def name(self) -> str:
+        """The key of its object."""
         return self.segment.index_key if self.number == INDEX else self.segment.data_key
 
     @property
     def memory_bytes(self) -> int:
-        """From its request on."""
+        """The memory that it counts for, from its request on."""
         return self.length + PIECE_BYTES
 
     @property
     def is_there(self) -> bool:
-        """Has it its content?"""
+        """Has its content arrived?"""
         return self.data is not None or self.index is not None
 
 
-class Wait:
-    """An operation that waits for a piece."""
-
-    __slots__ = ("callback", "held", "piece", "until_us")
-
-    def __init__(self, piece: Piece, held: list[Piece], callback: ReadDone, until_us: int) -> None:
-        self.piece = piece
-        self.held = held
-        self.callback = callback
-        self.until_us = until_us
-
-
-class PieceCache:
-    """Pieces that were read to their end are evicted first."""
+class PieceCache(Eviction[Piece]):
+    """Pieces by segment and number."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.pieces: dict[tuple[RemoteSegment, int], Piece] = {}
-        self.size = 0
-        """Bytes of the pieces that are requested or have their content."""
-        self._unread: OrderedDict[Piece, None] = OrderedDict()
-        self._spent: OrderedDict[Piece, None] = OrderedDict()
-        """Those with content, least recently used first."""
 
     def add(self, piece: Piece) -> Piece:
         """A piece that is not requested yet."""
@@ -105,10 +79,7 @@ class PieceCache:
 
     def use(self, piece: Piece, now_us: int, *, to_end: bool = False) -> None:
         """Its content has arrived, or was read."""
-        piece.asked_us = now_us
-        self._unread.pop(piece, None)
-        self._spent.pop(piece, None)
-        (self._spent if to_end else self._unread)[piece] = None
+        self._use(piece, now_us, is_spent=to_end)
 
     def give_up(self, folder: str) -> None:
         """The pieces of this partition are not read soon: they may be evicted."""
@@ -123,20 +94,6 @@ class PieceCache:
                 del self._unread[piece]
                 self._spent[piece] = None
 
-    def shrink(self, size: int, *, unread_too: bool) -> bool:
-        """Evict pieces that nobody holds, down to `size` bytes; False if that is not enough."""
-        for pieces in (self._spent, self._unread) if unread_too else (self._spent,):
-            left, evicted = self.size, []
-            for piece in pieces:
-                if left <= size:
-                    break
-                if not piece.holders:
-                    evicted.append(piece)
-                    left -= piece.memory_bytes
-            for piece in evicted:
-                self.remove(piece)
-        return self.size <= size
-
     def expire(self, before_us: int) -> None:
         """Evict the pieces that were not used since."""
         for pieces in (self._spent, self._unread):
@@ -147,8 +104,7 @@ class PieceCache:
     def empty(self, piece: Piece) -> None:
         """Free a piece's content."""
         if piece.is_there:
-            self._unread.pop(piece, None)
-            self._spent.pop(piece, None)
+            self._unlist(piece)
             self.size -= piece.memory_bytes
             piece.data = piece.index = None
 

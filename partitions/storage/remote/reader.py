@@ -16,13 +16,14 @@ from itertools import islice
 from typing import NamedTuple
 
 from partitions.storage.readers.budget import ReadBudget
-from partitions.storage.remote.cache import INDEX, Piece, PieceCache, Wait
+from partitions.storage.readers.waits import Wait, Waits
+from partitions.storage.remote.cache import INDEX, Piece, PieceCache
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.object_store import ObjectMissing, ObjectStore, ObjectStoreError
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.streams import IDLE_US, UNUSED_US, Streams
-from raftlog.errors import ReadDone, ReadFailed, WouldBlock
-from raftlog.logs import get_logger
+from raftlog.errors import ReadDone, WouldBlock
+from raftlog.logs import WarningLimit, get_logger
 from raftlog.seams import Reactor
 
 log = get_logger()
@@ -31,14 +32,10 @@ AHEAD_PIECES_MAX = 24
 QUEUED_MAX = 4096
 WAITS_MAX = 20_000
 TIMEOUT_US = 5_000_000
-"""Of a wait. Its request goes on, for the client's next attempt."""
-FAILURE_US = 100_000
-"""A failure is reported after this time, so that nobody repeats a read in a tight loop."""
+"""A wait fails after this time. Its request goes on, for the client's next attempt."""
 RETRY_US = 1_000_000
 """A piece that has failed is not requested again for this time, which doubles with each failure."""
 DOUBLINGS_MAX = 3
-SWEEP_US = 250_000
-WARNING_US = 60_000_000
 ERROR_US = 300_000_000
 """A failure of the store is reported for this time, unless a request succeeds."""
 
@@ -143,12 +140,17 @@ class RemoteReader:
         """With the times from which they may be requested again."""
         self._failures: OrderedDict[tuple[RemoteSegment, int], int] = OrderedDict()
         """In a row, of the pieces that have failed last."""
-        self._waits: OrderedDict[Wait, None] = OrderedDict()
-        self._woken = 0
-        """Waits that have ended, and still hold their pieces."""
+        self._waits = Waits(
+            reactor,
+            budget,
+            from_disk=False,
+            timeout_us=lambda: TIMEOUT_US,
+            on_failure=self._wait_failed,
+            on_release=self._start,
+            on_sweep=self._sweep,
+        )
         self._error, self._error_us = "", 0
-        self._quiet_until_us = 0
-        self._sweeps = False
+        self._warnings = WarningLimit(reactor)
 
     @property
     def size_bytes(self) -> int:
@@ -206,7 +208,7 @@ class RemoteReader:
     def take_turns(self, segment: RemoteSegment, blocked: RemoteWouldBlock) -> None:
         """A consumer's read is blocked. It only makes requests in its partition's turn."""
         is_overdue = self.streams.missed(segment)
-        self._sweep_later()
+        self._waits.sweep_later()
         if self.streams.is_inside(segment.prefix):
             blocked.is_overdue = is_overdue and blocked.wanted[0] not in self._cache.pieces
         else:
@@ -248,7 +250,7 @@ class RemoteReader:
 
     def refusal(self, text: str) -> WouldBlock:
         """The error for an operation that cannot read now, and should be tried again."""
-        return WouldBlock(lambda callback, urgent: self._fail_later(callback, text))
+        return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     # --- waiting
 
@@ -263,7 +265,7 @@ class RemoteReader:
         if is_full or len(self._waits) >= WAITS_MAX:
             failure = "too many reads wait for the object store"
         if failure:
-            self._fail_later(callback, failure)
+            self._waits.fail_later(callback, failure)
             return None
         pieces = [piece or self._enqueue(*each) for piece, each in zip(found, wanted, strict=True)]
         has_begun = any(piece.waking for piece in held)
@@ -271,13 +273,10 @@ class RemoteReader:
             piece.asked_us = now_us
             if has_begun and piece in self._queue:  # it holds memory, so it has to end first
                 self._queue.move_to_end(piece, last=False)
-        wait = Wait(pieces[0], [*held, *pieces], callback, now_us + TIMEOUT_US)
-        for piece in wait.held:
-            piece.holders += 1
-        self._waits[wait] = wait.piece.waits[wait] = None
-        if wait.piece.is_there:
-            self._end(wait, "")
-        self._sweep_later()
+        wait = self._waits.add(pieces[0], [*held, *pieces], callback)
+        if pieces[0].is_there:
+            self._waits.wake(pieces[0])
+        self._waits.sweep_later()
         self._start()
         return wait
 
@@ -288,55 +287,17 @@ class RemoteReader:
 
     def cancel(self, wait: Wait) -> None:
         """Forget a wait, unless it has ended."""
-        if wait in self._waits:
-            del self._waits[wait], wait.piece.waits[wait]
-            for piece in wait.held:
-                piece.holders -= 1
+        self._waits.cancel(wait)
 
-    def _end(self, wait: Wait, failure: str) -> None:
-        if failure:
-            self.cancel(wait)
-            self._fail_later(wait.callback, failure)
-        else:
-            del self._waits[wait], wait.piece.waits[wait]
-            self._woken += 1
-            self._budget.later(partial(self._call, wait))
-
-    def _call(self, wait: Wait) -> None:
-        """The operation is done again in the callback, or in a call that this defers."""
-        for piece in wait.held:
-            piece.waking += 1
-        wait.callback(None)
-        self._reactor.call_soon(partial(self._release, wait.held))
-
-    def _release(self, held: Sequence[Piece]) -> None:
-        self._woken -= 1
-        for piece in held:
-            piece.waking -= 1
-            piece.holders -= 1
-        self._start()
-
-    def _fail_later(self, callback: ReadDone, text: str) -> None:
+    def _wait_failed(self, text: str) -> None:
         self.counters.failures += 1
         self._warn(text)
-        failed = partial(callback, ReadFailed(text))
-        self._reactor.call_at(self._reactor.now_us() + FAILURE_US, failed)
 
     def _warn(self, text: str) -> None:
-        now_us = self._reactor.now_us()
-        if now_us >= self._quiet_until_us:
-            self._quiet_until_us = now_us + WARNING_US
+        if self._warnings.may():
             log.warning("reads from object storage fail, and are repeated", reason=text)
 
-    def _sweep_later(self) -> None:
-        if not self._sweeps:
-            self._sweeps = True
-            self._reactor.call_at(self._reactor.now_us() + SWEEP_US, self._sweep)
-
-    def _sweep(self) -> None:
-        self._sweeps, now_us = False, self._reactor.now_us()
-        while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
-            self._end(wait, f"{wait.piece.key} was not read within {TIMEOUT_US // 1000} ms")
+    def _sweep(self, now_us: int) -> bool:
         for piece in [each for each, due_us in self._failed.items() if due_us <= now_us]:
             del self._failed[piece]
             self._cache.remove(piece)
@@ -347,8 +308,7 @@ class RemoteReader:
         self._cache.give_up_unused(now_us - UNUSED_US, self.streams.is_inside)
         self._cache.expire(now_us - IDLE_US)
         self._start()
-        if self._cache.pieces or self.streams:
-            self._sweep_later()
+        return bool(self._cache.pieces or self.streams)
 
     # --- the requests
 
@@ -362,7 +322,8 @@ class RemoteReader:
                 if awaited is None:
                     return
                 piece, room = awaited, self.limits.cache_bytes - awaited.memory_bytes
-                if not self._cache.shrink(room, unread_too=True) and (self.running or self._woken):
+                will_free = self.running or self._waits.woken
+                if not self._cache.shrink(room, unread_too=True) and will_free:
                     return
             del self._queue[piece]
             self._request(piece)
@@ -371,8 +332,8 @@ class RemoteReader:
         self.running += 1
         self.counters.requests += 1
         self._cache.size += piece.memory_bytes
-        self._sweep_later()
-        self.store.get(piece.key, piece.position, piece.length, partial(self._finished, piece))
+        self._waits.sweep_later()
+        self.store.get(piece.name, piece.position, piece.length, partial(self._finished, piece))
 
     def _finished(self, piece: Piece, result: bytes | ObjectStoreError) -> None:
         self.running -= 1
@@ -387,8 +348,7 @@ class RemoteReader:
             self._arrived(piece, result)
         if piece.failure:
             self._cache.size -= piece.memory_bytes
-        for wait in list(piece.waits):
-            self._end(wait, piece.failure)
+        self._waits.wake(piece, piece.failure)
         self._start()
 
     def _arrived(self, piece: Piece, data: bytes) -> None:
@@ -406,7 +366,7 @@ class RemoteReader:
         self._cache.use(piece, self._reactor.now_us())
 
     def _damaged(self, piece: Piece, text: str) -> None:
-        self._lost(piece, f"the object {piece.key} is damaged: {text}")
+        self._lost(piece, f"the object {piece.name} is damaged: {text}")
 
     def _lost(self, piece: Piece, text: str) -> None:
         self.counters.damaged += 1

@@ -6,7 +6,8 @@ import pytest
 
 from partitions import wire
 from partitions.api.data.list_offsets import WAITING_MAX
-from partitions.storage.remote.reader import FAILURE_US, TIMEOUT_US, RemoteReader
+from partitions.storage.readers.waits import FAILURE_US
+from partitions.storage.remote.reader import TIMEOUT_US, RemoteReader
 from partitions.testing.object_store import Fate, MemoryObjectStore
 from tests.partitions.api.data.test_cold_reads import STORAGE_ERROR, Rig
 from tests.partitions.storage.remote.tiered import rows

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.records import end_of
+from partitions.storage.readers.waits import SWEEP_US
 from partitions.storage.remote import reader
 from partitions.storage.remote.index import CHUNK_BYTES
 from partitions.storage.remote.object_store import ObjectStoreUnavailable
@@ -89,7 +90,7 @@ def test_a_bad_object_is_an_error_for_its_range_until_it_is_put_back(suffix, cha
     assert model.reader.counters.damaged == 1
     assert [each.text for each in model.reader.damage.values()] == [str(failure)]
     objects[key] = good
-    model.sleep(reader.RETRY_US + reader.SWEEP_US)
+    model.sleep(reader.RETRY_US + SWEEP_US)
     assert model.replay() == model.written() and not model.reader.damage
 
 

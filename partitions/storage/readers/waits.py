@@ -1,0 +1,200 @@
+"""What the readers of the disk and of the object store have in common: waits, and eviction.
+
+An operation that misses some bytes raises WouldBlock, waits, and is then done again from its
+beginning. While it waits, it holds the data that it has used, so that it gets further each time.
+Each of the two readers has its own `Waits` and its own `Eviction`: neither holds up the other.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Generic, TypeVar
+
+from partitions.storage.readers.budget import ReadBudget
+from raftlog.errors import ReadDone, ReadFailed
+from raftlog.seams import Reactor
+
+FAILURE_US = 100_000
+"""A failure is reported after this time, so that nobody repeats a read in a tight loop."""
+SWEEP_US = 250_000
+"""The interval at which a reader ends overdue waits, and frees unused data."""
+
+
+class Awaited:
+    """A range of bytes that operations wait for: a block of a file, or a piece of an object."""
+
+    __slots__ = ("asked_us", "holders", "waits", "waking")
+
+    def __init__(self, asked_us: int = 0) -> None:
+        self.asked_us = asked_us
+        """The time at which it was last asked for, or has arrived."""
+        self.waits: dict[Wait, None] = {}
+        self.holders = 0
+        """The number of operations that need it when they are done again."""
+        self.waking = 0
+        """The number of those that are being done again now."""
+
+    @property
+    def name(self) -> str:
+        """The file's path or the object's key, for messages."""
+        raise NotImplementedError
+
+    @property
+    def memory_bytes(self) -> int:
+        """The memory that it counts for."""
+        raise NotImplementedError
+
+
+class Wait:
+    """An operation that waits."""
+
+    __slots__ = ("awaited", "callback", "held", "until_us")
+
+    def __init__(
+        self, awaited: Awaited, held: Sequence[Awaited], callback: ReadDone, until_us: int
+    ) -> None:
+        self.awaited = awaited
+        self.held = held
+        self.callback = callback
+        self.until_us = until_us
+
+
+class Waits:
+    """The operations that wait for one reader. Each callback runs once, unless it is cancelled."""
+
+    def __init__(
+        self,
+        reactor: Reactor,
+        budget: ReadBudget,
+        *,
+        from_disk: bool,
+        timeout_us: Callable[[], int],
+        on_failure: Callable[[str], None],
+        on_release: Callable[[], None],
+        on_sweep: Callable[[int], bool],
+    ) -> None:
+        """`on_failure(reason)` is called for each wait that fails, and `on_release()` when an
+        operation has let go of its data. `on_sweep(now_us)` frees unused data, and returns whether
+        another sweep is needed."""
+        self.woken = 0
+        """The number of waits that have ended, and still hold their data."""
+        self._reactor = reactor
+        self._budget = budget
+        self._from_disk = from_disk
+        self._timeout_us = timeout_us
+        self._on_failure = on_failure
+        self._on_release = on_release
+        self._on_sweep = on_sweep
+        self._waits: OrderedDict[Wait, None] = OrderedDict()
+        self._is_sweep_due = False
+
+    def __len__(self) -> int:
+        return len(self._waits)
+
+    def add(self, awaited: Awaited, held: Sequence[Awaited], callback: ReadDone) -> Wait:
+        """Wait for `awaited`. `held`, which includes it, is not evicted until the operation has
+        been done again."""
+        wait = Wait(awaited, held, callback, self._reactor.now_us() + self._timeout_us())
+        for each in held:
+            each.holders += 1
+        self._waits[wait] = awaited.waits[wait] = None
+        return wait
+
+    def cancel(self, wait: Wait) -> None:
+        """Forget a wait, unless it has ended."""
+        if wait in self._waits:
+            del self._waits[wait], wait.awaited.waits[wait]
+            for each in wait.held:
+                each.holders -= 1
+
+    def wake(self, awaited: Awaited, failure: str = "") -> None:
+        """End all waits for `awaited`: their operations are done again, or get the failure."""
+        for wait in list(awaited.waits):
+            self._end(wait, failure)
+
+    def fail_later(self, callback: ReadDone, reason: str) -> None:
+        """Give an operation ReadFailed, after a pause."""
+        self._on_failure(reason)
+        failed = partial(self._budget.later, partial(callback, ReadFailed(reason)))
+        self._reactor.call_at(self._reactor.now_us() + FAILURE_US, failed)
+
+    def sweep_later(self) -> None:
+        """Make sure that a sweep is due."""
+        if not self._is_sweep_due:
+            self._is_sweep_due = True
+            self._reactor.call_at(self._reactor.now_us() + SWEEP_US, self._sweep)
+
+    def _end(self, wait: Wait, failure: str) -> None:
+        if failure:
+            self.cancel(wait)
+            self.fail_later(wait.callback, failure)
+        else:
+            del self._waits[wait], wait.awaited.waits[wait]
+            self.woken += 1
+            self._budget.later(partial(self._call, wait), from_disk=self._from_disk)
+
+    def _call(self, wait: Wait) -> None:
+        """The operation is done again in the callback, or in a call that this defers."""
+        for each in wait.held:
+            each.waking += 1
+        wait.callback(None)
+        self._reactor.call_soon(partial(self._release, wait.held))
+
+    def _release(self, held: Sequence[Awaited]) -> None:
+        self.woken -= 1
+        for each in held:
+            each.waking -= 1
+            each.holders -= 1
+        self._on_release()
+
+    def _sweep(self) -> None:
+        """The read of an overdue wait goes on, for the client's next attempt."""
+        self._is_sweep_due, now_us = False, self._reactor.now_us()
+        late_ms = self._timeout_us() // 1000
+        while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
+            self._end(wait, f"{wait.awaited.name} was not read within {late_ms} ms")
+        if self._on_sweep(now_us) or self._waits:
+            self.sweep_later()
+
+
+A = TypeVar("A", bound=Awaited)
+
+
+class Eviction(Generic[A]):
+    """Keeps a reader's data within a limit of bytes. What was read to its end goes first."""
+
+    def __init__(self) -> None:
+        self.size = 0
+        """Bytes of the data that is being read, or has arrived."""
+        self._unread: OrderedDict[A, None] = OrderedDict()
+        self._spent: OrderedDict[A, None] = OrderedDict()
+        """These two have the data that has arrived, least recently used first."""
+
+    def remove(self, item: A) -> None:
+        """Forget `item`, and free its memory."""
+        raise NotImplementedError
+
+    def shrink(self, size: int, *, unread_too: bool) -> bool:
+        """Evict data that nobody holds, down to `size` bytes; False if that is not enough."""
+        for items in (self._spent, self._unread) if unread_too else (self._spent,):
+            left, evicted = self.size, []
+            for item in items:
+                if left <= size:
+                    break
+                if not item.holders:
+                    evicted.append(item)
+                    left -= item.memory_bytes
+            for item in evicted:
+                self.remove(item)
+        return self.size <= size
+
+    def _use(self, item: A, now_us: int, *, is_spent: bool) -> None:
+        item.asked_us = now_us
+        self._unlist(item)
+        (self._spent if is_spent else self._unread)[item] = None
+
+    def _unlist(self, item: A) -> None:
+        self._unread.pop(item, None)
+        self._spent.pop(item, None)
