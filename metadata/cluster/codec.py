@@ -289,6 +289,19 @@ def level_set_by(entry: bytes) -> int:
     return first.feature_level
 
 
+def settings_in(entry: bytes) -> list[r.TopicCreated | r.ConfigSet]:
+    """The records of an entry on which settings depend. Its other records are not unpacked."""
+    codes = [_BY_TYPE[r.TopicCreated].code], [_BY_TYPE[r.ConfigSet].code]
+    try:
+        raw = decode_frame(entry, ENTRY_BYTES_MAX)
+        if type(raw) is not list or len(raw) != 2 or type(raw[1]) is not list:
+            return []
+        found = [_unpack(body) for body in raw[1] if type(body) is list and body[:1] in codes]
+    except RecordError:  # It is reported when the entry is applied.
+        return []
+    return [each for each in found if isinstance(each, r.TopicCreated | r.ConfigSet)]
+
+
 def decode_frame(data: bytes, bytes_max: int) -> object:
     """The value in an entry or in a frame of a snapshot; RecordError if it is too large or no CBOR.
 

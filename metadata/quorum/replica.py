@@ -13,7 +13,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.image.snapshot import snapshot_parts
 from metadata.cluster.machine import MetadataMachine, Watcher
 from raftlog.engine import Engine, MachineReplica
-from raftlog.types import EntryKind, HardState
+from raftlog.types import Entry, EntryKind, HardState
 
 SNAPSHOT_ENTRIES = 5_000
 """A new snapshot is taken after this many entries."""
@@ -44,13 +44,19 @@ class MetadataReplica(MachineReplica[ImageDelta]):
     def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
         """Entries that are in the log already may never be applied here, without a majority. So
         their levels are looked for now."""
-        index, last = self.applied + 1, self.log.last().index
-        while index <= last:
-            for entry in self.log.read(index, last + 1, _READ_BYTES):
+        for entries in self.unapplied():
+            for entry in entries:
                 if entry.kind is EntryKind.DATA:
                     self._note_level(entry.payload)
-                index += 1
         super().start(engine, group_id, hard_state)
+
+    def unapplied(self) -> Iterator[list[Entry]]:
+        """The entries of the log that the image does not have yet, in parts. It blocks."""
+        index, last = self.applied + 1, self.log.last().index
+        while index <= last:
+            entries = self.log.read(index, last + 1, _READ_BYTES)
+            index += len(entries)
+            yield entries
 
     def before_level(self, callback: Callable[[int], None]) -> None:
         """Call back with a feature level before an entry or a snapshot that has it is written, and

@@ -15,8 +15,8 @@ from metadata.cluster.decisions import Capacity
 from metadata.cluster.feature_levels import COALESCED_COMMITS, LARGE_DATA
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
+from metadata.cluster.logged_settings import LoggedSettings
 from metadata.cluster.records import ResourceType
-from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from metadata.rpc import Rpc
@@ -33,6 +33,7 @@ from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.level_mark import LevelMark
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.login_rules import login_rules
+from partitions.broker.metadata_keeper import MetadataKeeper
 from partitions.broker.object_store import ClusterObjectStore, OpenObjectStore
 from partitions.broker.object_store_proofs import serve_proofs
 from partitions.broker.protected import protect_state
@@ -58,14 +59,13 @@ from partitions.storage import FileLimits
 from raftlog.addresses import join
 from raftlog.boundary import Duty
 from raftlog.disk.properties import Properties
-from raftlog.engine import Engine, StateMachines, Transport, open_groups
+from raftlog.engine import Engine, Transport, open_groups
 from raftlog.engine.network.identities import Identities
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.ready import SoftState
 from raftlog.seams import FileSystem, Reactor
 from raftlog.types import (
-    METADATA_GROUP,
     Configuration,
     ReplicaId,
 )
@@ -273,11 +273,10 @@ class Broker:
     def _recover(self, fs: FileSystem, properties: Properties, recovered: Recovered) -> None:
         """Start all groups. The metadata comes first: it has the partitions' settings."""
         self.manager.prepare()
-        machines = {METADATA_GROUP: self.metadata}
-        founders, directory = Configuration(properties.founders), STATE_DIRECTORIES.__getitem__
-        state = StateMachines(fs, machines, founders, directory=directory)
+        logged = LoggedSettings(live_static(self._settings, properties), self.me.node)
+        state = MetadataKeeper(fs, self.metadata, Configuration(properties.founders), logged)
         store = self.store_copy.keeper(recovered)
-        with self.manager.starting():
+        with self.manager.starting(logged.of_topic):
             open_groups(self.engine, recovered, state, store, self.manager)
         # A new log has no partitions: it does not show that a directory is orphaned.
         if recovered.last_round:

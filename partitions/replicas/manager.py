@@ -9,8 +9,9 @@ remove replicas.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
 from functools import lru_cache, partial
 from typing import NamedTuple
 
@@ -133,6 +134,7 @@ class ReplicaManager:
         self._on_leadership = on_leadership
         self._opened: dict[int, PartitionReplica] = {}
         """Recovered replicas whose group is not running yet."""
+        self._logged: Callable[[str], TopicConfig] | None = None
         self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
@@ -235,9 +237,20 @@ class ReplicaManager:
 
     # --- start
 
-    def starting(self) -> AbstractContextManager[None]:
-        """Encloses the opening of all groups."""
-        return self._files.fs.truncating_late()
+    @contextmanager
+    def starting(self, logged: Callable[[str], TopicConfig]) -> Iterator[None]:
+        """Encloses the opening of all groups. `logged(topic)` has the settings as far as the
+        metadata log has been replayed; see `metadata.cluster.logged_settings`."""
+        self._logged = logged
+        with self._files.fs.truncating_late():
+            yield
+        self._logged = None
+
+    def _starting_log_config(self, topic: str, config: TopicConfig) -> LogConfig:
+        """`config` is the image's. Only the size of segments and indexes comes from later entries.
+        `reconcile` ends that."""
+        assert self._logged is not None
+        return _with_layout(self._log_config(config), self._log_config(self._logged(topic)))
 
     def keeps(self, group: int) -> bool:
         return group not in STATE_DIRECTORIES
@@ -245,7 +258,9 @@ class ReplicaManager:
     def reopener(self, known: Known) -> PartitionReopener:
         self._were_offline.update([group for group, each in known.items() if each.offline])
         return PartitionReopener(
-            self._fs, known, lambda topic: self._log_config(self._config(self._image(), topic))
+            self._fs,
+            known,
+            lambda topic: self._starting_log_config(topic, self._config(self._image(), topic)),
         )
 
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
@@ -276,8 +291,10 @@ class ReplicaManager:
         offline."""
         if group in self.offline:
             return
+        replica = self._opened[group]
+        replica.log.config = self._starting_log_config(replica.topic, replica.config)
         try:
-            self._opened[group].log.append(entries)
+            replica.log.append(entries)
         except CorruptLog as error:
             self.lost(group, str(error))
 
@@ -304,7 +321,8 @@ class ReplicaManager:
         self, group: int, creation: Creation, recovered: RecoveredGroup, image: MetadataImage
     ) -> PartitionReplica:
         config = self._config(image, creation.topic)
-        partition_log = self._open_log(group, creation, recovered, config)
+        log_config = self._starting_log_config(creation.topic, config)
+        partition_log = creation.open_log(self._fs, group, recovered, log_config, self._files)
         return self._add(creation, partition_log, config)
 
     def start(self, engine: Engine, known: Known) -> None:
@@ -312,6 +330,7 @@ class ReplicaManager:
         for group, replica in opened.items():
             if group in self.offline:
                 continue
+            replica.log.config = self._starting_log_config(replica.topic, replica.config)
             self._run(group, replica, known[group].hard_state)
             if group in self._were_offline:
                 log.info(
@@ -440,7 +459,9 @@ class ReplicaManager:
         no disk space."""
         creation, config, hard_state = wanted
         try:
-            partition_log = self._open_log(group, creation, None, config)
+            partition_log = creation.open_log(
+                self._fs, group, None, self._log_config(config), self._files
+            )
         except CorruptLog as error:
             self._found_offline(group, creation, str(error))
             return True
@@ -552,14 +573,17 @@ class ReplicaManager:
         if known is None:
             return
         config = self._config(image, topic)
+        log_config = self._log_config(config)
         for partition in known.partitions:
             postponed = self.postponed.get(partition.group)
             if postponed is not None:
                 self.postponed[partition.group] = postponed._replace(config=config)
             replica = self.replicas.get(partition.group)
-            if replica is not None and replica.config != config:
+            if replica is None:
+                continue
+            replica.log.config = log_config
+            if replica.config != config:
                 replica.config = config
-                replica.log.config = self._log_config(config)
                 if partition.group in self._engine.groups:
                     self.catch_up.limit(replica.group_handle, replica.partition, config)
 
@@ -571,11 +595,6 @@ class ReplicaManager:
 
     def _log_config(self, config: TopicConfig) -> LogConfig:
         return _log_config(config, self._settings.producer_expiration_ms, self._segment_bytes_max)
-
-    def _open_log(
-        self, group: int, creation: Creation, known: RecoveredGroup | None, config: TopicConfig
-    ) -> PartitionLog:
-        return creation.open_log(self._fs, group, known, self._log_config(config), self._files)
 
     def _add(
         self, creation: Creation, partition_log: PartitionLog, config: TopicConfig
@@ -652,6 +671,16 @@ def _log_config(
         index_interval_bytes=max(1, config.index_interval_bytes),
         max_message_bytes=config.max_message_bytes,
         producer_expiration_ms=producer_expiration_ms,
+    )
+
+
+@lru_cache(maxsize=LOG_CONFIGS_KEPT)
+def _with_layout(config: LogConfig, other: LogConfig) -> LogConfig:
+    return replace(
+        config,
+        segment_bytes=other.segment_bytes,
+        segment_ms=other.segment_ms,
+        index_interval_bytes=other.index_interval_bytes,
     )
 
 

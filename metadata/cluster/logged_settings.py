@@ -1,0 +1,56 @@
+"""The settings in a starting broker's metadata log, before it knows which entries are committed.
+
+A broker's image begins as that of its last snapshot, and stays so until a controller is elected. By
+then the partitions' logs have been replayed, and followers append. They need `segment.bytes` for
+that, which may be in any later entry. That entry may never be committed, so nothing that clients
+see or that deletes data may depend on these settings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from metadata.cluster.codec import settings_in
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.live_settings import LiveSettings
+from metadata.cluster.records import ConfigResource, ResourceType, TopicCreated
+from metadata.settings import TopicConfig, topic_config
+from raftlog.types import Entry, EntryKind
+
+
+class LoggedSettings:
+    """The settings of topics as of the last entry that was added."""
+
+    def __init__(self, static: Mapping[str, str], node: int) -> None:
+        """`static` is `BrokerSettings.static` of broker `node`."""
+        self._configs: dict[ConfigResource, Mapping[str, str]] = {}
+        self._image = MetadataImage(configs=self._configs)
+        self._broker = LiveSettings(static, node, lambda: self._image)
+        self._topics: dict[str, TopicConfig] = {}
+
+    def begin(self, snapshot: MetadataImage) -> None:
+        """Take the settings of the snapshot below the entries."""
+        self._configs.update(snapshot.configs)
+
+    def add(self, entries: Sequence[Entry]) -> None:
+        """Follow the next entries of the metadata log."""
+        for entry in entries:
+            for record in settings_in(entry.payload) if entry.kind is EntryKind.DATA else ():
+                self._topics.clear()
+                if isinstance(record, TopicCreated):  # a deleted topic may have had this name
+                    self._configs.pop(ConfigResource(ResourceType.TOPIC, record.name), None)
+                    continue
+                resource = ConfigResource(record.resource_type, record.resource_name)
+                values = self._configs[resource] = dict(self._image.config(resource))
+                if record.value is None:
+                    values.pop(record.key, None)
+                else:
+                    values[record.key] = record.value
+
+    def of_topic(self, name: str) -> TopicConfig:
+        """The topic's own settings, and the broker's defaults for the rest."""
+        config = self._topics.get(name)
+        if config is None:
+            own = self._image.topic_config(name)
+            config = self._topics[name] = topic_config(own, self._broker.layers())
+        return config

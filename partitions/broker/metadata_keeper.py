@@ -1,0 +1,42 @@
+"""Opens the metadata log at a start, and tells the partitions' logs the settings that it has."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from metadata.cluster.logged_settings import LoggedSettings
+from metadata.quorum.groups import STATE_DIRECTORIES
+from metadata.quorum.replica import MetadataReplica
+from raftlog.engine import Engine, StateMachines
+from raftlog.engine.opening import Known
+from raftlog.seams import FileSystem
+from raftlog.storage import GroupLog
+from raftlog.types import METADATA_GROUP, Configuration, Entry
+
+
+class MetadataKeeper(StateMachines):
+    """The write-ahead log has the entries of all groups in the order in which they were written.
+    So `logged` has, for each replayed batch, the settings with which it was first appended."""
+
+    def __init__(
+        self,
+        fs: FileSystem,
+        metadata: MetadataReplica,
+        founders: Configuration,
+        logged: LoggedSettings,
+    ) -> None:
+        machines = {METADATA_GROUP: metadata}
+        super().__init__(fs, machines, founders, directory=STATE_DIRECTORIES.__getitem__)
+        self._metadata = metadata
+        self._logged = logged
+
+    def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
+        logs = super().open(engine, known)
+        self._logged.begin(self._metadata.image)
+        for entries in self._metadata.unapplied():
+            self._logged.add(entries)
+        return logs
+
+    def replay(self, group: int, entries: list[Entry]) -> None:
+        super().replay(group, entries)
+        self._logged.add(entries)
